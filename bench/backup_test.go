@@ -18,9 +18,9 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// BenchmarkBackup measures 1,000 writes a second to three nodes that have 100,000 keys and a
-// million: without anything else, and while the leader makes one backup after the other. Then the
-// last one is restored. Memory-MB is the most that the leader has taken so far.
+// BenchmarkBackup measures 1,000 writes per second to three nodes with 100,000 and with a million keys,
+// both alone and while the leader takes backups continuously. Then it restores the last backup.
+// memory-MB is the leader's peak memory so far.
 func BenchmarkBackup(b *testing.B) {
 	program := build(b)
 	sizes := []int{100_000, 1_000_000}
@@ -34,7 +34,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 }
 
-// backedUp is a cluster of which backups are made.
+// backedUp is a cluster that is being backed up.
 type backedUp struct {
 	*fleet.Cluster
 	program, dir, file string
@@ -109,7 +109,7 @@ func (c *backedUp) fill(ctx context.Context) (err error) {
 	return err
 }
 
-// backUp makes backups for as long as the writes go on, and returns how long one took.
+// backUp takes backups for as long as the writes continue, and returns how long one took.
 func (c *backedUp) backUp(ctx context.Context) (r load.Result, took time.Duration, err error) {
 	until, stop := context.WithCancel(ctx)
 	defer stop()

@@ -81,7 +81,7 @@ func TestTransportsThatCannotBeDelayed(t *testing.T) {
 	}
 }
 
-// failing is a store whose appends fail once it is told to.
+// failing is a store whose appends can be made to fail.
 type failing struct {
 	logstore.Store
 	broken *atomic.Bool

@@ -18,12 +18,11 @@ import (
 type disturbance struct {
 	name  string
 	flags []string
-	keys  int // that the cluster has before
+	keys  int // initial number of keys
 	do    func(context.Context, *fleet.Cluster) error
 }
 
-// eager are flags with which a snapshot is taken every 2 to 4 s, and the log before it is
-// gone.
+// eager are flags that take a snapshot every 2 to 4 s, and truncate the log before it.
 var eager = []string{"-snapshot-interval=2s", "-snapshot-threshold=50", "-trailing-logs=10"}
 
 func disturbances() []disturbance {
@@ -47,7 +46,7 @@ func killLeader(ctx context.Context, c *fleet.Cluster) error {
 	return err
 }
 
-// restartLeader is what an upgrade does to each node.
+// restartLeader restarts the leader, as an upgrade does with each node.
 func restartLeader(ctx context.Context, c *fleet.Cluster) error {
 	i, err := c.Leader(ctx)
 	if err != nil {
@@ -57,7 +56,7 @@ func restartLeader(ctx context.Context, c *fleet.Cluster) error {
 	return c.Restart(ctx, i)
 }
 
-// restartFollower has a follower away for a second.
+// restartFollower stops a follower for a second.
 func restartFollower(ctx context.Context, c *fleet.Cluster) error {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -69,10 +68,9 @@ func restartFollower(ctx context.Context, c *fleet.Cluster) error {
 	return c.Restart(ctx, follower)
 }
 
-// BenchmarkDisturbance measures writes at an even rate of 1,000 a second to three nodes,
-// which are processes of their own, while something happens to them. Latency counts from
-// when a write was due, slowest-ms is that of the slowest, and ms-without-writes is the
-// longest time without an acknowledged one.
+// BenchmarkDisturbance measures a steady 1,000 writes per second to three node processes during a
+// disturbance. Latency counts from when a write was due. slowest-ms is the highest latency, and
+// ms-without-writes the longest time without an acknowledged write.
 func BenchmarkDisturbance(b *testing.B) {
 	if testing.Short() {
 		b.Skip("it takes a minute")
@@ -97,7 +95,7 @@ func BenchmarkDisturbance(b *testing.B) {
 	}
 }
 
-// build builds keyval and returns where it is.
+// build builds keyval and returns its path.
 func build(b *testing.B) (program string) {
 	b.Helper()
 	program = filepath.Join(b.TempDir(), "keyval")

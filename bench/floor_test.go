@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// BenchmarkDiskFloor measures what nothing that is durable can be faster than: 256 bytes
-// written and synced by one writer, to a file that grows, into space that was written
-// before, and over and over in one place.
+// BenchmarkDiskFloor measures the lower bound for any durable write: one writer writes and syncs 256
+// bytes, to a growing file, into previously written space, and repeatedly in one place.
 func BenchmarkDiskFloor(b *testing.B) {
 	const record, room = 256, 64 << 20
 	for _, c := range []struct {
@@ -29,7 +28,7 @@ func BenchmarkDiskFloor(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			defer f.Close() //nolint:errcheck // it is synced
+			defer f.Close() //nolint:errcheck // already synced
 			if _, err := f.Write(make([]byte, c.allocated)); err != nil {
 				b.Fatal(err)
 			}

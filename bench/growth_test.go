@@ -34,7 +34,7 @@ func BenchmarkTransports(b *testing.B) {
 	measureInDetail(b, all)
 }
 
-// BenchmarkGrowth measures commits with more and more clients, nodes and bytes.
+// BenchmarkGrowth measures commits with increasing numbers of clients, nodes and bytes.
 func BenchmarkGrowth(b *testing.B) {
 	if testing.Short() {
 		b.Skip("BenchmarkCommit has the usual size")
@@ -95,9 +95,9 @@ func (m measured) metrics() map[string]float64 {
 	return all
 }
 
-// BenchmarkRecovery measures how long a node needs after a crash until it serves what it
-// had, from a log of many writes to few keys and to as many keys: recovery-ms. State-MB
-// is the memory that the node needs then, log-MB what its log takes on the disk.
+// BenchmarkRecovery measures how long a node needs after a crash until it serves its data
+// (recovery-ms), from a log of many writes to few keys and to as many keys. state-MB is the node's
+// memory then, and log-MB the size of its log on disk.
 func BenchmarkRecovery(b *testing.B) {
 	sizes := []struct{ keys, writes int }{
 		{10_000, 10_000},
@@ -183,7 +183,7 @@ func (c *cluster) load(keys, writes int) error {
 	return nil
 }
 
-// heap is what lives on it, in MB.
+// heap returns the live heap, in MB.
 func heap() float64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -191,7 +191,7 @@ func heap() float64 {
 	return float64(m.HeapAlloc) / 1e6
 }
 
-// onDisk is what the files below dir take, in MB.
+// onDisk returns the size of the files below dir, in MB.
 func onDisk(b *testing.B, dir string) float64 {
 	b.Helper()
 	bytes, err := datadir.Size(dir)

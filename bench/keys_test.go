@@ -14,11 +14,10 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// BenchmarkKeys measures nodes with many keys of 16 bytes, which are processes of their
-// own and are sent each key by itself: keys/s, CPU-µs/key of all nodes, and memory-MB, the
-// most that a node took. Then a node is killed, a follower if there is one: restart-ms is
-// how long it needs until it serves what it had, and restarted-MB the most that it took
-// for that.
+// BenchmarkKeys writes many 16-byte keys, one per request, to node processes. It reports keys/s,
+// CPU-µs/key of all nodes, and memory-MB, the peak of any node. Then it kills a node, a follower if
+// there is one: restart-ms is the time until it serves its data again, and restarted-MB its peak memory
+// during that.
 func BenchmarkKeys(b *testing.B) {
 	sizes := []struct{ nodes, keys, value int }{
 		{1, 10_000, 128},

@@ -21,11 +21,11 @@ import (
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
-// BenchmarkLogFloor sets the log store wal beside two that do for an append only what
-// every durable store must: one checksummed record, written into space that was written
-// before, and one sync. They keep the log in memory and recover nothing, so no store that
-// writes in their way can be faster. All take turns; ratios are to wal in the same turn, and the
-// median of all turns is reported.
+// BenchmarkLogFloor compares the wal log store with two minimal ones. For an append, they do only what
+// every durable store must: write one checksummed record into previously written space, and sync once.
+// They keep the log in memory and recover nothing, so no store that writes in the same way can be
+// faster. The stores alternate. Ratios are to wal in the same round, and the median of all rounds is
+// reported.
 func BenchmarkLogFloor(b *testing.B) {
 	plugs := app.Builtin()
 	plugs.LogStores["overwritten"] = floorOpener(0)
@@ -39,7 +39,7 @@ func BenchmarkLogFloor(b *testing.B) {
 	}
 }
 
-// floorAppends stores so many entries of 256 bytes at once.
+// floorAppends stores batches of 256-byte entries.
 func floorAppends(b *testing.B, plugs app.Plugs, names []string, entries int) {
 	stores := make([]logstore.Store, len(names))
 	for i, name := range names {
@@ -69,8 +69,7 @@ func floorAppends(b *testing.B, plugs app.Plugs, names []string, entries int) {
 	reportBeside(b, names, took, "p50-µs")
 }
 
-// floorCommits has clients write to clusters of three nodes, a fraction of a second each at
-// a time.
+// floorCommits writes to three-node clusters, alternating between them every fraction of a second.
 func floorCommits(b *testing.B, plugs app.Plugs, names []string, clients int) {
 	clusters := make([]*cluster, len(names))
 	for i, name := range names {
@@ -78,7 +77,7 @@ func floorCommits(b *testing.B, plugs app.Plugs, names []string, clients int) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		defer c.close() //nolint:errcheck // what was measured is measured
+		defer c.close() //nolint:errcheck // the measurement is complete
 		clusters[i] = c
 	}
 	writes := make([][]float64, len(names))
@@ -107,7 +106,7 @@ func reportBeside(b *testing.B, names []string, all [][]float64, unit string) {
 	}
 }
 
-// floorStore keeps the log in memory, and writes what a durable store has to.
+// floorStore keeps the log in memory, and writes only what a durable store must.
 type floorStore struct {
 	logstore.Store
 	flags int
@@ -115,7 +114,7 @@ type floorStore struct {
 	mu    sync.Mutex
 	file  *os.File
 	at    int64
-	block []byte // with O_DIRECT: aligned, and begins with what the last block of the file has
+	block []byte // with O_DIRECT: aligned, and starts with the contents of the file's last block
 }
 
 const (
@@ -123,8 +122,8 @@ const (
 	floorBlock = 4096
 )
 
-// floorOpener opens stores whose file is opened with these flags; it is synced after each
-// write unless they say that writes sync.
+// floorOpener opens stores whose file has these flags. The file is synced after each write, unless the
+// flags make writes synchronous.
 func floorOpener(flags int) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		mem, err := memstore.Open(dir, o)
@@ -145,7 +144,7 @@ func floorOpener(flags int) logstore.Opener {
 
 func aligned(size int) []byte {
 	b := make([]byte, size+floorBlock)
-	return b[floorBlock-int(uintptr(unsafe.Pointer(&b[0]))%floorBlock):][:size] //nolint:gosec // the address alone
+	return b[floorBlock-int(uintptr(unsafe.Pointer(&b[0]))%floorBlock):][:size] //nolint:gosec // only the address is used
 }
 
 func (s *floorStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }

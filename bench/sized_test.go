@@ -21,14 +21,13 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// sized is a node that is given many of everything. What is done with it returns how long
-// that took.
+// sized is a node with many keys, leases, locks or watches. Its operations return how long they took.
 type sized struct {
 	program, dir string
 	times        int
 	cluster      *fleet.Cluster
 	client       *client.Client
-	longestRead  time.Duration // of another client, while all keys were deleted
+	longestRead  time.Duration // by another client, during the deletion of all keys
 }
 
 func startSized(ctx context.Context, program, dir string, times int) (*sized, error) {
@@ -71,7 +70,7 @@ func (s *sized) importKeys(ctx context.Context) (time.Duration, error) {
 	w := bufio.NewWriter(f)
 	value := strings.Repeat("v", 32)
 	for i := range s.keys() {
-		fmt.Fprintf(w, "{\"key\":\"%s%08d\",\"value\":%q}\n", sizedPrefix, i, value) //nolint:errcheck // Flush tells
+		fmt.Fprintf(w, "{\"key\":\"%s%08d\",\"value\":%q}\n", sizedPrefix, i, value) //nolint:errcheck // Flush reports the error
 	}
 	if err := errors.Join(w.Flush(), f.Close()); err != nil {
 		return 0, err
@@ -105,7 +104,7 @@ func (s *sized) list(ctx context.Context) (time.Duration, error) {
 	})
 }
 
-// join has another node become a member, until it has all.
+// join adds another node, and waits until it has caught up.
 func (s *sized) join(ctx context.Context) (time.Duration, error) {
 	addrs, err := fleet.FreeAddrs(2)
 	if err != nil {
@@ -161,7 +160,7 @@ func (s *sized) deleteAll(ctx context.Context) (time.Duration, error) {
 	return took, err
 }
 
-// grantLeases grants leases that all last.
+// grantLeases grants leases that do not expire during the benchmark.
 func (s *sized) grantLeases(ctx context.Context) (time.Duration, error) {
 	return atOnce(1000*s.times, func(int) error {
 		l, err := s.client.GrantLease(ctx, time.Hour)
@@ -183,7 +182,7 @@ func (s *sized) takeLocks(ctx context.Context) (time.Duration, error) {
 	})
 }
 
-// tellWatches writes a key that many watch, until each has heard of it.
+// tellWatches writes a key that many clients watch, and waits until each has received the event.
 func (s *sized) tellWatches(ctx context.Context) (time.Duration, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -223,7 +222,7 @@ func (s *sized) tellWatches(ctx context.Context) (time.Duration, error) {
 	})
 }
 
-// atOnce does something n times, up to 256 at a time.
+// atOnce calls a function n times, up to 256 concurrently.
 func atOnce(n int, do func(i int) error) (time.Duration, error) {
 	var doing errgroup.Group
 	doing.SetLimit(256)

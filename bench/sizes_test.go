@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// BenchmarkSizes measures what people do with a node that has 100,000 keys, 1,000 leases,
-// 100 locks or 90 watches, and with ten and a hundred times as many: ms for all of it.
+// BenchmarkSizes measures common operations on a node with 100,000 keys, 1,000 leases, 100 locks or 90
+// watches, and with ten and a hundred times as many. It reports the total time in ms.
 func BenchmarkSizes(b *testing.B) {
 	program := build(b)
 	times := []int{1, 10, 100}

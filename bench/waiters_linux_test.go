@@ -20,9 +20,9 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// BenchmarkWaiters measures what it costs a client to wait for a lock, and how long the
-// lock takes from one to the next by the median, in longer and longer queues. With
-// older=true the node does not know newest_before, so that each lists the whole queue.
+// BenchmarkWaiters measures what waiting for a lock costs a client, and the median time to pass the
+// lock on, for increasing queue lengths. With older=true the node does not support newest_before, so
+// each client lists the whole queue.
 func BenchmarkWaiters(b *testing.B) {
 	program := build(b)
 	few := map[bool]float64{}
@@ -47,13 +47,13 @@ func BenchmarkWaiters(b *testing.B) {
 	}
 }
 
-// queue is the way of clients to the node that has their lock.
+// queue connects clients to the node that has their lock.
 type queue struct {
 	older   bool
-	watches atomic.Int64 // that were begun
+	watches atomic.Int64 // watches started
 }
 
-// transport is that of a client with connections of its own.
+// transport returns a transport with its own connections.
 func (q *queue) transport() http.RoundTripper {
 	t := &http.Transport{}
 	return roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -73,7 +73,7 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// measure has some clients wait among so many others, who are only keys.
+// measure makes a few clients wait among many others, which exist only as keys.
 func (q *queue) measure(ctx context.Context, program, dir string, waiters int) (cost, handover time.Duration, err error) {
 	c, err := fleet.StartCluster(ctx, fleet.Options{Program: program, Nodes: 1, Dir: dir, Flags: []string{"-log-store=inmem", "-log-level=warn"}})
 	if err != nil {
@@ -125,7 +125,7 @@ func (q *queue) measure(ctx context.Context, program, dir string, waiters int) (
 	return cost, handover, err
 }
 
-// passOn has the lock go from one to the next, and returns how long that takes.
+// passOn passes the lock from client to client, and returns how long that takes.
 func passOn(next <-chan *recipes.Lock, failed <-chan error, clients int) (time.Duration, error) {
 	var all []time.Duration
 	for range clients {
@@ -144,7 +144,7 @@ func passOn(next <-chan *recipes.Lock, failed <-chan error, clients int) (time.D
 	return all[clients/2], nil
 }
 
-// wait waits for the lock as a process of its own would, and hands it out.
+// wait waits for the lock as a separate process would, and delivers it.
 func (q *queue) wait(ctx context.Context, endpoints []string, next chan<- *recipes.Lock) error {
 	c, err := client.New(endpoints, client.Options{Transport: q.transport()})
 	if err != nil {
@@ -162,7 +162,7 @@ func (q *queue) wait(ctx context.Context, endpoints []string, next chan<- *recip
 	}
 }
 
-// enter gives so many others a place in the queue, with one lease.
+// enter adds the given number of other waiters to the queue, with one lease.
 func enter(ctx context.Context, c *client.Client, name string, others int) (*client.Lease, error) {
 	l, err := c.GrantLease(ctx, time.Hour)
 	if err != nil {
@@ -182,7 +182,7 @@ func enter(ctx context.Context, c *client.Client, name string, others int) (*cli
 	return l, nil
 }
 
-// processorTime is what this process has used.
+// processorTime returns the CPU time that this process has used.
 func processorTime() time.Duration {
 	var used syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used)

@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
-// What each call about users, roles, tokens and members sends.
+// Each call about users, roles, tokens and members sends the expected request.
 func TestAccessRequests(t *testing.T) {
 	ctx := t.Context()
 	read := api.WithPrefix(api.AccessRead, "user/")
@@ -108,7 +108,7 @@ func TestCredentials(t *testing.T) {
 			n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
 				got = append(got, r.Header.Get("Authorization"))
 				if r.URL.Path == "/watch" {
-					tellsOfOne(w, r)
+					sendOneChange(w, r)
 					return
 				}
 				says("1", struct{}{})(w, r)
@@ -135,7 +135,7 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-func TestCredentialsThatCannotBe(t *testing.T) {
+func TestRejectsMalformedCredentials(t *testing.T) {
 	const secret = "geheim"
 	for name, o := range map[string]client.Options{
 		"two kinds":      {Token: secret, Username: "ann", Password: secret},
@@ -151,8 +151,8 @@ func TestCredentialsThatCannotBe(t *testing.T) {
 	}
 }
 
-// Nothing secret goes where others can read it, also not to a leader that a node tells of.
-func TestNothingSecretInClear(t *testing.T) {
+// Secrets are never sent in plain text, not even to a leader that a node redirects to.
+func TestSecretsAreNeverSentInPlainText(t *testing.T) {
 	const token = "kv_1_geheim"
 	_, err := client.New([]string{"https://a", "http://b"}, client.Options{Token: token})
 	if err == nil || strings.Contains(err.Error(), token) || !strings.Contains(err.Error(), "https://") {
@@ -187,7 +187,7 @@ func TestNothingSecretInClear(t *testing.T) {
 	}
 }
 
-func TestRefusedForWhoAsks(t *testing.T) {
+func TestAuthenticationAndPermissionErrors(t *testing.T) {
 	for status, want := range map[int]error{http.StatusUnauthorized: client.ErrUnauthorized, http.StatusForbidden: client.ErrForbidden} {
 		n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", refuses(api.Problem{Status: status, Code: "x"}))}}
 		_, err := n.client(t).Put(t.Context(), "k", nil)
@@ -197,8 +197,8 @@ func TestRefusedForWhoAsks(t *testing.T) {
 	}
 }
 
-// Who asks too much waits as long as the node says, and does not ask others meanwhile.
-func TestTooManyRequests(t *testing.T) {
+// A rate-limited client waits as long as the node says, and does not try other nodes meanwhile.
+func TestRateLimitedCallWaits(t *testing.T) {
 	for _, call := range []struct {
 		name string
 		do   func(ctx context.Context, c *client.Client) error
@@ -221,7 +221,7 @@ func TestTooManyRequests(t *testing.T) {
 						w.Header().Set("Retry-After", "5")
 						refuses(api.Problem{Status: http.StatusTooManyRequests, Code: "too_many_requests"})(w, r)
 					case r.URL.Path == "/watch":
-						tellsOfOne(w, r)
+						sendOneChange(w, r)
 					default:
 						says("1", struct{}{})(w, r)
 					}
@@ -243,8 +243,8 @@ func TestTooManyRequests(t *testing.T) {
 	}
 }
 
-// A call that cannot wait so long ends at once, and says why.
-func TestTooManyRequestsForTooLong(t *testing.T) {
+// A call whose deadline is too close for that wait fails immediately, and says why.
+func TestRateLimitedCallFailsBeforeDeadline(t *testing.T) {
 	n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "60")
 		refuses(api.Problem{Status: http.StatusTooManyRequests, Code: "too_many_requests"})(w, r)
@@ -255,13 +255,13 @@ func TestTooManyRequestsForTooLong(t *testing.T) {
 	}
 }
 
-// tellsOfOne tells a watch of one change.
-func tellsOfOne(w http.ResponseWriter, _ *http.Request) {
+// sendOneChange sends one change to a watch.
+func sendOneChange(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, _ = w.Write([]byte("event: put\nid: 2\ndata: {\"type\":\"put\",\"key\":\"k\",\"value\":\"\"}\n\n"))
 }
 
-// A write to a node that is not trusted was never sent.
+// A write to an untrusted node counts as never sent.
 func TestHTTPS(t *testing.T) {
 	s := httptest.NewUnstartedServer(fake.New())
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
@@ -285,7 +285,8 @@ func TestHTTPS(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			// The last try of a write may end within the handshake, which leaves its outcome open.
+			// A write's last attempt may time out during the handshake, which leaves its outcome
+			// unknown.
 			if _, err := c.Put(t.Context(), "user1", []byte("batman")); (err == nil) != (tt.want == nil) {
 				t.Errorf("write: got %v, want %v", err, tt.want)
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// busyNode needs an hour for each request that changes something, and then has done it. It gives up a
-// request as nodes do, and its client asks again.
+// busyNode takes an hour to apply each write. Like a real node, it times out a request, which the
+// client then retries.
 func busyNode(leader string) http.HandlerFunc {
 	begun := map[string]time.Time{}
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -34,13 +34,12 @@ func busyNode(leader string) http.HandlerFunc {
 	}
 }
 
-// A restore replaces everything, so the caller learns its outcome, however busy the
-// cluster is.
-func TestRestorationInABusyCluster(t *testing.T) {
+// A restore replaces everything, so the caller must learn its outcome, however busy the cluster is.
+func TestRestoreReportsOutcomeInBusyCluster(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		leader  string
-		staging bool // is what takes long
+		staging bool // whether staging is the slow step
 		want    error
 	}{
 		{"led", "a", true, nil},

@@ -21,7 +21,7 @@ var (
 	written   = api.WriteResponse{Revision: 8}
 )
 
-// A write that may have been applied goes on, with the key that has it applied
+// A write that may have been applied is retried with the same idempotency key, so that it is applied
 // once.
 func TestWriteIsRepeatedWithItsKey(t *testing.T) {
 	for name, first := range map[string]http.HandlerFunc{
@@ -64,8 +64,8 @@ func (c *counted) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.RoundTripper.RoundTrip(r)
 }
 
-// Were a write sent again behind the client's back, a node that died after it
-// had applied the first would pass for one that was never reached.
+// If net/http resent a write on its own, a node that died after applying the first attempt would look
+// like one that was never reached.
 func TestOnlyTheClientRepeatsWrites(t *testing.T) {
 	var arrived atomic.Int32
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -81,7 +81,7 @@ func TestOnlyTheClientRepeatsWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second on the first's connection, which breaks
+	for range 2 { // the second call reuses the first's connection, which breaks
 		if _, err := c.Put(t.Context(), "k", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func TestOnlyTheClientRepeatsWrites(t *testing.T) {
 	}
 }
 
-func TestCallsEndInTime(t *testing.T) {
+func TestCallsRespectTimeouts(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		serve http.HandlerFunc
@@ -125,8 +125,8 @@ func TestCallsEndInTime(t *testing.T) {
 	}
 }
 
-// What refuses a write now may be over when an earlier try of it arrives.
-func TestRefusalAfterALostTry(t *testing.T) {
+// The reason for refusing a retry may no longer hold when an earlier attempt arrives.
+func TestRefusalAfterLostAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conflict := api.Problem{Status: http.StatusPreconditionFailed, Code: "precondition_failed"}
 		n := &network{nodes: map[string]http.HandlerFunc{"a": refuses(conflict)}}
@@ -148,7 +148,7 @@ func TestRefusalAfterALostTry(t *testing.T) {
 	})
 }
 
-// Writes go to the leader, and find the next one.
+// Writes go to the leader, and find its successor.
 func TestLeaderIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		write := says("8", written)
@@ -169,7 +169,7 @@ func TestLeaderIsFound(t *testing.T) {
 		}
 		put("b", "b")
 
-		// b hands over, and passes one write on.
+		// b transfers leadership, and forwards one write.
 		n.set("c", member("leader", write))
 		n.set("b", member("follower", func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(api.HeaderNode, "c")
@@ -189,8 +189,8 @@ func TestLeaderIsFound(t *testing.T) {
 	})
 }
 
-// A leader that is no endpoint is reached through nodes that name it.
-func TestRefusedWriteFollowsToTheLeader(t *testing.T) {
+// A leader that is not an endpoint is reached through the nodes that name it.
+func TestRefusedWriteIsSentToLeader(t *testing.T) {
 	for _, status := range []int{http.StatusTemporaryRedirect, http.StatusMisdirectedRequest} {
 		synctest.Test(t, func(t *testing.T) {
 			elsewhere := member("follower", refuses(api.Problem{Status: status, Code: "not_leader", Leader: &api.Node{ID: "d", HTTPAddr: "d"}}))
@@ -208,7 +208,7 @@ func TestRefusedWriteFollowsToTheLeader(t *testing.T) {
 	}
 }
 
-// Reads are spread, and pass over a node that just failed.
+// Reads are spread over the nodes, and skip one that has just failed.
 func TestReadsAreSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := says("8", struct{}{})
@@ -242,8 +242,8 @@ func TestReadsAreSpread(t *testing.T) {
 	})
 }
 
-// After a recovery from an older state, what a client has seen never comes again.
-func TestReadsGoOnAfterARecovery(t *testing.T) {
+// After a recovery from an older state, the revision that a client has seen is never reached again.
+func TestReadsContinueAfterRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{"a": says("7", struct{}{})}}
 		c := n.client(t)
@@ -270,13 +270,13 @@ func TestReadsGoOnAfterARecovery(t *testing.T) {
 
 var isForgotten = api.Problem{Status: http.StatusUnprocessableEntity, Code: "idempotency_key_expired"}
 
-// A write whose first try may have been applied and forgotten is not done again. One
-// that is surely the first goes on from what the refusal told.
+// A write is not retried if its first attempt may have been applied and forgotten. A write that is
+// known to be new is retried with the position from the refusal.
 func TestForgottenWrites(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		answers []http.HandlerFunc
-		after   []string // what the tries said; "none" for one without a key
+		after   []string // what each attempt sent; "none" for one without a key
 		want    error
 	}{
 		{"a new client", []http.HandlerFunc{refuses(isForgotten), says("8", written), says("9", written)}, []string{"0", "1", "2"}, nil},

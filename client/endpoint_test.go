@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// longest is how long the slowest of some calls took. A second passes between two.
+// longest returns the duration of the slowest of several calls, made a second apart.
 func longest(calls int, call func()) (slowest time.Duration) {
 	for range calls {
 		start := time.Now()
@@ -23,7 +23,7 @@ func longest(calls int, call func()) (slowest time.Duration) {
 	return slowest
 }
 
-// A machine that is off costs one call its time, and no other.
+// An unresponsive machine delays only one call.
 func TestSilentNodeIsWaitedForOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := member("follower", says("8", struct{}{}))
@@ -50,9 +50,9 @@ func TestSilentNodeIsWaitedForOnce(t *testing.T) {
 	})
 }
 
-// So does one that was the leader, also for a program that gives up sooner than the client
-// would.
-func TestSilentLeaderIsLeft(t *testing.T) {
+// The same holds for a former leader, even if the program's deadline is shorter than the client's
+// timeout.
+func TestSilentLeaderIsAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		write := says("8", written)
 		n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", write), "b": member("follower", write), "c": member("follower", write)}}
@@ -78,8 +78,8 @@ func TestSilentLeaderIsLeft(t *testing.T) {
 	})
 }
 
-// A node that is overloaded is left alone for as long as it says.
-func TestBusyNodeIsLeftAlone(t *testing.T) {
+// An overloaded node gets no requests for as long as it asks.
+func TestBusyNodeIsAvoided(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := time.Now().Add(5 * time.Second)
 		tries := 0
@@ -96,7 +96,7 @@ func TestBusyNodeIsLeftAlone(t *testing.T) {
 			t.Errorf("after %d tries: %v", tries, err)
 		}
 
-		// A call does not wait for a retry that would be too late.
+		// A call does not wait for a retry that would miss its deadline.
 		free, tries = time.Now().Add(time.Hour), 0
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -107,7 +107,7 @@ func TestBusyNodeIsLeftAlone(t *testing.T) {
 			t.Errorf("after %d tries and %v: %v", tries, time.Since(start), err)
 		}
 
-		// Reads go elsewhere at once.
+		// Reads go to another node immediately.
 		n := &network{nodes: map[string]http.HandlerFunc{"a": busy, "b": says("8", struct{}{}), "c": busy}}
 		c = n.client(t)
 		if took := longest(20, func() {

@@ -15,8 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// network has nodes that answer without one, by host. A host that it does not have
-// refuses connections. It notes what it was asked.
+// network simulates nodes by host name, and records the requests. Unknown hosts refuse connections.
 type network struct {
 	nodes map[string]http.HandlerFunc
 
@@ -46,7 +45,7 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// received is r with the names of its headers as a server has them.
+// received returns r with canonical header names, as a server would see it.
 func received(r *http.Request) *http.Request {
 	r = r.Clone(r.Context())
 	for name, values := range r.Header {
@@ -56,7 +55,7 @@ func received(r *http.Request) *http.Request {
 	return r
 }
 
-// silence says nothing until its request is given up.
+// silence does not respond until the request is canceled.
 type silence struct{ r *http.Request }
 
 func (s silence) Read([]byte) (int, error) {
@@ -64,14 +63,14 @@ func (s silence) Read([]byte) (int, error) {
 	return 0, s.r.Context().Err()
 }
 
-// set changes what a node does; nil takes it down.
+// set changes a node's handler; nil takes the node down.
 func (n *network) set(host string, serve http.HandlerFunc) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.nodes[host] = serve
 }
 
-// hosts are those that were asked with a method, in order, and forgets them.
+// hosts returns the hosts that received a method, in order, and resets the record.
 func (n *network) hosts(method string) (hosts []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,7 +83,7 @@ func (n *network) hosts(method string) (hosts []string) {
 	return hosts
 }
 
-// client returns one of all nodes "a", "b" and "c", there or not.
+// client returns a client of the nodes "a", "b" and "c", whether or not they exist.
 func (n *network) client(t *testing.T) *client.Client {
 	t.Helper()
 	c, err := client.New([]string{"a", "http://b", "http://c/"}, client.Options{Transport: n})
@@ -95,7 +94,7 @@ func (n *network) client(t *testing.T) *client.Client {
 	return c
 }
 
-// says answers with a revision and v as JSON.
+// says responds with a revision and v as JSON.
 func says(revision string, v any) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(api.HeaderRevision, revision)
@@ -111,10 +110,10 @@ func refuses(p api.Problem) http.HandlerFunc {
 	}
 }
 
-// hangs takes a request, and never answers.
+// hangs accepts a request, and never responds.
 func hangs(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-// member is a node that reports whether it leads, and serves the rest with serve.
+// member is a node that reports whether it is the leader, and passes other requests to serve.
 func member(state string, serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/status" {
@@ -125,7 +124,7 @@ func member(state string, serve http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// bodyOf is what a request carries.
+// bodyOf returns a request's body.
 func bodyOf(r *http.Request) string {
 	var b bytes.Buffer
 	_, _ = b.ReadFrom(r.Body)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What belongs to a call's context goes with it, and cannot add more than that.
+// Headers from a call's context are sent with it, and cannot inject other headers.
 func TestHeaderOfContext(t *testing.T) {
 	type key struct{}
 	c, err := New([]string{"localhost:1"}, Options{Header: HeaderFunc(func(ctx context.Context) http.Header {

@@ -67,9 +67,9 @@ func TestLeaseIsKeptUntilClosed(t *testing.T) {
 	})
 }
 
-// A lease of 10 seconds outlives an election, also one that begins with a renewal: what
-// is left then is for a try, and not for a pause or a search for the leader.
-func TestLeaseOutlivesElection(t *testing.T) {
+// A 10-second lease survives an election, even one that begins at a renewal. The remaining time must go
+// to another attempt, and not to a backoff or a search for the leader.
+func TestLeaseSurvivesElection(t *testing.T) {
 	for name, outage := range map[string]func(*http.Request) error{"refused": refuse, "no answer": neverAnswer} {
 		synctest.Test(t, func(t *testing.T) {
 			s := fake.New()
@@ -90,9 +90,9 @@ func TestLeaseOutlivesElection(t *testing.T) {
 	}
 }
 
-// The holder of a lease is notified before it can end, whenever and however renewals
-// begin to fail, and not much sooner than that.
-func TestLossIsToldInTime(t *testing.T) {
+// A lease's holder is notified before the lease can expire, whenever and however renewals begin to
+// fail, but not much earlier.
+func TestLeaseLossIsReportedInTime(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Second, 10 * time.Second, time.Hour} {
 		for name, outage := range map[string]func(*http.Request) error{"refused": refuse, "no answer": neverAnswer} {
 			for begin := range 5 {
@@ -120,7 +120,7 @@ func TestLossIsToldInTime(t *testing.T) {
 	}
 }
 
-func TestLeaseEndedByAnother(t *testing.T) {
+func TestLeaseRevokedByAnotherClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
 		c := clientOf(t, s)
@@ -142,7 +142,7 @@ func TestLeaseEndedByAnother(t *testing.T) {
 	})
 }
 
-// A detached lease runs out, unless another client takes it up.
+// A detached lease expires, unless another client takes it over.
 func TestDetachedLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -164,7 +164,7 @@ func TestDetachedLease(t *testing.T) {
 	})
 }
 
-// An answer that comes late says nothing of how long the lease lasts.
+// A late response says nothing about the lease's remaining time.
 func TestSlowGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()

@@ -52,7 +52,7 @@ func TestReadLogin(t *testing.T) {
 		t.Errorf("a login prints its token: %s", text)
 	}
 
-	// The cluster's own authority is known by its fingerprint, also in the token alone.
+	// The cluster's own CA is recognized by its fingerprint, even if only the token has it.
 	authority := pinned.Fingerprint(s.Certificate())
 	l.CA, l.Authority, l.Endpoints = "", authority, []string{strings.Replace(s.URL, "127.0.0.1", "localhost", 1)}
 	own, err := l.New(client.Options{Timeout: 10 * time.Second})
@@ -72,7 +72,7 @@ func TestReadLogin(t *testing.T) {
 		}
 	}
 
-	// A node of another authority is told nothing.
+	// No secret is sent to a node of another CA.
 	l.Authority, asked = "", ""
 	if c, err = l.New(client.Options{Timeout: time.Second}); err != nil {
 		t.Fatal(err)
@@ -83,12 +83,12 @@ func TestReadLogin(t *testing.T) {
 	}
 }
 
-func TestReadLoginThatIsNone(t *testing.T) {
+func TestReadLoginWithoutValidLogin(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "login.json")
 	if _, err := client.ReadLogin(file); !errors.Is(err, client.ErrNoLogin) {
 		t.Errorf("no file: got %v, want %v", err, client.ErrNoLogin)
 	}
-	for _, name := range []string{client.LoginVariable, "HOME", "XDG_CONFIG_HOME", "AppData", "home"} { // as a service has it
+	for _, name := range []string{client.LoginVariable, "HOME", "XDG_CONFIG_HOME", "AppData", "home"} { // as in a service's environment
 		t.Setenv(name, "")
 	}
 	if _, err := client.ReadLogin(""); !errors.Is(err, client.ErrNoLogin) {

@@ -20,8 +20,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// of serves as a node of a cluster, which has a leader if it is led. It refuses what is
-// meant for another cluster, and does not wait for revisions.
+// of returns a node of a cluster, which has a leader if led is set. It refuses requests for another
+// cluster, and does not wait for revisions.
 func of(cluster string, revision uint64, led bool, serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(api.HeaderCluster, cluster)
@@ -46,8 +46,8 @@ func of(cluster string, revision uint64, led bool, serve http.HandlerFunc) http.
 
 func anything(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }
 
-// replaced is a client that has seen revision 7 of a cluster, and the network where another
-// one at revision 3 has taken its place. That notes what it serves.
+// replaced returns a client that has seen revision 7 of a cluster, and a network in which another
+// cluster at revision 3 has replaced that one. The new cluster records what it serves.
 func replaced(t *testing.T, id string) (c *client.Client, served *[]string) {
 	t.Helper()
 	n, served := &network{nodes: map[string]http.HandlerFunc{}}, new([]string)
@@ -67,8 +67,7 @@ func replaced(t *testing.T, id string) (c *client.Client, served *[]string) {
 	return c, served
 }
 
-// What is void in another cluster is refused once, and everything else goes on there at
-// once.
+// A call that is meaningless in another cluster fails once. All other calls continue there immediately.
 func TestClusterIsReplaced(t *testing.T) {
 	put := func(o ...client.PutOption) func(context.Context, *client.Client) error {
 		return func(ctx context.Context, c *client.Client) error {
@@ -132,7 +131,7 @@ func TestClusterIsReplaced(t *testing.T) {
 	}
 }
 
-// The cluster's own directories may have been put back: it has the same id.
+// The cluster's directories may have been restored from copies, in which case it has the same ID.
 func TestClusterIsRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, served := replaced(t, "old")
@@ -149,8 +148,8 @@ func TestClusterIsRestored(t *testing.T) {
 	})
 }
 
-// The cluster that is there now may have been filled from the one that had the write.
-func TestWriteIsUnderWayWhenItsClusterIsReplaced(t *testing.T) {
+// The new cluster may have been filled from the one that applied the write.
+func TestClusterIsReplacedDuringWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{}}
 		n.set("a", of("old", 7, true, func(w http.ResponseWriter, r *http.Request) {
@@ -169,7 +168,7 @@ func TestWriteIsUnderWayWhenItsClusterIsReplaced(t *testing.T) {
 	})
 }
 
-func TestListingWhoseClusterIsReplaced(t *testing.T) {
+func TestClusterIsReplacedDuringListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{}}
 		page := says("7", api.Keys{Revision: 7, Cursor: "c"})
@@ -184,8 +183,8 @@ func TestListingWhoseClusterIsReplaced(t *testing.T) {
 	})
 }
 
-// A watch ends with a cluster that it has told of, and begins at another one that it has
-// not.
+// A watch that has reported events ends with its cluster. One that has not starts over at the new
+// cluster.
 func TestWatchedClusterIsReplaced(t *testing.T) {
 	lost := uint64(3)
 	for name, then := range map[string]http.HandlerFunc{
@@ -234,7 +233,7 @@ func streams(text string) http.HandlerFunc {
 	}
 }
 
-// olderNode tells no cluster, and waits for what that does not have.
+// olderNode does not report its cluster, and waits for revisions that it does not have.
 func olderNode(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/watch" {
 		time.Sleep(10 * time.Second) // virtual
@@ -262,7 +261,7 @@ func TestLeaseOfAReplacedCluster(t *testing.T) {
 			}
 			lease(w, r)
 		}))
-		if _, err := c.Get(t.Context(), "k"); err != nil { // any call finds out
+		if _, err := c.Get(t.Context(), "k"); err != nil { // any call detects the new cluster
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -275,8 +274,8 @@ func TestLeaseOfAReplacedCluster(t *testing.T) {
 	})
 }
 
-// Endpoints of two clusters are an error that names them, unless one of the clusters is
-// only a rest that has no leader.
+// Endpoints of two clusters cause an error that names them, unless one of the clusters is a remnant
+// without a leader.
 func TestEndpointsOfTwoClusters(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -287,7 +286,7 @@ func TestEndpointsOfTwoClusters(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.set("b", of("two", 9, led, anything))
-			time.Sleep(time.Minute) // virtual: b is passed over no more
+			time.Sleep(time.Minute) // virtual time; b is no longer skipped
 			n.hosts("")
 			failed := 0
 			for range 12 {
@@ -306,7 +305,7 @@ func TestEndpointsOfTwoClusters(t *testing.T) {
 	}
 }
 
-// The number of a write in a session may be another client's in the next cluster.
+// A write's sequence number in a session may belong to another client in the new cluster.
 func TestSessionOfAReplacedCluster(t *testing.T) {
 	const callers, writes = 32, 20
 	var now atomic.Pointer[http.HandlerFunc]
@@ -342,7 +341,7 @@ func TestSessionOfAReplacedCluster(t *testing.T) {
 					t.Errorf("a write of the old session came: %s", identity)
 				}
 			}
-			begun = begun || cluster == "new" // whether that has a session yet is left to chance
+			begun = begun || cluster == "new" // whether it has a session yet is random
 			n.mu.Unlock()
 		}
 	}

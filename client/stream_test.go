@@ -20,16 +20,16 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// node answers writes, alone or on a stream, and notes what came how.
+// node answers writes, as separate requests or on a stream, and records how each arrived.
 type node struct {
-	streams bool   // it has them
-	forget  int    // so many sessions are gone when they are used
+	streams bool   // whether it supports streams
+	forget  int    // this many sessions are gone by the time they are used
 	token   string // the only token accepted; empty accepts any client
 
 	mu       sync.Mutex
 	streamed int
 	alone    int
-	twice    []string // identities that came again
+	twice    []string // identities that were repeated
 	seen     map[string]bool
 }
 
@@ -90,9 +90,9 @@ func (n *node) serve(path string, header http.Header, count *int) (status int, b
 	return http.StatusOK, body
 }
 
-// Many calls at once share a stream where there is one, and each write has an
-// identity of its own, also when the cluster has forgotten the session.
-func TestBusyClient(t *testing.T) {
+// Concurrent calls share a stream if the node supports it. Each write has its own identity, even after
+// the cluster has forgotten the session.
+func TestConcurrentCallsShareStream(t *testing.T) {
 	const callers, writes = 32, 100
 	for _, test := range []struct {
 		name    string
@@ -138,7 +138,7 @@ func TestBusyClient(t *testing.T) {
 	}
 }
 
-// pipes are connections within the test, where nothing takes time. It counts them.
+// pipes provides in-process connections without latency, and counts them.
 type pipes struct {
 	accept chan net.Conn
 	made   atomic.Int32
@@ -161,9 +161,9 @@ func (p *pipes) Accept() (net.Conn, error) {
 func (p *pipes) Close() error   { return nil }
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A client that begins with many calls at once waits for the stream, and opens no
-// connection for each.
-func TestBurst(t *testing.T) {
+// A client that starts with many concurrent calls waits for the stream, instead of opening a connection
+// for each.
+func TestInitialBurstWaitsForStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pipes{accept: make(chan net.Conn)}
 		n := &node{streams: true, seen: map[string]bool{}}
@@ -193,8 +193,7 @@ func TestBurst(t *testing.T) {
 	})
 }
 
-// A write that may have been applied in a session which is gone by the time of the
-// next try is not done again.
+// A write that may have been applied is not retried if its session is gone by the next attempt.
 func TestSessionIsLostBetweenTries(t *testing.T) {
 	var mu sync.Mutex
 	tries := 0

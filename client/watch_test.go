@@ -19,12 +19,12 @@ func event(id, key string) string {
 	return fake.EventText(api.Event{Type: api.EventPut, ID: id, KeyValue: api.KeyValue{Key: key, Value: []byte("\xff"), ModRevision: 3}})
 }
 
-// However streams end, the next goes on after the last whole event.
+// However a stream ends, the next one resumes after the last complete event.
 func TestWatchResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		streams := []struct{ since, text string }{
 			{"", "id: 2\nevent: progress\ndata: {\"revision\":2}\n\n"}, // then silence
-			{"2", event("3.1", "a") + event("3.2", "b")[:30]},          // broken off
+			{"2", event("3.1", "a") + event("3.2", "b")[:30]},          // truncated
 			{"3.1", event("3", "b") + "event: error\ndata: {\"status\":503,\"code\":\"shutting_down\"}\n\n"},
 			{"3", ": a comment\n\nid: 9\nevent: later\ndata: ?\n\n" + event("10", "c")},
 			{"10", "event: error\ndata: {\"status\":410,\"code\":\"compacted\",\"oldest_revision\":50}\n\n"},
@@ -78,8 +78,8 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// A watch that no node serves ends in time, if that is asked for, however the nodes fail.
-// One that is served may be silent for longer.
+// With a timeout set, a watch that no node serves ends in time, however the nodes fail. A watch that is
+// served may be idle for longer.
 func TestWatchTimeout(t *testing.T) {
 	for name, serve := range map[string]http.HandlerFunc{
 		"no node":           nil,
@@ -98,8 +98,8 @@ func TestWatchTimeout(t *testing.T) {
 			var ends []error
 			for _, err := range c.Watch(t.Context(), client.Key("k")) {
 				if err == nil {
-					n.set("a", nil)           // it breaks off
-					silent = 45 * time.Second // until the client takes it for dead
+					n.set("a", nil)           // the stream breaks
+					silent = 45 * time.Second // until the client considers it dead
 					continue
 				}
 				ends = append(ends, err)
@@ -111,8 +111,8 @@ func TestWatchTimeout(t *testing.T) {
 	}
 }
 
-// Who asks for it is told once that all nodes are lost, and once that one serves the watch again.
-// A watch that goes on at another node is not interrupted.
+// OnInterruption is called once when all nodes are lost, and once when one serves the watch again.
+// Resuming at another node is not an interruption.
 func TestOnInterruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{"a": streams(event("3", "k")), "b": streams(event("3", "k"))}}
@@ -128,7 +128,7 @@ func TestOnInterruption(t *testing.T) {
 				t.Fatal(err)
 			}
 			switch events++; events {
-			case 1: // it goes on at the other
+			case 1: // it resumes at the other node
 				n.set("a", nil)
 				n.set("b", streams(event("4", "k")))
 			case 2:

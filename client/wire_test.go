@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// What each call sends, from a client that has seen revision 7.
+// Each call sends the expected request, from a client that has seen revision 7.
 func TestRequests(t *testing.T) {
 	list := func(c *client.Client, r client.Range, o ...client.ReadOption) (err error) {
 		for _, err = range c.List(t.Context(), r, o...) {
@@ -103,7 +103,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestProblemsMapToErrors(t *testing.T) {
 	for _, test := range []struct {
 		problem api.Problem
 		want    error
@@ -114,7 +114,7 @@ func TestRefusals(t *testing.T) {
 		{api.Problem{Status: 404, Code: "lease_not_found"}, client.ErrLeaseNotFound},
 		{api.Problem{Status: 413, Code: "value_too_large"}, nil},
 		{api.Problem{Status: 507, Code: "quota_exceeded"}, nil},
-		{api.Problem{Status: 404}, nil}, // of another server
+		{api.Problem{Status: 404}, nil}, // from a server that is not keyval
 	} {
 		n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", refuses(test.problem))}}
 		_, err := n.client(t).Put(t.Context(), "k", nil)
@@ -133,7 +133,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// What cannot be meant is not sent.
+// Invalid arguments are rejected without a request.
 func TestBadInput(t *testing.T) {
 	for _, endpoints := range [][]string{nil, {""}, {"ftp://a"}, {"http://"}, {"http://u:secret@a"}, {"http://a?b=c"}, {"a", "b c"}} {
 		_, err := client.New(endpoints, client.Options{})

@@ -18,7 +18,7 @@ type listed struct {
 	Deps                               []string
 }
 
-// list returns what the go command knows of the module's packages.
+// list returns the go command's description of the module's packages.
 func list(t *testing.T) []listed {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports,Deps", "./...")
@@ -51,8 +51,8 @@ func within(path, root string) bool {
 	return path == root || strings.HasPrefix(path, root+"/")
 }
 
-// A node is given its log store and its transport. It must not be possible to
-// find out which they are, not even by way of a dependency.
+// A node is given its log store and its transport, so core must not depend on any engine, even
+// indirectly.
 func TestImportsNoEngine(t *testing.T) {
 	banned := []string{
 		"github.com/boltdb/bolt",

@@ -46,7 +46,7 @@ func store(t *testing.T, s logstore.Store, from, to uint64, size int) {
 }
 
 // Another program reads the log while a node appends to it.
-func TestQueryBesideTheStore(t *testing.T) {
+func TestQueryWhileStoreIsOpen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "50% #1") // a name that a URI has to escape
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestQueryBesideTheStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer db.Close() //nolint:errcheck // it only read
+	defer db.Close() //nolint:errcheck // read-only
 	for last := uint64(1); last <= 3; last++ {
 		store(t, s, last, last, 10)
 		var got string
@@ -77,8 +77,8 @@ func TestQueryBesideTheStore(t *testing.T) {
 	}
 }
 
-// What a killed process leaves is in the write-ahead log alone, and SQLite's own ways to
-// open it for reading write to the directory or leave that out.
+// A killed process leaves its data only in the write-ahead log. SQLite's own read-only modes either
+// write to the directory or ignore that log.
 func TestReadOnlyAfterAKill(t *testing.T) {
 	running, killed := t.TempDir(), t.TempDir()
 	store(t, open(t, running, logstore.Options{}), 1, 100, 1000)
@@ -159,7 +159,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestRefusalsSayWhereAndWhy(t *testing.T) {
+func TestOpenErrorsNamePathAndCause(t *testing.T) {
 	dir := t.TempDir()
 	open(t, dir, logstore.Options{})
 	if _, err := sqlitestore.Open(dir, logstore.Options{}); err == nil || !strings.Contains(err.Error(), dir+" is already open") {
@@ -211,7 +211,7 @@ func TestScrub(t *testing.T) {
 }
 
 // A node retries a scrub for as long as a reader prevents it, which must not fill the disk.
-func TestScrubBesideAReader(t *testing.T) {
+func TestScrubWithConcurrentReader(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, logstore.Options{})
 	store(t, s, 1, 5, 3000)
@@ -219,7 +219,7 @@ func TestScrubBesideAReader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer reader.Close() //nolint:errcheck // it only reads
+	defer reader.Close() //nolint:errcheck // read-only
 	rows, err := reader.Query("SELECT name FROM sqlite_schema")
 	if err != nil || !rows.Next() {
 		t.Fatal(err)

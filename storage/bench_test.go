@@ -15,10 +15,10 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// BenchmarkAppend is one synced entry of 256 B at a time, what a lone write to an idle
-// cluster waits for. The stores take turns, so that background disk load affects them
-// equally, and each is reported against bolt as raft-boltdb opens it. Every thousand
-// entries the head is cut, to create free pages, as happens after a snapshot.
+// BenchmarkAppend appends one synced 256 B entry at a time, which is what a single write to an idle
+// cluster waits for. The stores alternate, so that background disk load affects them equally, and each
+// is compared with bolt as raft-boltdb opens it. The head is truncated every thousand entries to create
+// free pages, as after a snapshot.
 func BenchmarkAppend(b *testing.B) {
 	compareAppends(b, []contestant{
 		{"bolt-upstream", set(boltstore.Open, "freelist=array,nofreelistsync=false")},
@@ -85,7 +85,7 @@ func median(d []time.Duration) time.Duration {
 	return d[len(d)/2]
 }
 
-// BenchmarkVote is what one vote costs: two writes unguarded, one guarded.
+// BenchmarkVote measures the cost of one vote: two writes without the guard, and one with it.
 func BenchmarkVote(b *testing.B) {
 	for _, bc := range []struct {
 		name string
@@ -115,8 +115,7 @@ func BenchmarkVote(b *testing.B) {
 	}
 }
 
-// BenchmarkStores is the kit's benchmark, of all durable stores in one run, with
-// ratios to bolt.
+// BenchmarkStores runs the kit's benchmark on all durable stores, with ratios to bolt.
 func BenchmarkStores(b *testing.B) {
 	logstoretest.BenchCompare(b,
 		logstoretest.Contestant{Name: "bolt", Open: boltstore.Open},

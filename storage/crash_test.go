@@ -12,10 +12,10 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// strictly guards with a mark for each append, and ends the process as the
-// program ends it.
+// strictly adds a guard that writes its mark on each append, and exits the process on a failure, as
+// keyval does.
 func strictly(open logstore.Opener) logstore.Opener {
-	end := func(error) { os.Exit(3) } //nolint:revive // the store is opened in the child alone
+	end := func(error) { os.Exit(3) } //nolint:revive // only the child opens the store
 	return guard.Opener(open, guard.Options{Mode: guard.Strict, OnFail: end})
 }
 
@@ -34,8 +34,8 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-// TestCrashDamage flips bits in the files of every durable store that lost power:
-// a guard without a window misses none.
+// TestCrashDamage flips bits in the files of every durable store after a power loss. A strict guard
+// must detect them all.
 func TestCrashDamage(t *testing.T) {
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestCrashDamage(t *testing.T) {
 	}
 }
 
-// TestManyFlippedBitsAreNoticed is TestFlippedBitIsNoticed with more of them.
+// TestManyFlippedBitsAreNoticed is TestFlippedBitIsNoticed with more bits.
 func TestManyFlippedBitsAreNoticed(t *testing.T) { flipBits(t, 150) }
 
 // scrubbing is a store that is scrubbed after each deletion.

@@ -13,8 +13,8 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// BenchmarkGuardedAppend is what the guard costs: one synced entry of 256 B at a
-// time to an unguarded store, and to the same guarded.
+// BenchmarkGuardedAppend measures the guard's overhead, by appending one synced 256 B entry at a time
+// to the same store with and without it.
 func BenchmarkGuardedAppend(b *testing.B) {
 	for _, c := range []contestant{{"bolt", boltstore.Open}, {"wal", walstore.Open}, {"pebble", pebblestore.Open}} {
 		b.Run(c.name, func(b *testing.B) {
@@ -27,9 +27,9 @@ func BenchmarkGuardedAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkGuardedOpen opens a log of 20,000 entries of 1 KiB that a snapshot
-// covers up to the last 8,000, as it is before Raft takes the next: unguarded, guarded
-// without knowing of the snapshot, and guarded.
+// BenchmarkGuardedOpen opens a log of 20,000 entries of 1 KiB, of which a snapshot covers all but the
+// last 8,000, as just before Raft takes the next one. It compares no guard, a guard that does not know
+// about the snapshot, and one that does.
 func BenchmarkGuardedOpen(b *testing.B) {
 	const length, snapshot = 20_000, 12_000
 	for _, c := range durable {

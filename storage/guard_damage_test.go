@@ -14,14 +14,13 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// TestFlippedBitIsNoticed flips bits all over the files of a guarded store:
-// it does not open, or all acknowledged entries are there as they were. Files of
-// bbolt are left out: its way through a damaged page is by unsafe pointers, which
-// may break the process, and so the test. The tests of the program, which may,
-// damage those.
+// TestFlippedBitIsNoticed flips bits throughout the files of a guarded store. Either the store fails to
+// open, or all acknowledged entries are intact. bbolt's files are skipped, because it follows unsafe
+// pointers through a damaged page, which may crash the test. The program's tests, which use separate
+// processes, cover those.
 func TestFlippedBitIsNoticed(t *testing.T) { flipBits(t, 20) }
 
-// flipBits flips about so many in each file, one at a time.
+// flipBits flips about the given number of bits in each file, one at a time.
 func flipBits(t *testing.T, perFile int) {
 	t.Helper()
 	for _, tc := range []struct {
@@ -48,7 +47,7 @@ func flipBits(t *testing.T, perFile int) {
 				if err := hasAll(s); err != nil {
 					t.Errorf("byte %d of %s flipped: the store opened, and %v", place.at, place.file, err)
 				}
-				_ = s.Close() // it may be damaged where only a write looks
+				_ = s.Close() // the damage may only affect writes
 			}
 			t.Logf("%d flipped bits refused, %d harmless", refused, harmless)
 			if refused == 0 || harmless == 0 {
@@ -99,7 +98,7 @@ type place struct {
 	at   int
 }
 
-// places are some of the bytes in dir, about perFile of each file or all that it has.
+// places returns about perFile byte positions in each file in dir, or all of a smaller file.
 func places(t *testing.T, dir string, perFile int) []place {
 	t.Helper()
 	var all []place
@@ -124,7 +123,7 @@ func places(t *testing.T, dir string, perFile int) []place {
 	return all
 }
 
-// used are the bytes that are not zero: most of a preallocated file is.
+// used returns the positions of nonzero bytes. Most of a preallocated file is zero.
 func used(content []byte) []int {
 	var at []int
 	for i, c := range content {

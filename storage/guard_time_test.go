@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// retimed is a store that returns another AppendedAt than it was given.
+// retimed is a store that returns a different AppendedAt than it was given.
 type retimed struct {
 	logstore.Store
 	change func(time.Time) time.Time

@@ -19,9 +19,9 @@ import (
 // guard, as make certify does.
 const matrixEnv = "KEYVAL_TEST_MATRIX"
 
-// TestRulesInAllModes checks every engine against all rules, unguarded and as users have
-// it. The other modes of the guard know nothing of the engine, except whether its log may
-// have gaps, so they have one of each kind.
+// TestRulesInAllModes checks every engine against all rules, without the guard and with its default
+// mode. The guard's other modes depend only on whether the log may have gaps, so they are tested with
+// one engine of each kind.
 func TestRulesInAllModes(t *testing.T) {
 	t.Run("mem/unguarded", func(t *testing.T) { runVolatile(t, memstore.Open) })
 	t.Run("mem/guarded", func(t *testing.T) { runVolatile(t, guardedMem) })
@@ -55,7 +55,7 @@ func TestRulesOfWrappedStores(t *testing.T) {
 	for _, backend := range []struct {
 		name      string
 		open      logstore.Opener
-		candidate logstore.Opener // in its shadow
+		candidate logstore.Opener // the store in its shadow
 	}{
 		{"bolt", boltstore.Open, set(walstore.Open, "segment=4MiB")}, // it leaves gaps below
 		{"wal", set(walstore.Open, "segment=4MiB"), pebblestore.Open},
@@ -66,7 +66,7 @@ func TestRulesOfWrappedStores(t *testing.T) {
 	}
 }
 
-// runDurable holds a store to the advice too.
+// runDurable also requires a store to follow the advice.
 func runDurable(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	logstoretest.RunWith(t, open, logstoretest.Options{Strict: true})

@@ -36,7 +36,7 @@ func set(open logstore.Opener, arg string) logstore.Opener {
 func guarded(open logstore.Opener) logstore.Opener { return guard.Opener(open, guard.Options{}) }
 
 // Our stores' errors name the directory or the accepted settings.
-func TestRefusalsSayWhere(t *testing.T) {
+func TestOpenErrorsNameDirectoryOrSettings(t *testing.T) {
 	for name, open := range map[string]logstore.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -63,8 +63,8 @@ func TestRefusalsSayWhere(t *testing.T) {
 	}
 }
 
-// TestRules checks every engine, with the default guard, against all rules that need no
-// large log. TestRulesInAllModes has those, other settings and other modes.
+// TestRules checks every engine, with the default guard, against all rules that need no large log.
+// TestRulesInAllModes covers the rest, and other settings and modes.
 func TestRules(t *testing.T) {
 	t.Run("mem", func(t *testing.T) { checkRules(t, guardedMem, true) })
 	for _, tc := range durable {

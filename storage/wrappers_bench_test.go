@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// timed has a stall detector with the timeout that keyval has.
+// timed adds a stall detector with keyval's default timeout.
 func timed(s logstore.Store) logstore.Store {
 	w, _ := stall.Wrap(s, 5*time.Second, nil)
 	return w
@@ -26,7 +26,7 @@ func shadowedBy(open func() (logstore.Store, error), s logstore.Store) logstore.
 	return s
 }
 
-// asInKeyval has the wrappers that a node has by default.
+// asInKeyval adds the wrappers that a node has by default.
 func asInKeyval(open logstore.Opener) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, _, err := wrapped.Open(open, dir, o, wrapped.Options{StallTimeout: 5 * time.Second})
@@ -34,9 +34,9 @@ func asInKeyval(open logstore.Opener) logstore.Opener {
 	}
 }
 
-// BenchmarkWrappedAppend is a synced entry of 256 B with and without the wrappers of
-// a store, on the fastest durable one. A candidate on the same disk syncs beside
-// the primary; one in memory shows what the shadow itself costs.
+// BenchmarkWrappedAppend appends a synced 256 B entry to the fastest durable store, with and without
+// wrappers. A shadow candidate on the same disk syncs alongside the primary. One in memory shows the
+// cost of the shadow itself.
 func BenchmarkWrappedAppend(b *testing.B) {
 	compareAppends(b, []contestant{
 		{"unwrapped", walstore.Open},
@@ -56,7 +56,7 @@ type nothing struct{ logstore.Store }
 
 func (nothing) StoreLog(*raft.Log) error { return nil }
 
-// BenchmarkStallDetector is what a stall detector adds to one call.
+// BenchmarkStallDetector measures the overhead of a stall detector on one call.
 func BenchmarkStallDetector(b *testing.B) {
 	s, entry := timed(nothing{}), new(raft.Log)
 	for b.Loop() {

@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// wrappedBy opens with open and wraps what came of it.
+// wrappedBy opens a store with open, and wraps it.
 func wrappedBy(open logstore.Opener, wrap func(logstore.Store) logstore.Store) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := open(dir, o)
@@ -25,14 +25,13 @@ func wrappedBy(open logstore.Opener, wrap func(logstore.Store) logstore.Store) l
 	}
 }
 
-// withoutFaults opens with open and wraps it in a faulty store that has none to make.
+// withoutFaults opens a store with open, and wraps it in a faulty store with no faults.
 func withoutFaults(open logstore.Opener) logstore.Opener {
 	return wrappedBy(open, func(s logstore.Store) logstore.Store { return faulty.Wrap(s, new(faulty.Script)) })
 }
 
-// inAll opens with open and all wrappers. The candidate is honest, and so must never be
-// found to differ. Rules that have the primary fail end it, or write more than it may be
-// behind.
+// inAll opens a store with open and all wrappers. The candidate is correct, so it must never differ. It
+// may be disabled by rules that make the primary fail, or that write more than its queue holds.
 func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		openCandidate := func() (logstore.Store, error) {
@@ -62,8 +61,8 @@ func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
 	}
 }
 
-// Wrappers preserve all of a store's guarantees. TestRulesOfWrappedStores has them around
-// durable stores.
+// Wrappers preserve all of a store's guarantees. TestRulesOfWrappedStores checks them around durable
+// stores.
 func TestRulesOfWrappers(t *testing.T) {
 	t.Run("all", func(t *testing.T) { checkRules(t, inAll(t, memstore.Open, memstore.Open), true) })
 	t.Run("faulty without faults", func(t *testing.T) { checkRules(t, withoutFaults(memstore.Open), true) })

@@ -9,7 +9,7 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// BenchmarkTransports compares the transports with tcp as it is by default.
+// BenchmarkTransports compares the transports with tcp at its defaults.
 func BenchmarkTransports(b *testing.B) {
 	long := func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.Arg = "inflight=64"

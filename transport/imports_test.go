@@ -8,7 +8,7 @@ import (
 
 const keyval = "github.com/forkbikash/keyval/"
 
-// dependencies returns what the listed packages are built from, they included.
+// dependencies returns the listed packages and their dependencies.
 func dependencies(t *testing.T, args ...string) []string {
 	t.Helper()
 	args = append([]string{"list", "-deps"}, args...)

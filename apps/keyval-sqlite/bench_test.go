@@ -9,7 +9,7 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// BenchmarkStores measures what the store costs beside those that keyval brings.
+// BenchmarkStores compares the SQLite store with the built-in ones.
 func BenchmarkStores(b *testing.B) {
 	logstoretest.BenchCompare(b,
 		logstoretest.Contestant{Name: "wal", Open: walstore.Open},

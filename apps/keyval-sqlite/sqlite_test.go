@@ -12,17 +12,18 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// guarded is the store as the program has it. Strictly guarded, its process ends at the
-// first failed write.
+// guarded opens the store as the program does. With the strict guard, the process exits at the first
+// failed write.
 func guarded(mode guard.Mode) logstore.Opener {
-	end := func(error) { os.Exit(3) } //nolint:revive // the store is opened in a child alone
+	end := func(error) { os.Exit(3) } //nolint:revive // only a child opens the store
 	if mode != guard.Strict {
 		end = nil
 	}
 	return guard.Opener(sqlitestore.Open, guard.Options{Mode: mode, OnFail: end})
 }
 
-// atLength skips what the store's own tests do without the guard, unless all is asked for.
+// atLength skips checks that the store's own tests run without the guard, unless the full matrix is
+// requested.
 func atLength(t *testing.T) {
 	t.Helper()
 	if os.Getenv("KEYVAL_TEST_MATRIX") != "full" {
@@ -40,5 +41,5 @@ func TestCrash(t *testing.T) {
 	logstoretest.Crash(t, guarded(guard.On), logstoretest.AtomicVote, logstoretest.FailStop)
 }
 
-// A guard without a window misses no damage.
+// A strict guard detects all damage.
 func TestCrashDamage(t *testing.T) { logstoretest.CrashDamage(t, guarded(guard.Strict)) }

@@ -29,7 +29,7 @@ func TestWritesAreCounted(t *testing.T) {
 		`leader: [1-9]\d* operations in [1-9]\d* entries`,
 		`follower: [1-9]\d* operations`,
 		`(?m)^[1-9]\d*\.\d+ +\d+\.\d+ +goroutines woken`,
-		`node/\w+\.go:\d+ \S+propose +node/\w+\.go:\d+ `, // an answer wakes who wrote
+		`node/\w+\.go:\d+ \S+propose +node/\w+\.go:\d+ `, // a response wakes the writer
 	} {
 		if !regexp.MustCompile(want).Match(out.Bytes()) {
 			t.Errorf("nothing matches %s in\n%s", want, out.Bytes())

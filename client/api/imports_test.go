@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The client costs its user no dependency.
-func TestImportsStandardLibraryAlone(t *testing.T) {
+// The client adds no dependency to its users' programs.
+func TestImportsOnlyStandardLibrary(t *testing.T) {
 	out, err := exec.Command("go", "list", "-test", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", "../...").CombinedOutput()
 	if err != nil {
 		t.Fatalf("go list: %v\n%s", err, out)

@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// Only who holds something is told, and not who waits or has a key without a lease.
+// Holders lists only holders, and not waiters or keys without a lease.
 func TestHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -41,7 +41,7 @@ func TestHolders(t *testing.T) {
 			{client.Prefix("_locks/"), []string{"ann has a/b, leads: false"}},
 			{client.Prefix("_"), []string{"ann has a/b, leads: false", "cy has a, leads: true"}},
 			{client.Key(ann.Held().Key), []string{"ann has a/b, leads: false"}},
-			{client.Between(ann.Held().Key+"\x00", ""), nil}, // bob's, who waits
+			{client.Between(ann.Held().Key+"\x00", ""), nil}, // the key of bob, who is waiting
 			{client.Between("", "_locks/"), []string{"cy has a, leads: true"}},
 			{client.Prefix("a"), nil},
 			{client.Prefix("_locks/\xff"), nil},

@@ -23,9 +23,8 @@ func acquire(t *testing.T, c *client.Client) *recipes.Lock {
 	return l
 }
 
-// Those who wait hold the lock one after the other, in the order in which they came,
-// and none is disturbed by the others, nor lists them all. Some talk to a node of an
-// older release.
+// Waiters acquire the lock one at a time, in order of arrival. None is woken by unrelated waiters, or
+// lists the whole queue. Some use a node of an older release.
 func TestLockIsPassedOnInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -46,7 +45,7 @@ func TestLockIsPassedOnInOrder(t *testing.T) {
 				if lists := line.lists.Load(); lists > 0 && !older {
 					t.Errorf("client %d listed the whole queue %d times", i, lists)
 				}
-				holders, tokens = append(holders, i), append(tokens, l.Token()) // else a race
+				holders, tokens = append(holders, i), append(tokens, l.Token()) // the lock prevents a data race here
 				time.Sleep(100 * time.Millisecond)
 				if err := l.Release(); err != nil {
 					t.Error(err)
@@ -60,9 +59,8 @@ func TestLockIsPassedOnInOrder(t *testing.T) {
 	})
 }
 
-// A holder that cannot reach the cluster is told before another has the lock, and can
-// write nothing under it afterwards. One that waited and died does not let the next
-// one in too early.
+// A holder that cannot reach the cluster is notified before another client gets the lock, and cannot
+// write under it afterwards. A waiter that died does not let the next one in too early.
 func TestLostLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -115,7 +113,7 @@ func TestLostLock(t *testing.T) {
 	})
 }
 
-// Who waits outlives that the cluster cannot be reached, and is back in the queue.
+// A waiter survives an outage of the cluster, and rejoins the queue.
 func TestWaitingThroughAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -141,7 +139,7 @@ func TestWaitingThroughAnOutage(t *testing.T) {
 	})
 }
 
-func TestGivingUpLeavesNothing(t *testing.T) {
+func TestCanceledAcquireLeavesNoKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
 		first, _ := connect(t, s)
@@ -171,13 +169,13 @@ func TestGivingUpLeavesNothing(t *testing.T) {
 	})
 }
 
-// A holder is notified as soon as its key is deleted, and not before. The next
-// one has the lock from then on, or once the holder has let go.
-func TestLockWhoseKeyIsTaken(t *testing.T) {
+// A holder is notified as soon as its key is deleted, and not before. The next waiter gets the lock
+// then, or once the holder has released it.
+func TestLockIsLostWhenKeyIsDeleted(t *testing.T) {
 	type taking struct {
 		how     string
 		take    func(ctx context.Context, s *fake.Store, c *client.Client, held *recipes.Lock) error
-		blocked bool // until the holder lets go
+		blocked bool // until the holder releases it
 	}
 	takings := []taking{
 		{"the key is deleted", func(ctx context.Context, _ *fake.Store, c *client.Client, held *recipes.Lock) error {
@@ -216,7 +214,7 @@ func TestLockWhoseKeyIsTaken(t *testing.T) {
 					defer cancel()
 					s := fake.New()
 					first, _ := connect(t, s)
-					for range 10 { // so that a new store's revisions are older ones
+					for range 10 { // so that a new store's revisions are lower
 						if _, err := first.Put(ctx, "k", nil); err != nil {
 							t.Fatal(err)
 						}

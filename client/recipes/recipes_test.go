@@ -12,13 +12,13 @@ import (
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
-// line is one client's way to the store, which can be cut.
+// line is one client's connection to the store, which the test can cut.
 type line struct {
 	*fake.Store
 	cut   atomic.Bool
-	older atomic.Bool  // the node is of a release that lists no newest keys
+	older atomic.Bool  // the node's release cannot list the newest keys
 	sent  atomic.Int32 // requests
-	lists atomic.Int32 // those for all keys of a queue
+	lists atomic.Int32 // listings of a whole queue
 }
 
 func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -42,7 +42,7 @@ func token(user uint64, kind pb.Token_Kind) *pb.Command {
 	return command.AddToken(&pb.Token{User: user, Kind: kind, SecretHash: []byte("hash")})
 }
 
-// base has root, who is user 1, anna, who is 2, and a token of each.
+// base has the users root (1) and anna (2), and a token for each.
 func base(t testing.TB) *Rules {
 	return changed(t,
 		command.AddUser(&pb.User{Name: "root", Roles: []string{Root}}), command.AddUser(&pb.User{Name: "anna", Password: "old"}),
@@ -192,7 +192,7 @@ func TestRanges(t *testing.T) {
 		if to != "" && to <= from {
 			return
 		}
-		// Between two bounds nothing changes, so one key of each piece tells.
+		// Access is constant between two bounds, so one key per interval is enough.
 		all := true
 		for _, key := range []string{"", "a", "a\x00", "ab", "b", "c", "c\xff", "d", "z"} {
 			all = all && (key < from || to != "" && key >= to || reads(key))

@@ -76,7 +76,7 @@ func entryOf(t rapid.TB, commands ...*pb.Command) []byte {
 	return entry
 }
 
-// protobufEntry is the entry as protobuf alone encodes it, which old logs have.
+// protobufEntry encodes the entry with protobuf alone, as in old logs.
 func protobufEntry(t testing.TB, commands ...*pb.Command) []byte {
 	t.Helper()
 	b, err := proto.MarshalOptions{}.MarshalAppend([]byte{Version}, &pb.Entry{Commands: commands})
@@ -112,7 +112,7 @@ func TestEveryOperationIsTested(t *testing.T) {
 	}
 }
 
-func TestDecodeGivesBackWhatWasWritten(t *testing.T) {
+func TestDecodeRoundTrip(t *testing.T) {
 	want := everyCommand()
 	var d Decoder
 	for _, entry := range [][]byte{entryOf(t, want...), protobufEntry(t, want...), entryOf(t, want[2:]...)} {
@@ -157,7 +157,7 @@ func TestDecodeReadsEveryVersion(t *testing.T) {
 }
 
 // The generator fills every field of the schema, so new fields are tested automatically.
-func TestDecodeGivesBackEveryField(t *testing.T) {
+func TestDecodeRoundTripsEveryField(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := make([]*pb.Command, rapid.IntRange(0, 4).Draw(t, "commands"))
 		entry := []byte{Version}
@@ -261,7 +261,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// Members of older releases could not apply what they do not know.
+// Members of older releases cannot apply commands that they do not know.
 func TestNewCommandsWaitForTheCluster(t *testing.T) {
 	for since, all := range map[byte][]*pb.Command{
 		3: {
@@ -319,7 +319,7 @@ func TestFieldsOfVersion5AreLeftOut(t *testing.T) {
 	}
 }
 
-// A field of the future, put into every message of every operation in turn.
+// An unknown field is put into every message of every operation in turn.
 func TestDecodeRefusesUnknownFieldsAnywhere(t *testing.T) {
 	future := protowire.AppendVarint(protowire.AppendTag(nil, 1000, protowire.VarintType), 1)
 	messages := 0
@@ -410,7 +410,7 @@ func TestPlainTransactionsAllocateNothing(t *testing.T) {
 	large.GetTxn().LargeAnswer = true
 	want := []*pb.Command{As(large, 7), Write(Put([]byte("c"), nil)), Txn(nil, []*pb.Operation{Do(Put([]byte("d"), nil))}, nil), Txn(nil, nil, nil)}
 	var d Decoder
-	for first := range want { // the decoder's memory changes its role
+	for first := range want { // the decoder reuses its memory for other fields
 		entry := entryOf(t, want[first:]...)
 		var got []*pb.Command
 		if n := testing.AllocsPerRun(2, func() { got, _ = d.Decode(entry) }); n != 0 {

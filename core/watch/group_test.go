@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/feedtest"
 )
 
-// groupReader follows the watches of a group, and keeps what each has read.
+// groupReader follows the watches of a group, and records what each has read.
 type groupReader struct {
 	*Group
 	limit int
@@ -150,7 +150,7 @@ func TestStuckGroupHoldsNothing(t *testing.T) {
 		defer waiting.leave()
 		defer busy.leave()
 		n.Put(t, "k")
-		held, _ := stuck.CatchUp() // and is not read
+		held, _ := stuck.CatchUp() // and never read
 		for range 100 {
 			n.Put(t, "k")
 			due, _ := busy.CatchUp()
@@ -177,7 +177,7 @@ func TestStuckGroupHoldsNothing(t *testing.T) {
 type load struct {
 	mu             sync.Mutex
 	now, most, all int
-	busy           time.Duration // while there was any
+	busy           time.Duration // time with any delivery in flight
 	since          time.Time
 }
 
@@ -210,7 +210,7 @@ func (d loadDelivery) Quiet(uint64) (bool, error) { return true, nil }
 
 // However many watches there are, few deliver at a time, and during writes the node gets at least
 // as much time for other work. A slow client delays no other.
-func TestWritesPassDeliveries(t *testing.T) {
+func TestDeliveriesDoNotStarveWrites(t *testing.T) {
 	for _, slow := range []int{0, 3} {
 		t.Run(fmt.Sprint("slow=", slow), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

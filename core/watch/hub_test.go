@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/feedtest"
 )
 
-// collector takes what a watch delivers until the last revision.
+// collector collects a watch's events up to the last revision.
 type collector struct {
 	*Watch
 	got   []fsm.Event

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// dial connects to a pod by its name, or to any that is ready by that of a service.
+// dial connects to a pod by its name, or to any ready pod by a service's name.
 func (c *cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -45,7 +45,7 @@ func (c *cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return nil, fmt.Errorf("no service has %s", addr)
 }
 
-// hostOf is the name that a pod has from the StatefulSet's service.
+// hostOf returns the name that the StatefulSet's service gives a pod.
 func (c *cluster) hostOf(p *pod) string {
 	return p.name + "." + c.m.set.Spec.ServiceName + "." + namespace + ".svc"
 }
@@ -66,7 +66,7 @@ func (c *cluster) ask(method, host, path, body string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	answer, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, answer)
@@ -74,7 +74,7 @@ func (c *cluster) ask(method, host, path, body string) (string, error) {
 	return string(answer), err
 }
 
-// members waits until all pods vote, and no others, and returns the cluster's id.
+// members waits until exactly the pods are voters, and returns the cluster's ID.
 func (c *cluster) members() string {
 	c.t.Helper()
 	var want []string

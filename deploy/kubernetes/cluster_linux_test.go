@@ -18,29 +18,29 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// patience bounds every wait. Nothing comes near it unless it hangs.
+// patience bounds every wait. Only a hang comes near it.
 const patience = 2 * time.Minute
 
-// A cluster is what Kubernetes makes of the manifests, on one machine.
+// A cluster simulates on one machine what Kubernetes does with the manifests.
 type cluster struct {
 	t       *testing.T
 	m       *manifests
 	binary  string
-	dir     string // with the volumes
+	dir     string // holds the volumes
 	secrets map[string]map[string]string
-	net     *sandbox // the pods' network, where the clients live too
+	net     *sandbox // the pods' network, which the clients share
 	names   names
 	cables  int
-	hosts   byte // the last address that was given
+	hosts   byte // the last address assigned
 	http    *http.Client
 	scheme  string
-	token   string // what clients show; empty for none
+	token   string // the clients' token; empty for none
 
 	mu   sync.Mutex
 	pods []*pod // by ordinal
 }
 
-// newCluster returns one without pods.
+// newCluster returns a cluster without pods.
 func newCluster(t *testing.T, m *manifests) *cluster {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -72,7 +72,7 @@ var image struct {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	_ = os.RemoveAll(image.dir) // it is the system's temporary directory
+	_ = os.RemoveAll(image.dir) // best effort
 	os.Exit(code)
 }
 
@@ -86,7 +86,7 @@ func build(t *testing.T) string {
 			return
 		}
 		image.binary = filepath.Join(image.dir, "keyval")
-		// As the image has it: without a C library.
+		// As in the image: without a C library.
 		cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", image.binary, "./apps/keyval")
 		cmd.Dir, cmd.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -107,7 +107,7 @@ func (c *cluster) end() {
 	c.net.close()
 }
 
-// remove ends a pod and its network at once.
+// remove immediately removes a pod and its network.
 func (c *cluster) remove(p *pod) {
 	p.remove()
 	if why := p.failed.Load(); why != nil {
@@ -119,13 +119,13 @@ func (c *cluster) remove(p *pod) {
 	}
 }
 
-// newHost is an address that no pod had before.
+// newHost returns an address that no pod has had.
 func (c *cluster) newHost() byte {
 	c.hosts++
 	return 10 + c.hosts
 }
 
-// start makes the pod of an ordinal, at an address of the pods' network.
+// start creates the pod with an ordinal, at an address of the pods' network.
 func (c *cluster) start(ordinal int, host byte) *pod {
 	c.t.Helper()
 	p := &pod{name: fmt.Sprintf("%s-%d", c.m.set.Name, ordinal), ip: net.IPv4(10, 244, 0, host), spec: c.m.set.Spec.Template.Spec}
@@ -156,7 +156,7 @@ func (c *cluster) start(ordinal int, host byte) *pod {
 	return p
 }
 
-// prepare makes all that the container of a pod finds.
+// prepare creates the environment of a pod's container.
 func (c *cluster) prepare(p *pod, volumes map[string]string) (err error) {
 	if p.env, err = environment(p.container(), map[string]string{"metadata.name": p.name, "metadata.namespace": namespace}); err != nil {
 		return err
@@ -173,7 +173,7 @@ func (c *cluster) prepare(p *pod, volumes map[string]string) (err error) {
 	return err
 }
 
-// connect gives a pod its cable and its DNS.
+// connect sets up a pod's network interface and DNS.
 func (c *cluster) connect(p *pod) error {
 	c.cables++
 	cable := fmt.Sprint("pod", c.cables)
@@ -186,13 +186,13 @@ func (c *cluster) connect(p *pod) error {
 			c.t.Error(err)
 		}
 	}
-	// An address that another pod had is found at once, as in a network that routes.
+	// An address that another pod had is reachable immediately, as in a routed network.
 	mac := net.HardwareAddr{2, 0, 10, 244, 0, p.ip.To4()[3]}
 	if err := p.box.ip("link set lo up", "link set eth0 address "+mac.String(), "addr add "+p.ip.String()+"/16 dev eth0", "link set eth0 up"); err != nil {
 		return err
 	}
 	if err := p.box.do(func() error {
-		// Who connects to an address that is gone learns of it soon, as from a router.
+		// A connection to an address that is gone fails quickly, as behind a router.
 		for name, value := range map[string]string{"delay_first_probe_time": "0", "ucast_solicit": "1", "mcast_solicit": "1", "retrans_time_ms": "100"} {
 			if err := os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/"+name, []byte(value), 0); err != nil {
 				return err
@@ -208,7 +208,7 @@ func (c *cluster) connect(p *pod) error {
 	return nil
 }
 
-// volumes are the directories that a pod's volumes stand for.
+// volumes returns the directories behind a pod's volumes.
 func (c *cluster) volumes(name string, pod corev1.PodSpec) (map[string]string, error) {
 	group := int(*pod.SecurityContext.FSGroup)
 	all := map[string]string{}
@@ -219,7 +219,7 @@ func (c *cluster) volumes(name string, pod corev1.PodSpec) (map[string]string, e
 			if _, err := os.Stat(dir); err == nil {
 				continue
 			}
-			// As a new disk is.
+			// Like a new disk.
 			if err := errors.Join(os.MkdirAll(dir, 0o755), os.Mkdir(filepath.Join(dir, "lost+found"), 0o700), share(dir, group)); err != nil {
 				return nil, err
 			}
@@ -240,7 +240,7 @@ func (c *cluster) volumes(name string, pod corev1.PodSpec) (map[string]string, e
 	return all, nil
 }
 
-// volume is the directory of a claim.
+// volume returns the directory of a claim.
 func (c *cluster) volume(claim string) string { return filepath.Join(c.dir, "volumes", claim) }
 
 // share gives a directory to a pod's group, as fsGroup does.
@@ -263,14 +263,14 @@ func (c *cluster) fill(dir string, from *corev1.SecretVolumeSource, group int) e
 	return nil
 }
 
-// running are the pods in the order of their ordinals.
+// running returns the pods in the order of their ordinals.
 func (c *cluster) running() []*pod {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.pods)
 }
 
-// awaitReady waits until pods are ready for as long as the StatefulSet wants it.
+// awaitReady waits until the pods have been ready for as long as the StatefulSet requires.
 func (c *cluster) awaitReady(pods ...*pod) {
 	c.t.Helper()
 	for _, p := range pods {
@@ -285,7 +285,7 @@ func (c *cluster) awaitReady(pods ...*pod) {
 			default:
 			}
 			if time.Since(begun) > patience {
-				_, why := c.ask(http.MethodGet, c.hostOf(p), "/readyz", "") // the probe is told only yes or no
+				_, why := c.ask(http.MethodGet, c.hostOf(p), "/readyz", "") // the probe gets no details
 				c.t.Fatalf("%s is not ready after %v: %v", p.name, patience, why)
 			}
 		}

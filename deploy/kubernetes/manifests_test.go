@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// manifests are what kubectl apply -k makes of a directory.
+// manifests are the objects that kubectl apply -k creates from a directory.
 type manifests struct {
 	set      appsv1.StatefulSet
 	services []*corev1.Service
@@ -29,7 +29,7 @@ type manifests struct {
 	backups  corev1.PersistentVolumeClaim
 }
 
-// read refuses every field that the API does not have.
+// read rejects fields that the API does not have.
 func read(t *testing.T, dir string) *manifests {
 	t.Helper()
 	all, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
@@ -73,8 +73,8 @@ func (m *manifests) place(what string) any {
 	return nil
 }
 
-// What names something else names what is there: the API takes it either way.
-func TestManifestsFitTogether(t *testing.T) {
+// Every reference between objects resolves. The API itself does not check that.
+func TestManifestReferencesResolve(t *testing.T) {
 	for _, dir := range []string{"open", "secured", "testdata/metrics"} {
 		t.Run(dir, func(t *testing.T) {
 			m := read(t, dir)
@@ -121,7 +121,7 @@ func TestManifestsFitTogether(t *testing.T) {
 	}
 }
 
-// What cannot be seen when a node is played.
+// This checks the settings that the simulated pods do not enforce.
 func TestNodesHaveNoPrivileges(t *testing.T) {
 	for _, dir := range []string{"open", "secured"} {
 		pod := read(t, dir).set.Spec.Template.Spec

@@ -15,20 +15,20 @@ const (
 	namespace = "default"
 	domain    = namespace + ".svc.cluster.local."
 
-	// nameDelay is how long the old address of a name is still told. Kubernetes takes up to
-	// half a minute.
+	// nameDelay is how long DNS still returns a name's old address. Kubernetes takes up to half a
+	// minute.
 	nameDelay = 500 * time.Millisecond
 
 	resolvConf = "nameserver 127.0.0.1\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n"
 )
 
-// names is the DNS of the cluster. It listens at the loopback address of each pod.
+// names is the cluster's DNS server. It listens on each pod's loopback address.
 type names struct {
 	mu    sync.Mutex
 	hosts map[string]net.IP
 }
 
-// set has a name below [domain] lead to an address, or to none, after a while.
+// set points a name below [domain] to an address, or to none, after a delay.
 func (n *names) set(name string, ip net.IP) {
 	time.AfterFunc(nameDelay, func() { n.put(name, ip) })
 }
@@ -47,7 +47,7 @@ func (n *names) serve(c net.PacketConn) {
 			return
 		}
 		if answer := n.answer(b[:size]); answer != nil {
-			_, _ = c.WriteTo(answer, from) // who asked asks again
+			_, _ = c.WriteTo(answer, from) // the client retries
 		}
 	}
 }

@@ -19,13 +19,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// A reader does what docs/kubernetes.md says, with a kubectl that knows no more than that.
+// A reader follows docs/kubernetes.md, with a kubectl that implements only what the page needs.
 type reader struct {
 	c      *cluster
 	dir    string // where the files are
 	backup batchv1.CronJob
-	doomed []string // claims that go when their pods do
-	said   string   // by the last command
+	doomed []string // claims to delete with their pods
+	said   string   // output of the last command
 }
 
 // follow runs the commands below a heading.
@@ -137,7 +137,7 @@ func (r *reader) deleteUnused() error {
 	return err
 }
 
-// scale starts pods, or ends the last ones.
+// scale starts pods, or stops the last ones.
 func (c *cluster) scale(replicas int) error {
 	for i := len(c.running()); i < replicas; i++ {
 		c.start(i, c.newHost())
@@ -154,7 +154,7 @@ func (c *cluster) scale(replicas int) error {
 	return nil
 }
 
-// runJob runs the containers of a job to their end.
+// runJob runs the containers of a job to completion.
 func (c *cluster) runJob(name string, job corev1.PodSpec) error {
 	volumes, err := c.volumes(name, job)
 	if err != nil {
@@ -176,7 +176,7 @@ func (c *cluster) runJob(name string, job corev1.PodSpec) error {
 	return nil
 }
 
-// checkBackups sees that the job's backup is whole, and that the newest are kept.
+// checkBackups checks that the job's backup is complete, and that the newest ones are kept.
 func (r *reader) checkBackups() {
 	t := r.c.t
 	t.Helper()

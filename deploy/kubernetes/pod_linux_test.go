@@ -23,17 +23,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// speed is how much faster the times of the manifests pass here.
+// speed is the factor by which the manifests' durations are shortened.
 const speed = 10
 
 const (
 	imageName = "keyval"
-	// program is where the image has keyval.
+	// program is the path of keyval in the image.
 	program = "/usr/bin/keyval"
 )
 
-// A pod is one run of a node, as a kubelet has it: the image, which is nothing but the
-// program, with volumes, user, variables and probes as the manifest says.
+// A pod is one run of a node, as a kubelet would start it: the image, which contains only the program,
+// with the volumes, user, variables and probes of the manifest.
 type pod struct {
 	name  string
 	ip    net.IP
@@ -51,11 +51,11 @@ type pod struct {
 	said    output
 	exited  chan struct{}
 
-	ready   atomic.Pointer[time.Time] // since when its probe says so; nil if it does not
+	ready   atomic.Pointer[time.Time] // when its probe began to pass; nil if it fails
 	leaving atomic.Bool               // the services no longer route clients here
 	failed  atomic.Pointer[string]    // why Kubernetes would restart it
 	probing sync.WaitGroup
-	stop    context.CancelFunc // of the probes
+	stop    context.CancelFunc // stops the probes
 }
 
 func (p *pod) container() *corev1.Container { return &p.spec.Containers[0] }
@@ -80,8 +80,7 @@ func (o *output) String() string {
 
 var reference = regexp.MustCompile(`\$\((\w+)\)`)
 
-// environment is what a container's processes find there. A variable may refer to those
-// before it.
+// environment returns a container's environment. A variable may refer to earlier ones.
 func environment(c *corev1.Container, fields map[string]string) ([]string, error) {
 	values := map[string]string{}
 	env := []string{"PATH=/usr/bin"} // of the image
@@ -103,7 +102,7 @@ func environment(c *corev1.Container, fields map[string]string) ([]string, error
 	return env, err
 }
 
-// arguments are what the container is started with. They may refer to its variables.
+// arguments returns the container's arguments, which may refer to its variables.
 func (p *pod) arguments() []string {
 	all := slices.Clone(p.container().Command)
 	if all == nil {
@@ -119,7 +118,7 @@ func (p *pod) arguments() []string {
 	return all
 }
 
-// mount makes the file system. It is called on the sandbox's thread, whose mounts are its own.
+// mount creates the file system. It runs on the sandbox's thread, which has its own mount namespace.
 func (p *pod) mount(binary string, volumes map[string]string) error {
 	if err := errors.Join(os.MkdirAll(p.root, 0o755), unix.Mount("pod", p.root, "tmpfs", 0, "mode=755")); err != nil {
 		return err
@@ -144,7 +143,7 @@ func (p *pod) mount(binary string, volumes map[string]string) error {
 		return err
 	}
 	image := func() error { return bind(binary, program, unix.MS_RDONLY) }
-	if p.container().Image != imageName { // of small tools, for which this machine's do
+	if p.container().Image != imageName { // an image of small tools, for which the host's will do
 		image = func() (err error) {
 			for _, dir := range []string{"/bin", "/usr", "/lib", "/lib64"} {
 				if _, gone := os.Stat(dir); gone == nil {
@@ -175,7 +174,7 @@ func (p *pod) mount(binary string, volumes map[string]string) error {
 	return err
 }
 
-// command is one that runs in the container.
+// command returns a command that runs in the container.
 func (p *pod) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	if p.container().Image == imageName && args[0] != filepath.Base(program) {
 		return nil, fmt.Errorf("the image has no %s", args[0])
@@ -219,7 +218,7 @@ func (p *pod) run() error {
 	}
 	p.exited = make(chan struct{})
 	go func() {
-		_ = p.process.Wait() // ProcessState has it
+		_ = p.process.Wait() // ProcessState has the result
 		close(p.exited)
 	}()
 	ctx, stop := context.WithCancel(context.Background())
@@ -237,14 +236,14 @@ func (p *pod) ended() bool {
 	}
 }
 
-// terminate is what happens to the container of a pod that is deleted.
+// terminate stops the container of a deleted pod.
 func (p *pod) terminate() error {
 	// The proxies that route clients here learn of it only once the container is stopping.
 	time.AfterFunc(time.Second/speed, func() { p.leaving.Store(true) })
 	if l := p.container().Lifecycle; l != nil && l.PreStop != nil {
 		time.Sleep(time.Duration(l.PreStop.Sleep.Seconds) * time.Second / speed)
 	}
-	if err := p.process.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) { // a removed node ends by itself
+	if err := p.process.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) { // a removed node exits by itself
 		return err
 	}
 	select {
@@ -253,17 +252,17 @@ func (p *pod) terminate() error {
 		return errors.New("it does not end within its grace period")
 	}
 	if code := p.process.ProcessState.ExitCode(); code != 0 {
-		return fmt.Errorf("it ended with %d", code)
+		return fmt.Errorf("it exited with %d", code)
 	}
-	time.Sleep(time.Second / speed) // the network goes after the processes, whose last packets arrive
+	time.Sleep(time.Second / speed) // let the processes' last packets arrive before the network is removed
 	return nil
 }
 
-// remove ends what is left of the pod, with its network.
+// remove removes the rest of the pod, including its network.
 func (p *pod) remove() {
 	p.leaving.Store(true)
 	if p.stop != nil {
-		_ = p.process.Process.Kill() // it may have ended
+		_ = p.process.Process.Kill() // it may have exited
 		<-p.exited
 		p.stop()
 		p.probing.Wait()

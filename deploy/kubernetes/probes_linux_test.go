@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// watch is what a kubelet does with the probes.
+// watch runs the probes as a kubelet does.
 func (p *pod) watch(ctx context.Context) {
 	c := p.container()
 	restart := func(why string, bad error) {
@@ -43,10 +43,10 @@ func (p *pod) watch(ctx context.Context) {
 	})
 }
 
-// probe asks until tell says that it is done, which hears when enough answers in a row were
-// good, or bad, and then what the last one was. The command itself limits how long the node may
-// take: on a busy machine it may need more than timeoutSeconds just to start. It pauses for as
-// long as it took, or the probes alone would keep such a machine busy.
+// probe runs a probe until tell returns that it is done. It calls tell with the last result whenever
+// enough consecutive probes have passed or failed. The command itself limits how long the node may
+// take, because on a busy machine it may need more than timeoutSeconds just to start. After each probe
+// it pauses for as long as that took, so that probes alone do not saturate such a machine.
 func (p *pod) probe(ctx context.Context, what *corev1.Probe, tell func(bad error) (done bool)) {
 	good, bad := int32(0), int32(0)
 	for {

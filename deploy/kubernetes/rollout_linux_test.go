@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// The nodes of the StatefulSet stay one cluster, and lose nothing that a client was told
-// to be written, whatever Kubernetes does with them. Then they are secured.
+// The nodes of the StatefulSet remain one cluster and lose no acknowledged write, whatever Kubernetes
+// does with them. Then they are secured.
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, read(t, "open"))
@@ -47,7 +47,7 @@ func TestOpenCluster(t *testing.T) {
 	}
 }
 
-// docs/kubernetes.md does what it says.
+// The commands in docs/kubernetes.md work as described.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, read(t, "testdata/metrics"))
@@ -79,7 +79,7 @@ func (c *cluster) checkMetrics() {
 			c.t.Fatal(err)
 		}
 		metrics, err := io.ReadAll(resp.Body)
-		_ = resp.Body.Close() // it was only read
+		_ = resp.Body.Close() // read-only
 		if err == nil && strings.Contains(string(metrics), "keyval_has_leader 1") {
 			return
 		}
@@ -89,14 +89,14 @@ func (c *cluster) checkMetrics() {
 	}
 }
 
-// apply is what Kubernetes does with new manifests.
+// apply handles new manifests as Kubernetes does.
 func (c *cluster) apply() {
 	c.t.Helper()
 	if len(c.running()) > 0 {
 		c.update()
 		return
 	}
-	for i := range int(*c.m.set.Spec.Replicas) { // at once, as podManagementPolicy has it
+	for i := range int(*c.m.set.Spec.Replicas) { // in parallel, as podManagementPolicy specifies
 		c.start(i, c.newHost())
 	}
 	c.awaitReady(c.running()...)
@@ -110,7 +110,7 @@ func (c *cluster) update() {
 	}
 }
 
-// replace deletes a pod, and its volume if that is wanted, and makes another.
+// replace deletes a pod, and optionally its volume, and creates another.
 func (c *cluster) replace(ordinal int, host byte, lost bool) {
 	c.t.Helper()
 	p := c.running()[ordinal]
@@ -124,7 +124,7 @@ func (c *cluster) replace(ordinal int, host byte, lost bool) {
 	c.awaitReady(c.start(ordinal, host))
 }
 
-// scatter kills all pods. Each comes back where another was, and one has lost its volume.
+// scatter kills all pods. Each restarts at another's address, and one has lost its volume.
 func (c *cluster) scatter() {
 	c.t.Helper()
 	before := c.running()
@@ -148,8 +148,8 @@ func (c *cluster) empty(p *pod) {
 	}
 }
 
-// trust has the test's clients log in, and check, as curl does, that a node's certificate
-// names the service.
+// trust makes the test's clients log in, and verify that a node's certificate names the service, as
+// curl does.
 func (c *cluster) trust() {
 	c.t.Helper()
 	first := c.running()[0]
@@ -169,15 +169,15 @@ func (c *cluster) trust() {
 	c.http.Transport = &http.Transport{DialContext: c.dial, TLSClientConfig: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12}}
 }
 
-// A writer writes one key after the other through the service. What fails is sent again.
+// A writer writes a sequence of keys through the service, and retries failed writes.
 type writer struct {
 	c       *cluster
-	cluster string // its id
+	cluster string // the cluster's ID
 	end     context.CancelFunc
 	running sync.WaitGroup
 
 	mu      sync.Mutex
-	keys    []string // that were acknowledged
+	keys    []string // acknowledged keys
 	again   int
 	longest time.Duration
 }
@@ -190,7 +190,7 @@ func (c *cluster) startWriting() *writer {
 		w.running.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				w.write(ctx, fmt.Sprintf("written/%d/%d", client, i))
-				time.Sleep(5 * time.Millisecond) // what is left of the machine is the nodes'
+				time.Sleep(5 * time.Millisecond) // leave CPU for the nodes
 			}
 		})
 	}
@@ -220,7 +220,7 @@ func (w *writer) acked() []string {
 	return slices.Clone(w.keys)
 }
 
-// awaitSame waits until clients can write to the cluster that there was before.
+// awaitSame waits until clients can write to the same cluster as before.
 func (w *writer) awaitSame(after string) {
 	w.c.t.Helper()
 	for begun, had := time.Now(), len(w.acked()); len(w.acked()) < had+10; time.Sleep(10 * time.Millisecond) {
@@ -236,7 +236,7 @@ func (w *writer) awaitSame(after string) {
 	w.c.t.Logf("%s: %d writes until now, %d had to be sent again, the longest took %v", after, len(w.keys), w.again, w.longest)
 }
 
-// check ends the writer, and sees that each node has all that was acknowledged.
+// check stops the writer, and verifies that each node has all acknowledged writes.
 func (w *writer) check() {
 	w.c.t.Helper()
 	acked := w.stop()
@@ -256,7 +256,7 @@ func (w *writer) stop() []string {
 	return w.acked()
 }
 
-// keys are all that a node has.
+// keys returns all keys of a node.
 func (c *cluster) keys(host string) map[string]bool {
 	c.t.Helper()
 	all := map[string]bool{}
@@ -273,7 +273,7 @@ func (c *cluster) keys(host string) map[string]bool {
 			if time.Since(begun) > patience {
 				c.t.Fatal(err)
 			}
-			time.Sleep(50 * time.Millisecond) // there may be no leader for a moment
+			time.Sleep(50 * time.Millisecond) // there may briefly be no leader
 			continue
 		}
 		for _, i := range page.Items {

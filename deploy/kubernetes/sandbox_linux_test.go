@@ -16,18 +16,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A sandbox is a thread with a network and mounts of its own. What is started on it has
-// them too, and is killed when it ends; then the kernel removes them.
+// A sandbox is a thread with its own network and mount namespaces. Processes started on it share them,
+// and are killed when it ends. The kernel then removes the namespaces.
 type sandbox struct {
 	calls chan func()
-	net   string // where other processes find its network
+	net   string // the path of its network namespace
 }
 
 func newSandbox() (*sandbox, error) {
 	s := &sandbox{calls: make(chan func())}
 	ready := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good: nothing else may run here
+		runtime.LockOSThread() // never unlocked, so nothing else runs on this thread
 		s.net = fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), unix.Gettid())
 		err := unix.Unshare(unix.CLONE_NEWNET | unix.CLONE_NEWNS)
 		if err == nil {
@@ -47,7 +47,7 @@ func newSandbox() (*sandbox, error) {
 
 func (s *sandbox) close() { close(s.calls) }
 
-// do calls f on the thread. What it opens there stays there.
+// do calls f on the thread. Sockets that f opens belong to the sandbox.
 func (s *sandbox) do(f func() error) error {
 	done := make(chan error)
 	s.calls <- func() { done <- f() }
@@ -66,8 +66,8 @@ func (s *sandbox) ip(commands ...string) error {
 	})
 }
 
-// control is for a [net.Dialer] that connects from within: it puts a socket from there in
-// the place of the one that was made outside.
+// control lets a [net.Dialer] connect from inside the sandbox. It replaces the dialer's socket with one
+// that was created there.
 func (s *sandbox) control(_, _ string, conn syscall.RawConn) error {
 	var err error
 	outer := conn.Control(func(fd uintptr) {
@@ -76,7 +76,7 @@ func (s *sandbox) control(_, _ string, conn syscall.RawConn) error {
 			if err != nil {
 				return err
 			}
-			defer unix.Close(inside) //nolint:errcheck // the other descriptor stays
+			defer unix.Close(inside) //nolint:errcheck // the duplicate stays open
 			return unix.Dup3(inside, int(fd), unix.O_CLOEXEC)
 		})
 	})
@@ -86,7 +86,7 @@ func (s *sandbox) control(_, _ string, conn syscall.RawConn) error {
 	return err
 }
 
-// An address can be given to another pod as soon as the one that had it is removed.
+// A pod's address can be reused as soon as the pod is removed.
 func TestRemovedPodHasNoNetwork(t *testing.T) {
 	c := newCluster(t, read(t, "open"))
 	c.start(0, c.newHost())

@@ -83,7 +83,7 @@ func TestStacks(t *testing.T) {
 	}
 }
 
-func (s stack) run(t *testing.T) { //nolint:thelper // it is the test
+func (s stack) run(t *testing.T) { //nolint:thelper // this is the test itself
 	c := newCluster(t, s)
 	c.write()
 	for _, m := range c.members {

@@ -46,10 +46,10 @@ func stores() []Store {
 	}
 }
 
-// The children are this program started again, and come to Scorecard at once.
+// Child processes re-execute this program, and must reach Scorecard immediately.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEYVAL_CRASH_CHILD") != "" {
-		_, err := logstoretest.Scorecard(stores(), logstoretest.ScorecardOptions{}) // which serves and does not return
+		_, err := logstoretest.Scorecard(stores(), logstoretest.ScorecardOptions{}) // in a child, it serves and does not return
 		panic(err)
 	}
 	os.Exit(m.Run())

@@ -30,7 +30,7 @@ func TestCrashLegal(t *testing.T) {
 	for _, tc := range []struct {
 		name               string
 		before, after, got *crashState
-		says               string // "" if it may
+		says               string // "" if the state is legal
 	}{
 		{"nothing happened", crashLog(one), crashLog(one, two, three), crashLog(one), ""},
 		{"appended in part", crashLog(one), crashLog(one, two, three), crashLog(one, two), ""},

@@ -102,7 +102,7 @@ func TestCrashCauseOfPanic(t *testing.T) {
 	}
 }
 
-// crashMistake is what is wrong with a diary.
+// crashMistake is a bug that a diary can have.
 type crashMistake string
 
 const (
@@ -122,9 +122,8 @@ const (
 	exitsClean        crashMistake = "ends the process as if all was well when a write fails"
 )
 
-// diary is a log store that writes down what it is asked to do: one file of
-// records, each with its length and checksum, read from the beginning when it
-// is opened.
+// diary is a log store that records each call in one file. Each record has its length and checksum, and
+// the file is replayed when the store is opened.
 type diary struct {
 	mistake crashMistake
 
@@ -133,7 +132,7 @@ type diary struct {
 	end   int64
 	logs  map[uint64]*raft.Log
 	keys  map[string][]byte
-	term  []byte // of a vote whose candidate has not come yet
+	term  []byte // of a vote whose candidate has not been set yet
 	wrong error  // the first error of a write
 	loose bool
 }
@@ -229,7 +228,7 @@ func (d *diary) add(r diaryRecord) error {
 	}
 	if d.wrong = d.append(r); d.wrong != nil {
 		if d.mistake == exitsClean {
-			os.Exit(0) //nolint:revive,gocritic // the mistake
+			os.Exit(0) //nolint:revive,gocritic // the deliberate bug
 		}
 		return d.wrong
 	}

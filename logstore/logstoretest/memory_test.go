@@ -14,7 +14,7 @@ import (
 // memory is a correct log store that is never closed.
 type memory struct {
 	mu      sync.RWMutex
-	log     []*raft.Log // by index, none twice
+	log     []*raft.Log // sorted by index, without duplicates
 	values  map[string][]byte
 	numbers map[string]uint64
 }

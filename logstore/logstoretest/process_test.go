@@ -15,7 +15,7 @@ import (
 
 // A store that exits, loops or blocks fails only the current rule, and the one-line
 // summary says what happened and where.
-func TestRuleCostsOnlyItself(t *testing.T) {
+func TestCrashFailsOnlyCurrentRule(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do   func()
 		says string
@@ -27,7 +27,7 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 		}, "panic: a bug"},
 		"loops":      {loopForEver, "no response within 300ms"},
 		"waits":      {func() { select {} }, "no response within 300ms"},
-		"ends":       {func() { os.Exit(0) }, "unexpectedly with code 0"}, //nolint:revive // the mistake
+		"ends":       {func() { os.Exit(0) }, "unexpectedly with code 0"}, //nolint:revive // the deliberate bug
 		"is killed":  {func() { dieOf(syscall.SIGKILL) }, "killed"},
 		"is healthy": {func() {}, ""},
 	} {
@@ -73,7 +73,7 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 }
 
 // A busy machine is not blamed on the store.
-func TestHeldUp(t *testing.T) {
+func TestBusyMachineIsNotBlamedOnStore(t *testing.T) {
 	for did, want := range map[effort]bool{
 		{}:                      false,
 		{worked: time.Second}:   false,
@@ -105,5 +105,5 @@ func TestScorecardThatIsNotReached(t *testing.T) {
 
 func dieOf(s syscall.Signal) {
 	_ = syscall.Kill(os.Getpid(), s)
-	select {} // it comes in a moment
+	select {} // the signal arrives shortly
 }

@@ -67,7 +67,7 @@ func TestEachRuleCatchesItsWrongStore(t *testing.T) {
 	}
 }
 
-func TestHonestStores(t *testing.T) {
+func TestCorrectStoresPass(t *testing.T) {
 	for name, honest := range map[string]wrong{
 		"with gaps":       func(sh *shelf) logstore.Opener { return sh.open },
 		"contiguous":      around(func(s *session) logstore.Store { return contiguous{s} }),
@@ -77,7 +77,7 @@ func TestHonestStores(t *testing.T) {
 	}
 }
 
-// A store that forgets must not pass for durable.
+// A store that loses its data must not pass as durable.
 func TestVolatileStoreIsCaught(t *testing.T) {
 	forgets := opening(func(_ *shelf, dir string, o logstore.Options) (logstore.Store, error) { return newShelf().open(dir, o) })
 	t.Run("as volatile", func(t *testing.T) { RunVolatile(t, forgets(nil)) })
@@ -86,8 +86,8 @@ func TestVolatileStoreIsCaught(t *testing.T) {
 	}
 }
 
-// A second open that waits for the first one to be closed is a failure. In a bubble the
-// kit's patience takes no time.
+// A second open that waits for the first one to be closed is a failure. In a bubble, the kit's timeout
+// takes no real time.
 func TestOpenThatWaitsIsCaught(t *testing.T) {
 	for _, r := range Rules() {
 		if r.Name != "two-opens" {
@@ -155,8 +155,8 @@ func TestWrapperThatHidesIsCaught(t *testing.T) {
 	}
 }
 
-// A rule names a place that exists.
-func TestRulesNameTheirPlaces(t *testing.T) {
+// Each rule's source names a function that exists.
+func TestRuleSourcesExist(t *testing.T) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/raft").Output()
 	if err != nil {
 		t.Fatal(err)

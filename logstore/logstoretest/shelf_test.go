@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// A shelf is the correct store from which the faulty ones are derived. It keeps what its
-// stores hold by directory, as a disk would, and makes no file.
+// A shelf is the correct store from which the faulty ones are derived. It keeps each store's data in
+// memory by directory, as a disk would.
 type shelf struct {
 	mu    sync.Mutex
 	disks map[string]*disk
@@ -28,7 +28,7 @@ type disk struct {
 	copied bool // while it was open
 
 	mu    sync.Mutex
-	notes map[string]uint64 // what a wrong store remembers
+	notes map[string]uint64 // state of a faulty store
 	bytes map[string][]byte
 }
 
@@ -46,7 +46,7 @@ func (d *disk) setNote(name string, n uint64) {
 	d.notes[name] = n
 }
 
-// count adds one to a note and returns it.
+// count increments a note and returns it.
 func (d *disk) count(name string) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -54,8 +54,7 @@ func (d *disk) count(name string) uint64 {
 	return d.notes[name]
 }
 
-// ends are the first and the last index. The disk is never closed, so there
-// are no errors.
+// ends returns the first and the last index. The disk is never closed, so there are no errors.
 func (d *disk) ends() (first, last uint64) {
 	first, _ = d.FirstIndex()
 	last, _ = d.LastIndex()
@@ -89,8 +88,8 @@ func (sh *shelf) open(dir string, o logstore.Options) (logstore.Store, error) {
 	return &session{shelf: sh, disk: d, readOnly: o.ReadOnly}, nil
 }
 
-// origin is the only file of a shelf's store: it names the store's disk. In another
-// directory it makes a copy of that disk, as copied files would.
+// origin is the only file of a shelf's store, and names the store's disk. In another directory, it
+// yields a copy of that disk, as copied files would.
 const origin = "origin"
 
 func (sh *shelf) find(dir string, readOnly bool) (*disk, error) {
@@ -106,13 +105,13 @@ func (sh *shelf) find(dir string, readOnly bool) (*disk, error) {
 	return d, os.WriteFile(filepath.Join(dir, origin), []byte(dir), 0o600)
 }
 
-// A session is a disk that is open.
+// A session is an open disk.
 type session struct {
 	shelf *shelf
 	*disk
 	readOnly bool
 
-	gate   sync.RWMutex // held by those who read or write
+	gate   sync.RWMutex // held by readers and writers
 	closed bool
 }
 

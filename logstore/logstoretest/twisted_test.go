@@ -98,10 +98,10 @@ func (t *twisted) Close() error {
 	return t.session.Close()
 }
 
-// wrong makes an opener of wrong stores on a shelf.
+// wrong returns an opener of faulty stores on a shelf.
 type wrong func(*shelf) logstore.Opener
 
-// around gives every session to spoil, which returns a wrong one.
+// around passes every session to spoil, which returns a faulty store.
 func around(spoil func(*session) logstore.Store) wrong {
 	return func(sh *shelf) logstore.Opener {
 		return func(dir string, o logstore.Options) (logstore.Store, error) {
@@ -114,7 +114,7 @@ func around(spoil func(*session) logstore.Store) wrong {
 	}
 }
 
-// twist is around for what needs no type of its own.
+// twist is like around, for faults that need no type of their own.
 func twist(spoil func(*twisted)) wrong {
 	return around(func(s *session) logstore.Store {
 		t := &twisted{session: s}
@@ -136,7 +136,7 @@ func readsBack(change func(*raft.Log)) wrong {
 	})
 }
 
-// deletes replaces DeleteRange by one that is told where the log ends.
+// deletes replaces DeleteRange with a function that is also given the log's bounds.
 func deletes(do func(s *session, low, high, first, last uint64) error) wrong {
 	return twist(func(t *twisted) {
 		t.deleteRange = func(low, high uint64) error {
@@ -146,7 +146,7 @@ func deletes(do func(s *session, low, high, first, last uint64) error) wrong {
 	})
 }
 
-// stores replaces StoreLogs by one that is told where the log ends.
+// stores replaces StoreLogs with a function that is also given the log's bounds.
 func stores(do func(s *session, logs []*raft.Log, last uint64) error) wrong {
 	return twist(func(t *twisted) {
 		t.storeLogs = func(logs []*raft.Log) error {
@@ -156,8 +156,8 @@ func stores(do func(s *session, logs []*raft.Log, last uint64) error) wrong {
 	})
 }
 
-// emptied notes where the log was when it was emptied, and asks judge whether
-// it may go on at an index.
+// emptied records the log's bounds when it was emptied, and asks judge whether it may continue at an
+// index.
 func emptied(judge func(s *session, index, first, last uint64) error) wrong {
 	return twist(func(t *twisted) {
 		t.deleteRange = func(low, high uint64) error {
@@ -181,18 +181,18 @@ func emptied(judge func(s *session, index, first, last uint64) error) wrong {
 	})
 }
 
-// opening replaces the opening.
+// opening replaces the function that opens the store.
 func opening(do func(sh *shelf, dir string, o logstore.Options) (logstore.Store, error)) wrong {
 	return func(sh *shelf) logstore.Opener {
 		return func(dir string, o logstore.Options) (logstore.Store, error) { return do(sh, dir, o) }
 	}
 }
 
-// whileHeld calls do when an honest store would refuse a second open.
+// whileHeld calls do when a correct store would refuse a second open.
 func whileHeld(do func(*disk, *shelf, logstore.Options) (logstore.Store, error)) wrong {
 	return opening(func(sh *shelf, dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := sh.open(dir, o)
-		if err == errHeld { //nolint:errorlint // it is the shelf's own
+		if err == errHeld { //nolint:errorlint // the shelf's own error is never wrapped
 			sh.mu.Lock()
 			defer sh.mu.Unlock()
 			return do(sh.disks[dir], sh, o)

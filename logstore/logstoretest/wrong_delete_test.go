@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// wrongDeletes break the rules about what is removed, and what comes after.
+// wrongDeletes break the rules about deletions and later appends.
 var wrongDeletes = map[string]wrong{
 	"delete-empty": deletes(func(s *session, low, high, _, last uint64) error {
 		if last == 0 {
@@ -31,7 +31,7 @@ var wrongDeletes = map[string]wrong{
 			t.setNote("last", last)
 			return t.session.DeleteRange(low, high)
 		}
-		t.first = func() (uint64, error) { // where the next one goes
+		t.first = func() (uint64, error) { // the index of the next entry
 			first, err := t.session.FirstIndex()
 			if last := t.note("last"); first == 0 && last != 0 {
 				return last + 1, err
@@ -119,7 +119,7 @@ var wrongDeletes = map[string]wrong{
 		return s.DeleteRange(low, high)
 	}),
 	"delete-stepwise": deletes(func(s *session, low, high, _, _ uint64) error {
-		if s.count("deletions") > 8 { // of which it has room for
+		if s.count("deletions") > 8 { // it has room for only this many
 			return nil
 		}
 		return s.DeleteRange(low, high)
@@ -134,13 +134,13 @@ var wrongDeletes = map[string]wrong{
 		}
 		t.storeLogs = func(logs []*raft.Log) error {
 			if _, last := t.ends(); t.note("cut") != 0 && logs[0].Index > last-t.note("cut")+1 {
-				return errWrong // it takes the number of entries for an index
+				return errWrong // it mistakes the number of entries for an index
 			}
 			return t.session.StoreLogs(logs)
 		}
 	}),
 	"overwrite": twist(func(t *twisted) {
-		terms := make(map[uint64]uint64) // a cache that is not told of DeleteRange
+		terms := make(map[uint64]uint64) // a cache that DeleteRange does not invalidate
 		t.storeLogs = func(logs []*raft.Log) error {
 			for _, l := range logs {
 				if _, ok := terms[l.Index]; !ok {
@@ -182,7 +182,7 @@ var wrongDeletes = map[string]wrong{
 		}
 		t.deleteRange = func(low, high uint64) error {
 			if first, _ := t.ends(); low > first && !stored {
-				return nil // it goes with the entries that are stored next, which a session may never do
+				return nil // deferred to the next append, which may never come
 			}
 			return t.session.DeleteRange(low, high)
 		}

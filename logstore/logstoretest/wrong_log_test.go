@@ -86,7 +86,7 @@ var wrongLogs = map[string]wrong{
 	}),
 	"reopen-often": around(func(s *session) logstore.Store {
 		if s.opens > 8 {
-			_ = s.disk.DeleteRange(1, 1) // it has no errors
+			_ = s.disk.DeleteRange(1, 1) // never fails
 		}
 		return s
 	}),

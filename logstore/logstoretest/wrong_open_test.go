@@ -12,8 +12,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// wrongOpens break the rules about opening, closing, reading only, several
-// goroutines and large logs.
+// wrongOpens break the rules about opening, closing, read-only mode, concurrency and large logs.
 var wrongOpens = map[string]wrong{
 	"close-twice": twist(func(t *twisted) {
 		closed := false
@@ -44,7 +43,7 @@ var wrongOpens = map[string]wrong{
 	}),
 
 	"unknown-setting": opening(func(sh *shelf, dir string, o logstore.Options) (logstore.Store, error) {
-		o.Arg = "" // whatever it says
+		o.Arg = "" // ignores the settings
 		return sh.open(dir, o)
 	}),
 	"unknown-setting-touches-nothing": opening(func(sh *shelf, dir string, o logstore.Options) (logstore.Store, error) {
@@ -73,7 +72,7 @@ var wrongOpens = map[string]wrong{
 	}),
 	"two-opens-harmless": whileHeld(func(d *disk, _ *shelf, _ logstore.Options) (logstore.Store, error) {
 		_, last := d.ends()
-		return nil, errors.Join(errHeld, d.DeleteRange(last, last)) // mends what looks like a torn tail
+		return nil, errors.Join(errHeld, d.DeleteRange(last, last)) // repairs what looks like a torn tail
 	}),
 
 	"read-only-missing": opening(func(sh *shelf, dir string, o logstore.Options) (logstore.Store, error) {
@@ -202,7 +201,7 @@ var wrongOpens = map[string]wrong{
 	}),
 }
 
-// extend makes a file take so much more space.
+// extend grows a file by the given size.
 func extend(dir, name string, bytes int64) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -212,7 +211,7 @@ func extend(dir, name string, bytes int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// leave makes a file, unless it is there.
+// leave creates a file unless it exists.
 func leave(dir, name string) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
@@ -224,7 +223,7 @@ func leave(dir, name string) error {
 // busy is a part of a store that only one goroutine may use at a time.
 type busy struct{ users atomic.Int32 }
 
-// alone uses it, for long enough that another goroutine collides with it.
+// alone uses it for long enough that another goroutine collides with it.
 func (b *busy) alone() error {
 	defer b.users.Add(-1)
 	if b.users.Add(1) > 1 {
@@ -246,8 +245,8 @@ func (b *busy) unless(err error) error {
 // then.
 func yield() { time.Sleep(time.Millisecond) }
 
-// slowly is a right GetLog for a store whose writes wait: readers that never
-// did would stop the time.
+// slowly is a correct GetLog for a store whose writes wait. Readers that never blocked would keep
+// virtual time from advancing.
 func slowly(s *session) func(uint64, *raft.Log) error {
 	return func(i uint64, l *raft.Log) error {
 		yield()

@@ -235,7 +235,7 @@ func keys(change func([]byte) []byte) wrong {
 	})
 }
 
-// lower changes no byte but capital letters; keys need not be text.
+// lower changes only ASCII capitals, because keys need not be text.
 func lower(key []byte) []byte {
 	low := bytes.Clone(key)
 	for i, b := range low {

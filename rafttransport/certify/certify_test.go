@@ -35,7 +35,7 @@ func (forgetful) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// These are judged by this test's process, started again: it comes here as well.
+// These are checked in child processes, which re-execute this test and reach this list too.
 func contestants() []Transport {
 	var n atomic.Int64
 	bind := func() string { return "node" + strconv.FormatInt(n.Add(1), 10) }

@@ -5,7 +5,7 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/certify"
 )
 
-// open stands for the function of the transport that is judged.
+// open stands for the Open function of the transport under test.
 var open rafttransport.Opener
 
 // This is a whole program.

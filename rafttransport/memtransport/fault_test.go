@@ -16,10 +16,10 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
-// timeout is how long a transport waits when it is not told otherwise.
+// timeout is a transport's default timeout.
 const timeout = 500 * time.Millisecond
 
-// bubble runs f in virtual time. What it opens is closed in the end.
+// bubble runs f in virtual time, and closes the transports that it opened.
 func bubble(t *testing.T, f func(t *testing.T, net *lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -91,7 +91,7 @@ func (n *node) got() []uint64 {
 	return slices.Clone(n.terms)
 }
 
-// vote asks for a vote in a term, and reports how long that took.
+// vote requests a vote in a term, and reports how long that took.
 func (n *node) vote(to string, term uint64) (time.Duration, error) {
 	began := time.Now()
 	var resp raft.RequestVoteResponse
@@ -169,7 +169,7 @@ func TestPartitions(t *testing.T) {
 	tests := []struct {
 		name   string
 		do     func(net *lab)
-		ab, ba bool // whether b gets requests of a, and a those of b
+		ab, ba bool // whether requests get from a to b, and from b to a
 		answer bool
 	}{
 		{"both ways", func(net *lab) { net.Partition("a", "b") }, false, false, false},
@@ -218,7 +218,7 @@ func TestRefuse(t *testing.T) {
 	})
 }
 
-// TestCutInTransit: a partition drops messages in transit.
+// A partition drops messages in transit.
 func TestCutInTransit(t *testing.T) {
 	bubble(t, func(t *testing.T, net *lab) {
 		a, b := net.open("a"), net.open("b")
@@ -247,9 +247,8 @@ func TestDuplicate(t *testing.T) {
 	})
 }
 
-// TestLateAfterTheCallerGaveUp: requests of every kind arrive when their sender
-// has long closed.
-func TestLateAfterTheCallerGaveUp(t *testing.T) {
+// Requests of every kind can arrive long after their sender has closed.
+func TestLateDeliveryAfterTimeout(t *testing.T) {
 	const data = "the state at 9"
 	calls := map[string]func(a *node) error{
 		"AppendEntries": func(a *node) error {
@@ -314,7 +313,7 @@ func pipe(t *testing.T, a *node, n uint64) (answered int) {
 	return answered
 }
 
-// TestReorder: jitter leaves a pipeline in order, and Reorder does not.
+// Jitter keeps a pipeline in order, and Reorder does not.
 func TestReorder(t *testing.T) {
 	const n = 200
 	bubble(t, func(t *testing.T, net *lab) {
@@ -333,7 +332,7 @@ func TestReorder(t *testing.T) {
 	})
 }
 
-// TestTrace has the hook cut the link at one certain message.
+// TestTrace cuts the link from the hook, at a specific message.
 func TestTrace(t *testing.T) {
 	bubble(t, func(t *testing.T, net *lab) {
 		var mu sync.Mutex
@@ -364,7 +363,7 @@ func TestTrace(t *testing.T) {
 	})
 }
 
-// TestSeed: what becomes of the messages of a link depends on the seed alone.
+// The fate of a link's messages depends only on the seed.
 func TestSeed(t *testing.T) {
 	fates := func(seed uint64, others int) (all string) {
 		bubble(t, func(_ *testing.T, net *lab) {

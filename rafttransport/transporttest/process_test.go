@@ -17,17 +17,17 @@ import (
 
 // A transport that exits or blocks forever fails only the current rule, and the first
 // line of the error says what happened.
-func TestRuleCostsOnlyItself(t *testing.T) {
+func TestCrashFailsOnlyCurrentRule(t *testing.T) {
 	var late atomic.Bool
 	for name, tc := range map[string]struct {
-		wrong func() // what opening does the second time
+		wrong func() // what the second open does
 		want  string // of the three checks
 	}{
 		"is healthy":   {func() {}, "kept, kept, kept"},
 		"panics":       {func() { panic("a bug") }, "kept, panic: a bug, kept"},
 		"panics apart": {func() { go func() { panic("a bug") }(); select {} }, "kept, the process exited: panic: a bug, kept"},
 		"waits":        {func() { select {} }, "kept, the check hangs: still blocked after 300ms, kept"},
-		"ends":         {func() { os.Exit(0) }, "kept, the process exited: no output, kept"}, //nolint:revive // the mistake
+		"ends":         {func() { os.Exit(0) }, "kept, the process exited: no output, kept"}, //nolint:revive // the deliberate bug
 		"panics later": {func() { late.Store(true) }, "kept, kept, leftover work from pre-vote, pre-vote: the process exited: panic: a late bug"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +73,7 @@ type unclosed struct{ honest }
 
 func (unclosed) Close() error { return nil }
 
-// An address that Close does not release is named, and so is one that was made up twice.
+// The error names an address that Close does not release, and one that was generated twice.
 func TestAddressIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := new(memtransport.Network)
@@ -108,11 +108,11 @@ func TestAddressIsNamed(t *testing.T) {
 	})
 }
 
-// noPreVote hides what a transport has beside its interface.
+// noPreVote hides a transport's optional methods.
 type noPreVote struct{ rafttransport.Transport }
 
 // A missing feature fails only the rule for that feature.
-func TestLackBreaksOneRule(t *testing.T) {
+func TestMissingFeatureBreaksOneRule(t *testing.T) {
 	for want, lacking := range map[string]wrong{
 		"pipeline": twist(func(t *twisted) { t.pipeline = func(*queue) error { return errors.New("no pipelines") } }),
 		"pre-vote": func(n *memtransport.Network) rafttransport.Opener {

@@ -7,20 +7,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A queue is a pipeline that sends one request after the other. It is honest until
-// something in it is changed.
+// A queue is a pipeline that sends requests one at a time. It is correct unless a hook changes it.
 type queue struct {
 	owner *twisted
 	id    raft.ServerID
 	addr  raft.ServerAddress
 
-	slots chan struct{} // one is taken for each request without an answer
+	slots chan struct{} // one is taken for each unanswered request
 	done  chan raft.AppendFuture
 	last  *queued
 
 	change func(*queued)                       // before it is sent
-	judge  func(*queued)                       // before it is handed back
-	early  func(*queued) (pause time.Duration) // sends without waiting for those before
+	judge  func(*queued)                       // before it is returned
+	early  func(*queued) (pause time.Duration) // sends without waiting for earlier requests
 
 	ctx context.Context // done when it is closed
 	end context.CancelFunc

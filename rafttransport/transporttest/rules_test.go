@@ -97,7 +97,7 @@ func TestEachRuleAboutUntrustedPeersCatchesItsWrongTransport(t *testing.T) {
 	}
 }
 
-// brokenOnLinks holds what raft.NetworkTransport is told by each rule about links.
+// brokenOnLinks holds the error that each rule about links reports for raft.NetworkTransport.
 var brokenOnLinks = map[string]string{
 	"thin-link":         "i/o timeout",
 	"snapshot-deadline": "still waits",
@@ -124,7 +124,7 @@ func TestEachRuleAboutLinksCatchesRaftsTransport(t *testing.T) {
 	}
 }
 
-func TestHonestTransport(t *testing.T) {
+func TestCorrectTransportPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if got, err := firstBroken(new(memtransport.Network).Open); got != "none" {
 			t.Errorf("an honest transport breaks %s: %v", got, err)
@@ -141,8 +141,8 @@ func TestPanicIsAnError(t *testing.T) {
 	}
 }
 
-// A request that is added to raft's interfaces must be one that the rules go over.
-func TestExchangesAreAll(t *testing.T) {
+// The rules must cover every request in raft's interfaces, including new ones.
+func TestExchangesCoverAllRequests(t *testing.T) {
 	known := make(map[[2]reflect.Type]bool)
 	for _, e := range exchanges() {
 		known[[2]reflect.Type{reflect.TypeOf(e.req), reflect.TypeOf(e.resp)}] = true
@@ -160,8 +160,8 @@ func TestExchangesAreAll(t *testing.T) {
 	}
 }
 
-// A rule names a place that exists.
-func TestRulesNameTheirPlaces(t *testing.T) {
+// Each rule's source names a function that exists.
+func TestRuleSourcesExist(t *testing.T) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/raft").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -18,8 +18,8 @@ type honest interface {
 	raft.WithPreVote
 }
 
-// A call is a request to a node, with where its answer goes. It is sent by honest
-// unless a wrong transport has changed it.
+// A call is a request to a node, with the destination of its response. honest sends it, unless a faulty
+// transport has changed that.
 type call struct {
 	honest
 	id        raft.ServerID
@@ -43,7 +43,7 @@ type twisted struct {
 	decodePeer func([]byte) raft.ServerAddress
 	close      func() error
 
-	consumer chan raft.RPC   // where receive sends on
+	consumer chan raft.RPC   // where receive forwards requests
 	ctx      context.Context // done when it is closed
 	end      context.CancelFunc
 	work     sync.WaitGroup // what Close waits for
@@ -119,7 +119,7 @@ func (t *twisted) Close() error {
 	return err
 }
 
-// forward hands requests on once they were changed.
+// forward passes requests on after they were changed.
 func (t *twisted) forward() {
 	for {
 		select {
@@ -136,15 +136,15 @@ func (t *twisted) forward() {
 	}
 }
 
-// wrong makes an opener of wrong transports, that all have a network in common.
+// wrong returns an opener of faulty transports that share a network.
 type wrong func(*memtransport.Network) rafttransport.Opener
 
-// twist gives every transport to spoil.
+// twist passes every transport to spoil.
 func twist(spoil func(*twisted)) wrong {
 	return configured(func(*rafttransport.Config) {}, spoil)
 }
 
-// misconfigured changes what honest transports are opened with.
+// misconfigured changes the configuration of correct transports.
 func misconfigured(change func(*rafttransport.Config)) wrong {
 	return configured(change, func(*twisted) {})
 }
@@ -178,7 +178,7 @@ func sends(do func(t *twisted, c call) error) wrong {
 // goroutines is waiting.
 const forever = 100 * time.Hour
 
-// notes are what a wrong transport remembers.
+// notes are the state of a faulty transport.
 type notes[K comparable, V any] struct {
 	mu  sync.Mutex
 	all map[K]V

@@ -168,7 +168,7 @@ var wrongCalls = map[string]wrong{
 
 var errWrong = errors.New("a transport that is wrong")
 
-// loses changes requests of one kind on their way.
+// loses changes requests of one kind in transit.
 func loses[Request any](change func(*Request)) wrong {
 	return sends(func(_ *twisted, c call) error {
 		if req, ok := c.req.(*Request); ok {
@@ -180,7 +180,7 @@ func loses[Request any](change func(*Request)) wrong {
 	})
 }
 
-// forgets changes answers of one kind on their way.
+// forgets changes responses of one kind in transit.
 func forgets[Response any](change func(*Response)) wrong {
 	return sends(func(_ *twisted, c call) error {
 		err := c.send()

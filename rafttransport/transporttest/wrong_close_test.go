@@ -57,7 +57,7 @@ var wrongCloses = map[string]wrong{
 	"close-pipeline": twist(func(t *twisted) {
 		t.pipeline = func(q *queue) error {
 			q.judge = func(f *queued) {
-				if t.ctx.Err() != nil && f.req.PrevLogEntry == 1 { // else all sleep one after the other
+				if t.ctx.Err() != nil && f.req.PrevLogEntry == 1 { // otherwise they would all sleep in sequence
 					time.Sleep(forever)
 				}
 			}

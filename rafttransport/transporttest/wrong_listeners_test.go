@@ -10,7 +10,7 @@ import (
 
 // wrongListeners break the rules about untrusted peers.
 var wrongListeners = map[string]wrong{
-	"strangers": listening(func(t *twisted, c net.Conn) { // takes anything for a request
+	"strangers": listening(func(t *twisted, c net.Conn) { // treats any bytes as a request
 		answer := make(chan raft.RPCResponse, 1)
 		select {
 		case t.consumer <- raft.RPC{Command: new(raft.RequestVoteRequest), RespChan: answer}:
@@ -39,8 +39,8 @@ var wrongListeners = map[string]wrong{
 	}),
 }
 
-// listening has a transport in memory listen at its address for real, and passes each
-// incoming connection to meet.
+// listening makes an in-memory transport also listen on its real address, and passes each incoming
+// connection to meet.
 func listening(meet func(*twisted, net.Conn)) wrong {
 	// Its deadline must not pass on a busy machine.
 	patient := func(c *rafttransport.Config) { c.Arg = "timeout=1m" }

@@ -107,7 +107,7 @@ var wrongStreams = map[string]wrong{
 		}
 		return c.send()
 	}),
-	"snapshot-byte": installs(func(c call, size int64) error { // looks what kind it is
+	"snapshot-byte": installs(func(c call, size int64) error { // peeks at the first byte
 		data := bufio.NewReader(c.data)
 		if _, err := data.Peek(2); err != nil && size > 0 {
 			return err
@@ -115,7 +115,7 @@ var wrongStreams = map[string]wrong{
 		c.data = data
 		return c.send()
 	}),
-	"snapshot-short-reads": installs(func(c call, size int64) error { // takes a short read for the end
+	"snapshot-short-reads": installs(func(c call, size int64) error { // mistakes a short read for the end
 		first := make([]byte, min(size, 100))
 		n, err := c.data.Read(first)
 		if n < len(first) && err == nil {
@@ -163,7 +163,7 @@ var wrongStreams = map[string]wrong{
 		c.data = io.MultiReader(bytes.NewReader(all), errorReader{err})
 		return c.send()
 	}),
-	"snapshot-refused": twist(func(t *twisted) { // answers behind the snapshot
+	"snapshot-refused": twist(func(t *twisted) { // responds only after the snapshot
 		t.receive = func(rpc *raft.RPC) {
 			req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 			if !ok || req.Size == 0 {
@@ -265,7 +265,7 @@ var wrongMemory = map[string]wrong{
 			return err
 		}
 	}),
-	"snapshot-released": twist(func(t *twisted) { // empties the reader when there is time
+	"snapshot-released": twist(func(t *twisted) { // drains the reader later
 		var unread notes[string, io.Reader]
 		t.send = func(c call) error {
 			err := c.send()
@@ -283,7 +283,7 @@ var wrongMemory = map[string]wrong{
 	}),
 }
 
-// shares has a way from what arrived to what was sent, which no honest transport has.
+// shares maps received data to what was sent, which no correct transport can.
 func shares(arriving, answered func(arrived, sent *raft.AppendEntriesRequest)) wrong {
 	var mu sync.Mutex
 	var sent, arrived *raft.AppendEntriesRequest

@@ -22,7 +22,7 @@ func tlsServer(c net.Conn, config *tls.Config) net.Conn { return tls.Server(c, c
 func tlsClient(c net.Conn, config *tls.Config) net.Conn { return tls.Client(c, config) }
 func unsecured(c net.Conn, _ *tls.Config) net.Conn      { return c }
 
-// changing gives secure a changed copy of the configuration.
+// changing passes secure a modified copy of the configuration.
 func changing(secure securing, change func(*tls.Config)) securing {
 	return func(c net.Conn, config *tls.Config) net.Conn {
 		config = config.Clone()

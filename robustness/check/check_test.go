@@ -9,7 +9,7 @@ import (
 
 const patience = time.Minute
 
-// story is a history in which all is well: every rule has something to look at.
+// story is a valid history that exercises every rule.
 func story() *History {
 	h := &History{}
 	at := time.Duration(0)
@@ -70,7 +70,7 @@ func TestGoodHistory(t *testing.T) {
 	}
 }
 
-// Each history is the good one with one thing that must not be.
+// Each history is the valid one with a single violation.
 func TestBadHistories(t *testing.T) {
 	extra := func(o Op) func(*History) {
 		return func(h *History) {
@@ -167,7 +167,7 @@ func TestUnknownOutcome(t *testing.T) {
 	}
 }
 
-func TestPicture(t *testing.T) {
+func TestVisualize(t *testing.T) {
 	h := story()
 	h.Ops[1].Reads[0].Value = "v0"
 	var page bytes.Buffer

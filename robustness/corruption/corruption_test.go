@@ -17,8 +17,8 @@ import (
 	"github.com/forkbikash/keyval/robustness/report"
 )
 
-// casesEnv is how many cases of a kind are made for each store, about, or all. Where
-// it is set, the table is written.
+// casesEnv sets the approximate number of cases of each kind per store, or "all". If it is set, the
+// table is written.
 const casesEnv = "KEYVAL_CORRUPTION_CASES"
 
 // fewCases damages each file in each way about once.
@@ -33,9 +33,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// No damage to the files of a node makes it lie: it has all that it acknowledged, or
-// it does not start and says why.
-func TestDamagedNodeNeverLies(t *testing.T) {
+// No damage to a node's files makes it serve wrong data. Either it has all acknowledged writes, or it
+// refuses to start and says why.
+func TestDamagedNodeNeverServesWrongData(t *testing.T) {
 	most, asked := fewCases, os.Getenv(casesEnv)
 	if asked == "all" {
 		most = math.MaxInt
@@ -57,7 +57,7 @@ func TestDamagedNodeNeverLies(t *testing.T) {
 	}
 }
 
-// damageNodes makes about most cases of each kind for each store.
+// damageNodes runs about most cases of each kind for each store.
 func damageNodes(t *testing.T, most int, of *table) {
 	t.Helper()
 	t.Run("on", func(t *testing.T) {
@@ -119,7 +119,7 @@ func damageAll(t *testing.T, store string, most int, of *table) {
 	working.Wait()
 }
 
-// try makes one case. What a node must not do is an error.
+// try runs one case. It returns an error for forbidden behavior.
 func (w *worker) try(dir, store string, d damage, of *table) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return err
@@ -143,8 +143,8 @@ func (w *worker) try(dir, store string, d damage, of *table) error {
 	return nil
 }
 
-// shortLived is a directory in memory, if there is one: the nodes sync it all the
-// time, and no power goes.
+// shortLived returns a directory in memory if possible, because the nodes sync constantly and the test
+// needs no durability.
 func shortLived(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "keyval-")
@@ -159,8 +159,7 @@ func shortLived(t *testing.T) string {
 	return dir
 }
 
-// ownAddr is a loopback address of which the test has all ports, where there is more
-// than one.
+// ownAddr returns a loopback address that only this test uses, if the system has more than one.
 func ownAddr(t *testing.T) string {
 	t.Helper()
 	for _, host := range []string{fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)), "127.0.0.1"} {

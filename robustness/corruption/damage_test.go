@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// damage is a case: what a node finds, and what it had.
+// damage is a test case: the files that a node finds, and the data that it had.
 type damage struct {
-	what  string // is the same for all cases of a row in the table
+	what  string // the same for all cases of a row in the table
 	where string
 	files files
 	want  []content
@@ -32,14 +32,14 @@ const (
 
 var rows = []string{flipped, zeroed, cutShort, missing, swapped, older, tornSure, tornOpen}
 
-// with is f with another content of one file.
+// with returns f with the contents of one file replaced.
 func (f files) with(name string, content []byte) files {
 	f = maps.Clone(f)
 	f[name] = content
 	return f
 }
 
-// cases calls try with about so many damages of each kind, spread over all places.
+// cases calls try with about the given number of damages of each kind, spread over all locations.
 func (i *images) cases(most int, r *rand.Rand, try func(damage)) {
 	made := func(what, where string, f files) { try(damage{what, where, f, []content{i.hadAfter}}) }
 	names := slices.Sorted(maps.Keys(i.after))
@@ -76,7 +76,7 @@ func (i *images) cases(most int, r *rand.Rand, try func(damage)) {
 	i.torn(most, r, try)
 }
 
-// some are about most of the numbers below n, far apart.
+// some returns about most numbers below n, spread evenly.
 func some(n, most int, r *rand.Rand) func(func(int) bool) {
 	return func(yield func(int) bool) {
 		step := max(1, n/max(most, 1))
@@ -88,8 +88,8 @@ func some(n, most int, r *rand.Rand) func(func(int) bool) {
 	}
 }
 
-// mostCuts is how many lengths a file is cut to: one byte more or less is the same to
-// every store.
+// mostCuts limits the number of lengths to which a file is truncated, because no store distinguishes
+// adjacent lengths.
 const mostCuts = 1000
 
 // place is a byte that the last batch changed.
@@ -98,8 +98,8 @@ type place struct {
 	at   int
 }
 
-// torn has the log store's files with a part of the last batch, in the order in which
-// it was written.
+// torn returns the log store's files with a prefix of the last batch, in the order in which it was
+// written.
 func (i *images) torn(most int, r *rand.Rand, try func(damage)) {
 	var changed []place
 	for _, name := range slices.Sorted(maps.Keys(i.after)) {
@@ -138,5 +138,5 @@ func (i *images) torn(most int, r *rand.Rand, try func(damage)) {
 
 const (
 	markFile = "log/guard.mark"
-	boltMeta = 2 * 4096 // where bbolt has its two meta pages, which it writes last
+	boltMeta = 2 * 4096 // bbolt's two meta pages, which it writes last
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// images are what a loss of power left of a node, before and after its last write.
+// images are a node's files after a power loss, before and after its last write.
 type images struct {
 	store               string
 	before, after       files
@@ -45,8 +45,8 @@ func (f files) write(dir string) error {
 	return errors.Join(errs...)
 }
 
-// take has a node write to a snapshot and a log, and takes the images. Its guard is
-// strict: the mark is never behind, and what is found does not depend on time.
+// take makes a node write a snapshot and a log, and captures the images. Its guard is strict, so the
+// mark never lags and the results do not depend on timing.
 func take(store, dir, addr string) (*images, error) {
 	s, err := start(dir, addr, "-log-store="+store, "-log-guard=strict",
 		"-snapshot-interval=10ms", "-snapshot-threshold=20", "-trailing-logs=4")
@@ -69,7 +69,7 @@ func take(store, dir, addr string) (*images, error) {
 		time.Sleep(5 * time.Millisecond)
 		err = ctx.Err()
 	}
-	put(10, 20) // behind the snapshot, which is too little for another
+	put(10, 20) // after the snapshot, and too few for another
 	it := &images{store: store}
 	if err == nil {
 		it.hadBefore, err = s.content()
@@ -94,6 +94,6 @@ func take(store, dir, addr string) (*images, error) {
 }
 
 func snapshotsIn(dir string) []string {
-	found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]", "state.bin")) // the pattern is good
+	found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]", "state.bin")) // the pattern is valid
 	return found
 }

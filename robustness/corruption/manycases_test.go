@@ -4,7 +4,7 @@ package corruption
 
 import "testing"
 
-// TestManyDamages damages places spread over all files, where the quick test has one in each.
+// TestManyDamages damages locations spread over all files. The quick test damages one per file.
 func TestManyDamages(t *testing.T) {
 	of, err := openTable("")
 	if err != nil {

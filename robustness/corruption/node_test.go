@@ -20,7 +20,7 @@ import (
 // patience bounds steps that take milliseconds unless the machine stalls.
 const patience = 5 * time.Minute
 
-// served is a node that runs in this process, alone in its cluster.
+// served is a single-node cluster that runs in this process.
 type served struct {
 	client *client.Client
 	addr   string
@@ -55,7 +55,7 @@ func (o *output) last() string {
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
-// plugs are what nodes are made of. Raft's messages stay within them.
+// plugs are the nodes' backends. The transport is in memory.
 var plugs = assemble()
 
 func assemble() app.Plugs {
@@ -87,7 +87,7 @@ func start(dir, addr string, flags ...string) (*served, error) {
 	return s, nil
 }
 
-// awaitReady waits until the node serves. It is false if it has ended instead.
+// awaitReady waits until the node serves. It returns false if the node exits instead.
 func (s *served) awaitReady() (bool, error) {
 	select {
 	case <-s.ready:
@@ -105,7 +105,7 @@ func (s *served) close() {
 	s.client.Close()
 }
 
-// content is what a node has.
+// content is a node's data.
 type content struct {
 	Term uint64
 	Keys []api.KeyValue
@@ -125,7 +125,7 @@ func (s *served) content() (c content, err error) {
 	return c, err
 }
 
-// fits says whether a node that has c now can have had before what it should.
+// fits reports whether a node that now has c can have had the expected data before.
 func (c content) fits(before content) error {
 	if c.Term <= before.Term {
 		return fmt.Errorf("it leads in term %d and had voted in %d", c.Term, before.Term)

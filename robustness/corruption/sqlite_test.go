@@ -7,6 +7,6 @@ import (
 	"github.com/forkbikash/keyval/sqlitestore"
 )
 
-// more are log stores that take a minute to build for the race detector, which finds nothing
-// more here.
+// more are log stores that take a minute to build with the race detector, which finds nothing more
+// here.
 var more = map[string]logstore.Opener{"sqlite": sqlitestore.Open}

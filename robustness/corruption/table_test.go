@@ -9,18 +9,18 @@ import (
 	"github.com/forkbikash/keyval/robustness/report"
 )
 
-// table counts what became of the cases. Where it has a file, that keeps the figures:
-// the next run goes on from there.
+// table counts the outcomes of the cases. If it has a file, the counts are saved there, and the next
+// run resumes from them.
 type table struct {
 	file string
 
 	mu      sync.Mutex
-	cells   map[report.Figure]int // each without a number
+	cells   map[report.Figure]int // keyed by a figure without its count
 	unsaved map[report.Figure]int
-	fresh   int // how many these are
+	fresh   int // the number of unsaved cases
 }
 
-// openTable has what the file has.
+// openTable loads the counts from the file.
 func openTable(file string) (*table, error) {
 	t := &table{file: file, cells: make(map[report.Figure]int), unsaved: make(map[report.Figure]int)}
 	if file == "" {
@@ -35,7 +35,7 @@ func openTable(file string) (*table, error) {
 	return t, err
 }
 
-// made is how many cases of a store there were.
+// made returns the number of cases run for a store.
 func (t *table) made(store string) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,7 +47,7 @@ func (t *table) made(store string) (n int) {
 	return n
 }
 
-// savedAtOnce is how many cases may be lost, and made again.
+// savedAtOnce is how many cases may be lost, and then run again.
 const savedAtOnce = 500
 
 func (t *table) add(what, store string, k kind) error {
@@ -62,7 +62,7 @@ func (t *table) add(what, store string, k kind) error {
 	return t.save()
 }
 
-// save has the file know all cases. The caller holds t.mu, or is the last.
+// save writes all cases to the file. The caller must hold t.mu, or be the only user.
 func (t *table) save() error {
 	var all []report.Figure
 	for f, n := range t.unsaved {

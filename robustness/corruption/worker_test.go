@@ -11,15 +11,15 @@ import (
 	"strings"
 )
 
-// workerEnv has the address that a worker's nodes serve at. A node runs in a process
-// of its own, which is this test binary: a store may break it over a damaged file.
+// workerEnv holds the address at which a worker's nodes serve. A node runs in a separate process of
+// this test binary, because a damaged file may crash a store.
 const workerEnv = "KEYVAL_CORRUPTION_WORKER"
 
-// order is a directory for a worker to start a node on.
+// order tells a worker to start a node on a directory.
 type order struct {
 	Dir string
-	// Want is what the node had. Where what was written last is not acknowledged, it
-	// may also be the second.
+	// Want is the data that the node had. If the last write was not acknowledged, the second value is
+	// also acceptable.
 	Want []content
 }
 
@@ -32,11 +32,11 @@ type outcome struct {
 type kind string
 
 const (
-	harmless kind = "harmless" // all is there
+	harmless kind = "harmless" // all data is present
 	repaired kind = "repaired" // only unacknowledged data is gone
 	refused  kind = "refused"  // it does not start, and says why
-	broken   kind = "broken"   // the process broke
-	wrong    kind = "wrong"    // it serves, and not what it had
+	broken   kind = "broken"   // the process crashed
+	wrong    kind = "wrong"    // it serves wrong data
 )
 
 func work(addr string) {
@@ -68,7 +68,7 @@ func (o order) carryOut(addr string) outcome {
 	got, err := s.content()
 	if err != nil {
 		select {
-		case <-s.ended: // it noticed only now
+		case <-s.ended: // it detected the damage only now
 			return outcome{refused, s.out.last()}
 		default:
 			return outcome{wrong, err.Error()}
@@ -92,7 +92,7 @@ type worker struct {
 	done    int
 }
 
-// renewed is after how many nodes a worker is replaced: each leaves something behind.
+// renewed is the number of nodes after which a worker is replaced, because each leaks resources.
 const renewed = 1000
 
 // do starts a node on a directory.
@@ -114,16 +114,16 @@ func (w *worker) do(o order) (outcome, error) {
 	if w.answers.Scan() {
 		err := json.Unmarshal(w.answers.Bytes(), &it)
 		if strings.Contains(it.Says, "log store hangs") {
-			err = errors.Join(err, w.close()) // the node has not ended, and keeps its address
+			err = errors.Join(err, w.close()) // the node has not exited, and still holds its address
 		}
 		return it, err
 	}
-	_ = w.cmd.Wait() // it broke, and says why
+	_ = w.cmd.Wait() // it crashed, and its output says why
 	w.cmd = nil
 	return outcome{broken, firstCause(w.said.String())}, nil
 }
 
-// firstCause is the line that a Go process or pebble ends with.
+// firstCause returns the fatal message of a Go process or of pebble.
 func firstCause(said string) string {
 	for line := range strings.Lines(said) {
 		for _, sign := range []string{"panic: ", "fatal error: ", "unexpected fault", "keyval: "} {
@@ -156,7 +156,7 @@ func (w *worker) close() error {
 	if w.cmd == nil {
 		return nil
 	}
-	_ = w.orders.Close() // that is what ends it
+	_ = w.orders.Close() // this makes it exit
 	err := w.cmd.Wait()
 	w.cmd = nil
 	return err

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// start starts a cluster, which the end of the test stops.
+// start starts a cluster, which is stopped when the test ends.
 func start(t *testing.T, nodes int) *fleet.Cluster {
 	t.Helper()
 	needBrowser(t)
@@ -28,11 +28,12 @@ func start(t *testing.T, nodes int) *fleet.Cluster {
 	return c
 }
 
-// page is the address of a view at node i.
+// page returns the URL of a view at node i.
 func page(c *fleet.Cluster, i int, view string) string { return c.Endpoints()[i] + "/ui/#/" + view }
 
-// ask sends a request to the API, and fails unless the answer is 200. It repeats a request that was not
-// carried out since the cluster had no leader or too much to do. Header has pairs of names and values.
+// ask sends a request to the API, and fails unless the status is 200. It retries a request that was not
+// carried out because the cluster had no leader or was overloaded. header has pairs of names and
+// values.
 func ask(t *testing.T, method, address, body string, header ...string) string {
 	t.Helper()
 	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
@@ -59,7 +60,7 @@ func askOnce(t *testing.T, method, address, body string, header ...string) (stat
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	told, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func startDemo(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // Wait tells if it had ended before
+		_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports an earlier exit
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("keyval demo: %v", err)
 		}

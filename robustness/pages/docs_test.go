@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// needDocs returns the folder of the documentation whose pictures are to be taken again, and skips a
-// test unless KEYVAL_DOCS is set.
+// needDocs returns the documentation directory whose screenshots are to be retaken, and skips the test
+// unless KEYVAL_DOCS is set.
 func needDocs(t *testing.T) string {
 	t.Helper()
 	needBrowser(t)
@@ -103,7 +103,7 @@ func TestPicturesOfPage(t *testing.T) {
 	save(t, do(cluster, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "cluster.png"))
 }
 
-// The charts need minutes of figures, so this test lets time pass.
+// The charts need minutes of data, so this test waits.
 func TestPicturesOfTimeline(t *testing.T) {
 	docs := needDocs(t)
 	c := start(t, 3)

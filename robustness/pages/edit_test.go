@@ -33,9 +33,9 @@ func value(t *testing.T, node, key string) string {
 	return values[key]
 }
 
-// A new key never replaces one that exists, also if its name is changed to that of a key with the
-// revision of the first.
-func TestNewKeyReplacesNone(t *testing.T) {
+// A new key never replaces an existing one, even if it is renamed to a key that has the same revision
+// as the first.
+func TestNewKeyDoesNotOverwrite(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"first":"1","second":"2"}`)
@@ -141,8 +141,8 @@ func TestEscapeKeepsTypedText(t *testing.T) {
 	p.until("the second Escape closes the dialog", "!document.querySelector('dialog')")
 }
 
-// The history has all versions of a large value, and the difference between two of them is cut where
-// a browser would need long to show it.
+// The history has all versions of a large value. The diff of two versions is truncated where a browser
+// would be slow to show it.
 func TestLargeVersions(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]

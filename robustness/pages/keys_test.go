@@ -115,7 +115,8 @@ func checkCopy(p *tab, key, value string) {
 	}
 }
 
-// A list follows what others write, and a folder costs no more for what is in it: here are a million keys.
+// A list follows other clients' writes, and a folder's cost does not depend on its size, here a million
+// keys.
 func TestManyKeys(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
@@ -180,7 +181,7 @@ func TestWatch(t *testing.T) {
 	}
 	p.click("Resume")
 	p.sees("Live")
-	for cut := range 3 { // at each byte of a letter
+	for cut := range 3 { // at each byte of a character
 		ask(t, "PUT", node+"/key/job/long", strings.Repeat("x", cut)+strings.Repeat("語", 50))
 		p.sees(strings.Repeat("x", cut) + strings.Repeat("語", (120-cut)/3) + "…")
 	}

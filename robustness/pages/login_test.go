@@ -20,8 +20,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// startSecured starts a node that requires a login, and returns its address and the file with
-// the token of root. As root calls a command of keyval that talks to it, and returns its output.
+// startSecured starts a node that requires a login, and returns its address and the file with root's
+// token. asRoot runs a keyval command against it, and returns its output.
 func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...string) string) {
 	t.Helper()
 	needBrowser(t)

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 // errMissing means that a program that the tests need is missing. In CI, that is a failure.
 var errMissing = errors.New("is not installed")
 
-// needBrowser skips a test where there is none.
+// needBrowser skips the test if there is no browser.
 func needBrowser(t *testing.T) {
 	t.Helper()
 	if missing != nil {
@@ -59,7 +59,7 @@ func run(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
+	defer os.RemoveAll(dir) //nolint:errcheck // best effort
 	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../apps/keyval", "."); err != nil {
 		return 0, err
 	}
@@ -93,7 +93,7 @@ func findBrowser() (program string, err error) {
 	return "", fmt.Errorf("Debian's package chromium %w", errMissing)
 }
 
-// installAxe returns the source of axe-core, as the lock file in tools/js has it.
+// installAxe returns the source of axe-core, at the version in the lock file in tools/js.
 func installAxe() (string, error) {
 	const dir = "../../tools/js"
 	name := filepath.Join(dir, "node_modules/axe-core/axe.min.js")

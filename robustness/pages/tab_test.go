@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// waitLimit bounds every wait. Nothing comes near it unless it hangs.
+// waitLimit bounds every wait. Only a hang comes near it.
 const waitLimit = time.Minute
 
 // tab is a browser tab with a page of keyval.
@@ -27,8 +27,8 @@ type tab struct {
 	ctx context.Context
 }
 
-// open opens the address in a tab. The end of the test closes it, and fails for what the page has told
-// its console.
+// open opens the address in a tab. When the test ends, it closes the tab, and fails if the page has
+// logged to its console.
 func open(t *testing.T, address string) *tab {
 	t.Helper()
 	ctx, closed := chromedp.NewContext(browser)
@@ -37,7 +37,7 @@ func open(t *testing.T, address string) *tab {
 	messages := chromedp.Console(ctx)
 	listening.Go(func() {
 		for m, err := range messages {
-			// The browser itself notes each answer that is an error.
+			// The browser itself logs each error response.
 			if err == nil && m.Source != "network" && (m.IsException() || m.Type == chromedp.ConsoleError || m.Type == chromedp.ConsoleWarning) {
 				t.Errorf("the console has %s", m)
 			}
@@ -99,7 +99,7 @@ func (p *tab) sees(text string) {
 	p.until("the page shows "+text, "document.body.innerText.includes("+quote(text)+")")
 }
 
-// button is the button or link in front that has a text.
+// button selects the frontmost button or link with a text.
 func button(text string) string {
 	return "[...(document.querySelector('dialog') ?? document).querySelectorAll('button, a')].find((b) => b.innerText === " + quote(text) + ")"
 }
@@ -116,7 +116,7 @@ func (p *tab) hasButton(text string) bool {
 	return p.eval("Boolean("+button(text)+"?.checkVisibility())") == true
 }
 
-// enter replaces what a field has.
+// enter replaces a field's contents.
 func (p *tab) enter(field, text string) {
 	p.Helper()
 	p.until("there is "+field, "document.querySelector("+quote(field)+")")
@@ -133,7 +133,7 @@ func (p *tab) emulate(width int64, theme string) {
 	}})
 }
 
-// checkAccess fails for what axe-core finds.
+// checkAccess fails the test if axe-core finds accessibility problems.
 func (p *tab) checkAccess(what string) {
 	p.Helper()
 	if p.eval("typeof axe") == "undefined" {

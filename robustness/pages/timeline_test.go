@@ -41,8 +41,8 @@ func (p *tab) confirm() {
 // firstChange is the text of the first changed key in the timeline.
 const firstChange = "(document.querySelector('.changes .groups > li')?.innerText ?? '')"
 
-// A user opens the page after an outage, finds the setting that changed before it among busy keys, and brings its
-// old value back.
+// A user opens the page after an outage, finds the setting that changed before it among busy keys, and
+// reverts it.
 func TestIncident(t *testing.T) {
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())

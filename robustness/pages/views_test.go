@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Each view in both themes and three widths: without errors, usable with a keyboard and a screen reader,
-// and never wider than the window.
+// Each view works in both themes and three widths: without errors, usable with a keyboard and a screen
+// reader, and never wider than the window.
 func TestViews(t *testing.T) {
 	c := start(t, 3)
 	node := c.Endpoints()[0]
@@ -70,7 +70,7 @@ func TestClusterDies(t *testing.T) {
 	p.click("Details")
 	p.until("the banner gives way to the cluster view", "document.querySelector('#health').hidden")
 	p.sees(fmt.Sprintf("node%d is not responding", leader))
-	p.sees("check the machine and the log of node") // what to do
+	p.sees("check the machine and the log of node") // the remedy
 	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Healthy/.test(m.innerText))")
 	p.checkAccess("a dead member")
 	p.picture("dead member")
@@ -83,7 +83,7 @@ func TestClusterDies(t *testing.T) {
 	p.picture("dead node")
 }
 
-func TestNodeComesBack(t *testing.T) {
+func TestPageRecoversWhenNodeReturns(t *testing.T) {
 	c := start(t, 1)
 	p := open(t, page(c, 0, "cluster"))
 	p.sees("The only member is healthy")

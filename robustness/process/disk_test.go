@@ -49,8 +49,8 @@ func TestDiskReturnsDespiteAnotherNamespace(t *testing.T) {
 	}
 }
 
-// What filled a disk must not come back when its power is cut soon after: the node would never
-// have space again.
+// Data that filled a disk must not reappear if the power is cut soon after its removal. The node would
+// never have space again.
 func TestDiskStaysEmptied(t *testing.T) {
 	d := testDisk(t)
 	empty, err := d.fill()

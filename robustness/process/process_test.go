@@ -17,8 +17,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Clusters of each log store and of each transport live through faults together, one of them
-// secured, and one through untrusted clients alone.
+// Clusters of each log store and each transport survive faults concurrently. One is secured, and one
+// faces only untrusted clients.
 func TestFaults(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "keyval")
 	if err := fleet.Build(binary, "", "github.com/forkbikash/keyval/apps/keyval"); err != nil {
@@ -36,7 +36,7 @@ func TestFaults(t *testing.T) {
 		t.Run(strings.TrimSpace(how+o.Store+" on "+o.Transport+" "+only), func(t *testing.T) {
 			t.Parallel()
 			o.Binary, o.Dir, o.Length = binary, t.TempDir(), 15*time.Second
-			o.MaxUntrusted = 1000 // the race detector has enough to do
+			o.MaxUntrusted = 1000 // the race detector is slow enough already
 			r, err := Run(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// A link that is cut in one direction carries everything in the other, and so do the
-// links beside it.
+// A link that is cut in one direction still works in the other, and other links are unaffected.
 func TestCutInOneDirection(t *testing.T) {
 	r, err := newRouter(3)
 	if err != nil {

@@ -32,7 +32,7 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// A report outlives a process that was killed while it wrote, and shows each run.
+// A report survives a process that was killed while writing it, and shows each run.
 func TestReportGrows(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "report")
 	good := Run{
@@ -71,7 +71,7 @@ func TestReportGrows(t *testing.T) {
 	}
 }
 
-// Figures add up over processes, one of which was killed while it wrote.
+// Counts add up across processes, one of which was killed while writing.
 func TestFigures(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.jsonl")
 	if got, err := ReadFigures(file); len(got) > 0 || err != nil {
@@ -101,8 +101,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// What is kept with the source is small, says what became of each run, and fills the
-// place that it has.
+// The published summary is small, has the outcome of each run, and fills in its placeholder.
 func TestPublish(t *testing.T) {
 	dir := t.TempDir()
 	var lines []byte
@@ -132,7 +131,7 @@ func TestPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 2 { // what is published again does not count twice
+	for range 2 { // publishing again does not count twice
 		synctest.Test(t, func(t *testing.T) { // on the first day of 2000
 			if err := Publish(dir, dir); err != nil {
 				t.Fatal(err)

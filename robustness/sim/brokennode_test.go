@@ -15,9 +15,9 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Nodes that break a rule towards clients and the other nodes: see Config.Serve.
+// These nodes deliberately break a guarantee to clients or to other nodes. See Config.Serve.
 
-// awaitsNothing has reads not wait until the state has what they must show.
+// awaitsNothing makes reads skip the wait for the state that they must show.
 func awaitsNothing(n *node.Node) httpapi.Node { return hasty{n} }
 
 type hasty struct{ *node.Node }
@@ -34,8 +34,8 @@ func (h hasty) ReadBarrier(ctx context.Context, o node.ReadOptions) (time.Durati
 	return 0, err
 }
 
-// asksNobody has a leader not ask a quorum whether it still leads.
-func asksNobody(n *node.Node) httpapi.Node { return sure{n} }
+// skipsQuorum makes a leader serve reads without confirming its leadership with a quorum.
+func skipsQuorum(n *node.Node) httpapi.Node { return sure{n} }
 
 type sure struct{ *node.Node }
 
@@ -58,7 +58,7 @@ func (s sure) ReadBarrier(ctx context.Context, o node.ReadOptions) (time.Duratio
 	return 0, err
 }
 
-// ReadIndex pretends that another voter asks, with which a leader of three is a quorum.
+// ReadIndex pretends that another voter asks, which gives a leader of three a quorum.
 func (s sure) ReadIndex(ctx context.Context) (uint64, error) {
 	for _, m := range s.Cluster().Members {
 		if m.ID != s.ID() && m.Role != node.RoleNonvoter {
@@ -99,7 +99,7 @@ func (p proposer) ProposeAll(ctx context.Context, commands []*commandpb.Command)
 
 func asItIs(err error) error { return err }
 
-// callsAllRefused says of what may be in the log that it was refused.
+// callsAllRefused reports proposals as refused although they may be in the log.
 func callsAllRefused(n *node.Node) httpapi.Node {
 	return proposer{n, func(*commandpb.Command) {}, func(err error) error {
 		if errors.Is(err, node.ErrUnknownOutcome) {
@@ -114,7 +114,7 @@ func forgetsAnswers(n *node.Node) httpapi.Node {
 	return proposer{n, func(c *commandpb.Command) { c.EarliestAnswer = 0 }, asItIs}
 }
 
-// forgetsRequests applies a request as often as it comes.
+// forgetsRequests applies a request every time it arrives.
 func forgetsRequests(n *node.Node) httpapi.Node {
 	return proposer{n, func(c *commandpb.Command) {
 		c.SessionId, c.RequestId, c.Acknowledged = 0, 0, 0

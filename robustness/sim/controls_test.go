@@ -10,20 +10,20 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// controls are rules that can be broken, with faults that put each to the test soon,
-// and the promises that fall with it. The simulation breaks those of disks, their guard
-// and snapshots, and those that nodes keep towards clients (brokennode_test.go); the others
-// are broken where they are kept, by name.
+// controls are rules that can be broken on purpose, with the faults that quickly exercise each and the
+// guarantees that then fail. The simulation breaks the rules of disks, the log guard, snapshots and the
+// nodes' behavior toward clients (brokennode_test.go). The others are switched off by name in the code
+// that implements them.
 var controls = []struct {
 	rule   string
 	config Config
-	breaks []check.Rule // any of them; nil if a node is down instead, through no fault
+	breaks []check.Rule // any of these; nil if a node goes down without a fault instead
 }{
 	{"sync", Config{DisksLie: true, Faults: []string{"power loss", "blackout"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.TrueRead}},
 	{"votes", Config{Unguarded: true, DisksForgetVotes: true, Faults: []string{"power loss", "blackout", "isolation"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.TrueRead, check.SameState, check.WatchOrder}},
 	{"guard", Config{Unguarded: true, Faults: []string{"damage"}}, []check.Rule{check.SameState, check.TrueRead, check.WatchOrder, check.Once}},
 	{"await-applied", Config{Serve: awaitsNothing, Faults: []string{"bad network"}}, []check.Rule{check.Linearizable, check.RealTime}},
-	{"read-index", Config{Serve: asksNobody, ClockDrift: true, Faults: []string{"transfer", "deposed leader"}}, []check.Rule{check.Linearizable, check.RealTime}},
+	{"read-index", Config{Serve: skipsQuorum, ClockDrift: true, Faults: []string{"transfer", "deposed leader"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"commit-bound", Config{Faults: []string{"returning leader"}}, []check.Rule{check.SameState, check.TrueRead, check.WatchOrder, check.Lost, check.Once, check.Linearizable, check.RealTime}},
 	{"transfer-term", Config{Faults: []string{"deposed leader", "transfer"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"heartbeat-term", Config{Faults: []string{"missed leader"}}, nil},
@@ -49,8 +49,8 @@ var controls = []struct {
 	{"state-lock", Config{Slow: true, Faults: []string{"slow apply"}}, []check.Rule{FewElections}},
 }
 
-// The simulation notices each rule that is broken. Where that is hardest, about one
-// run in four does: that none of so many does is no accident.
+// The simulation detects each broken rule. For the hardest, about one run in four does, so a miss in
+// all runs is not chance.
 func TestBrokenRule(t *testing.T) {
 	const runs = 60
 	for _, c := range controls {
@@ -72,8 +72,8 @@ func TestBrokenRule(t *testing.T) {
 	}
 }
 
-// noticed is what shows that one of the promises was broken, or that a node is down if
-// there are none. It is empty if nothing does.
+// noticed describes the evidence that one of the guarantees was violated or, if there are none, that a
+// node is down. It is empty if there is no evidence.
 func noticed(r *Result, breaks []check.Rule) string {
 	if breaks == nil && r.Down != nil {
 		return r.Down.Error()

@@ -10,7 +10,7 @@ import (
 )
 
 // A killed node does not report the outcome of a write that was on its way to disk.
-func TestKilledNodeTellsNothing(t *testing.T) {
+func TestKilledNodeReportsNoOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(Config{Seed: 1, Nodes: 3})
 		defer c.stop()
@@ -23,13 +23,13 @@ func TestKilledNodeTellsNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer watch.Body.Close() //nolint:errcheck // it was only read
+		defer watch.Body.Close() //nolint:errcheck // read-only
 		leader.machine.disk.Load().delay.Store(int64(time.Second))
 		written := make(chan error, 1)
 		go func() {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, node+"/key/k", strings.NewReader("v"))
 			if err == nil {
-				_, err = client.Do(r) //nolint:bodyclose // there is none
+				_, err = client.Do(r) //nolint:bodyclose // there is no response
 			}
 			written <- err
 		}()

@@ -7,6 +7,6 @@ import (
 	"time"
 )
 
-// TestMoreFaults has time for each kind of fault, and for clusters of three and five nodes. One of
-// them carries every request on a connection, which takes most of the time.
+// TestMoreFaults runs long enough for each kind of fault, with clusters of three and five nodes. One of
+// them sends every request over a connection, which takes most of the time.
 func TestMoreFaults(t *testing.T) { simulate(t, 1, 2, 5*time.Minute) }

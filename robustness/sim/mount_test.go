@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What a killed process still writes is not on the disk that the next one finds, however
-// close to its end that began.
+// A killed process's later writes never reach the disk that the next process sees, however shortly
+// before the kill they began.
 func TestKilledProcessWritesNothing(t *testing.T) {
 	for range 20 {
 		found := newDisk(false, false)

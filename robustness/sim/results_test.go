@@ -24,7 +24,7 @@ func resultOf(c Config, r *Result, took time.Duration) report.Simulation {
 	return x
 }
 
-// results are those of many runs, in a file if it has a name.
+// results collects the results of many runs, in a file if it has a name.
 type results struct {
 	file string
 	mu   sync.Mutex

@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400) // a run holds little and makes much
+		debug.SetGCPercent(400) // a run has a small heap and allocates a lot
 	}
 	os.Exit(m.Run())
 }
@@ -31,12 +31,12 @@ func setting(t *testing.T, name string, or uint64) uint64 {
 	return n
 }
 
-// TestFaults checks that clusters keep their promises under every mix of faults. It makes
+// TestFaults checks that clusters keep their guarantees under every mix of faults. It makes
 // KEYVAL_SIM_RUNS runs of KEYVAL_SIM_MINUTES each, in virtual time, beginning with the seed
-// KEYVAL_SIM_SEED. KEYVAL_SIM_FAULTS names the faults, separated by commas, if not all are
-// wanted, and KEYVAL_SIM_CLOCKS=wild lets clocks differ in every run. Every fifth run checks
-// liveness, and with KEYVAL_SIM_SLOW=1 all do. With KEYVAL_SIM_RESULTS,
-// the result of each run is a line of that file, and runs that it has are not repeated.
+// KEYVAL_SIM_SEED. KEYVAL_SIM_FAULTS restricts the faults to a comma-separated list, and
+// KEYVAL_SIM_CLOCKS=wild lets clocks drift in every run. Every fifth run checks liveness, and with
+// KEYVAL_SIM_SLOW=1 all do. KEYVAL_SIM_RESULTS names a file that gets one line per run. Runs that are
+// already in it are not repeated.
 func TestFaults(t *testing.T) {
 	length := time.Duration(setting(t, "KEYVAL_SIM_MINUTES", 3)) * time.Minute
 	simulate(t, setting(t, "KEYVAL_SIM_SEED", 3), setting(t, "KEYVAL_SIM_RUNS", 1), length)

@@ -17,8 +17,7 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// A node that works gives a history in which all is well, and that has something
-// for every rule.
+// A healthy node yields a valid history that exercises every rule.
 func TestHealthyNode(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n0")
 	n, err := node.Open(node.Config{
@@ -59,7 +58,7 @@ func TestHealthyNode(t *testing.T) {
 	}
 }
 
-// seenAll says whether there was each kind of call, with and without success.
+// seenAll reports whether each kind of call occurred, both with and without success.
 func seenAll(w *Workload) bool {
 	kinds := make(map[string]bool)
 	note := func(kind string, is bool) { kinds[kind] = kinds[kind] || is }

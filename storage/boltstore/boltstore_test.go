@@ -42,7 +42,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestOpenAfterCreationWasCutShort(t *testing.T) {
+func TestOpenAfterInterruptedCreation(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "raft.db.new"), []byte("half a file"), 0o600); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestOpenAfterCreationWasCutShort(t *testing.T) {
 	}
 }
 
-func TestOpenWhileRaftBoltDBHasIt(t *testing.T) {
+func TestOpenWhileLockedByRaftBoltDB(t *testing.T) {
 	dir := t.TempDir()
 	db, err := raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 	if err != nil {
@@ -139,7 +139,7 @@ func TestDamagedPage(t *testing.T) {
 		try(zeroed)
 		try(whole[:at])
 		endless := bytes.Clone(whole)
-		endless[at+15] = 0x7f // of how many pages follow that belong to it
+		endless[at+15] = 0x7f // the count of overflow pages
 		try(endless)
 	}
 	if said["damaged"] == 0 || said["opened"] == 0 {

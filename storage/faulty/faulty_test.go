@@ -17,7 +17,7 @@ import (
 
 var errDisk = errors.New("disk on fire")
 
-// ops are all calls but Close, on a store that holds entry 1 and both keys.
+// ops are all calls except Close, on a store that holds entry 1 and both keys.
 var ops = map[faulty.Op]func(logstore.Store) error{
 	faulty.FirstIndex:  func(s logstore.Store) error { _, err := s.FirstIndex(); return err },
 	faulty.LastIndex:   func(s logstore.Store) error { _, err := s.LastIndex(); return err },
@@ -74,7 +74,7 @@ func TestErrorAtTheChosenCalls(t *testing.T) {
 	}
 }
 
-func TestWhatLandsBeforeTheError(t *testing.T) {
+func TestPartialWriteBeforeError(t *testing.T) {
 	for _, tc := range []struct {
 		lands int
 		last  uint64
@@ -145,7 +145,7 @@ func TestDelayAndHang(t *testing.T) {
 	})
 }
 
-func TestPanicLieAndClose(t *testing.T) {
+func TestPanicAlterAndClose(t *testing.T) {
 	var script faulty.Script
 	s, inner := filled(t, &script)
 	script.Inject(faulty.Fault{On: faulty.GetLog, Alter: func(l *raft.Log) { l.Term++ }})
@@ -181,7 +181,7 @@ type monotonicStore struct {
 
 func (m monotonicStore) IsMonotonic() bool { return m.answer }
 
-func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
+func TestWrapForwardsOptionalInterfaces(t *testing.T) {
 	if _, ok := faulty.Wrap(memstore.New(), new(faulty.Script)).(raft.MonotonicLogStore); ok {
 		t.Error("a store that does not say whether it is monotonic does when wrapped")
 	}

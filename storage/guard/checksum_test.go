@@ -18,7 +18,7 @@ func fullEntry() *raft.Log {
 	}
 }
 
-// copied is what a store gives back: nothing of it is shared.
+// copied returns a deep copy, as a store would.
 func copied(l *raft.Log) *raft.Log {
 	c := *l
 	c.Data, c.Extensions = bytes.Clone(l.Data), bytes.Clone(l.Extensions)
@@ -103,7 +103,7 @@ func testDamagedTrailer(t *testing.T, version byte) {
 	}
 }
 
-func TestUnknownTrailerVersionSaysSo(t *testing.T) {
+func TestUnknownTrailerVersionIsReported(t *testing.T) {
 	l := copied(seal([]*raft.Log{fullEntry()}, plainTrailer)[0])
 	l.Extensions[len(l.Extensions)-len(trailerMagic)-1] = 3
 	if err := unseal(l); err == nil || !strings.Contains(err.Error(), "version 3") {

@@ -279,7 +279,7 @@ func TestConvertedLog(t *testing.T) {
 	checkEntries(t, mustOpen(t, disk, d, On), append(logs(1, 3, 1), logs(4, 4, 2)...))
 }
 
-// halfConvert leaves a store as Off did in earlier releases.
+// halfConvert leaves a store in the state that Off produced in earlier releases.
 func halfConvert(t *testing.T) (logstore.Store, *fakeDisk) {
 	t.Helper()
 	disk, d := used(t)
@@ -288,7 +288,7 @@ func halfConvert(t *testing.T) (logstore.Store, *fakeDisk) {
 	return disk, d
 }
 
-func TestLogThatAnEarlierReleaseTurnedOff(t *testing.T) {
+func TestLogUnguardedByEarlierRelease(t *testing.T) {
 	want := append(logs(1, 3, 1), logs(4, 7, 2)...)
 	for _, keepMark := range []bool{true, false} {
 		for _, mode := range []Mode{On, Off} {
@@ -324,7 +324,7 @@ func interruptConversion(t *testing.T) (logstore.Store, *fakeDisk, []*raft.Log) 
 	return disk, d, want
 }
 
-// A truncated log is never taken for the whole.
+// A truncated log is never mistaken for a complete one.
 func TestInterruptedConversion(t *testing.T) {
 	part := tailCopy{dir: "dir"}.path(2)
 	for name, tc := range map[string]struct {

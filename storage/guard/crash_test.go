@@ -28,13 +28,13 @@ func logs(from, to, term uint64) []*raft.Log {
 	return all
 }
 
-// step is a call, or without one another opening in the mode of that name.
+// step is a call to the store or, if it has none, a reopening in the named mode.
 type step struct {
 	name string
 	do   func(logstore.Store) error
 }
 
-// aLife is what a log goes through.
+// aLife is a sequence of operations on a log.
 var aLife = []step{
 	{"append", func(s logstore.Store) error { return s.StoreLogs(logs(1, 6, 1)) }},
 	{"see a term", seeTerm(2)},
@@ -73,7 +73,7 @@ func voteIn(term uint64) func(logstore.Store) error {
 	}
 }
 
-// everything is the contents of s, the term, and the vote.
+// everything returns the contents of s, the term, and the vote.
 func everything(s logstore.Store) (string, error) {
 	all, err := contents(s)
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
@@ -90,7 +90,7 @@ func everything(s logstore.Store) (string, error) {
 	return all + string(candidate), err
 }
 
-// contents are the entries of s, for comparing.
+// contents returns the entries of s, for comparison.
 func contents(s logstore.Store) (string, error) {
 	first, last, err := bounds(s)
 	if err != nil || last == 0 {
@@ -114,7 +114,7 @@ func contents(s logstore.Store) (string, error) {
 	return all, nil
 }
 
-// expected is what an unguarded store holds after each step.
+// expected returns what an unguarded store holds after each step.
 func expected(t *testing.T, life []step) []string {
 	t.Helper()
 	s := memstore.New()
@@ -133,8 +133,7 @@ func expected(t *testing.T, life []step) []string {
 	return after
 }
 
-// live goes through life on that disk until the machine stops, and returns how
-// many steps were acknowledged.
+// live runs life on the disk until the machine stops, and returns the number of acknowledged steps.
 func live(t *testing.T, life []step, disk logstore.Store, d *fakeDisk) (steps int) {
 	t.Helper()
 	s, err := open(disk, d, On)
@@ -155,14 +154,13 @@ func live(t *testing.T, life []step, disk logstore.Store, d *fakeDisk) (steps in
 	}
 	if s != nil {
 		d.left, d.stopped = 0, true // it is a crash, not a close
-		_ = s.Close()               // ends what runs in the background
+		_ = s.Close()               // stops the background work
 	}
 	return steps
 }
 
-// TestCrashAtEveryWrite stops the machine in every write of the log store and of the
-// mark: whatever was acknowledged is there, and the guard reports no false loss or
-// damage.
+// TestCrashAtEveryWrite stops the machine in every write of the log store and of the mark. All
+// acknowledged data must survive, and the guard must report no false loss or damage.
 func TestCrashAtEveryWrite(t *testing.T) {
 	life := aLife
 	after := expected(t, life)
@@ -190,8 +188,8 @@ func checkAfterCrash(t *testing.T, life []step, disk logstore.Store, d *fakeDisk
 		t.Errorf("after %d steps: open: %v", steps, err)
 		return
 	}
-	defer s.Close()                                      //nolint:errcheck // what it holds is what the test is about
-	closed := steps < len(life) && life[steps].do == nil // and the next opening did not get far
+	defer s.Close()                                      //nolint:errcheck // only its contents matter
+	closed := steps < len(life) && life[steps].do == nil // and the next open was interrupted early
 	if len(d.synced) == 0 && !closed {
 		t.Errorf("after %d steps: the directory was not synced after a crash", steps)
 	}
@@ -213,10 +211,10 @@ func checkAfterCrash(t *testing.T, life []step, disk logstore.Store, d *fakeDisk
 	}
 }
 
-// TestCrashInRandomLives does the same with randomly generated lives.
-func TestCrashInRandomLives(t *testing.T) {
+// TestCrashInRandomSequences does the same with random sequences of operations.
+func TestCrashInRandomSequences(t *testing.T) {
 	for seed := range uint64(400) {
-		r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // to be repeatable
+		r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // deterministic
 		life := randomLife(r)
 		synctest.Test(t, func(t *testing.T) {
 			disk, d := memstore.New(), newFakeDisk()
@@ -269,9 +267,9 @@ func randomLife(r *rand.Rand) []step {
 	return life
 }
 
-// TestVanishedEnd cuts acknowledged entries off behind the guard's back, after
-// every step of a life.
-func TestVanishedEnd(t *testing.T) {
+// TestLostTailIsDetected removes acknowledged entries behind the guard's back, after every step of a
+// sequence.
+func TestLostTailIsDetected(t *testing.T) {
 	for steps := 1; steps <= len(aLife); steps++ {
 		synctest.Test(t, func(t *testing.T) {
 			disk, d := memstore.New(), newFakeDisk()
@@ -293,7 +291,7 @@ func TestVanishedEnd(t *testing.T) {
 			synctest.Wait()
 			_, last, err := bounds(disk)
 			if err != nil || last == 0 || mode == Off {
-				return // nothing was acknowledged that could be missed
+				return // no acknowledged entry could be lost
 			}
 			if err := disk.DeleteRange(last, last); err != nil {
 				t.Fatal(err)

@@ -24,7 +24,7 @@ func damage(t *testing.T, disk logstore.Store, index uint64) {
 	}
 }
 
-func TestDamageRefusesToOpen(t *testing.T) {
+func TestDamagePreventsOpen(t *testing.T) {
 	disk, d := used(t)
 	damage(t, disk, 3)
 	for _, mode := range []Mode{On, Strict} {
@@ -67,14 +67,14 @@ func TestDamageIsReportedWhenItIsRead(t *testing.T) {
 	}
 }
 
-func TestStoreThatPanicsIsDamaged(t *testing.T) {
+func TestPanicInStoreCountsAsDamage(t *testing.T) {
 	disk, d := used(t)
 	if _, err := open(panicking{disk}, d, On); !contains(err, "log entry 4", "page 17", "join again") {
 		t.Errorf("got %v, want an error that names entry 4 and what the store said", err)
 	}
 }
 
-func TestStoreThatPanicsWhenItIsOpened(t *testing.T) {
+func TestPanicDuringOpen(t *testing.T) {
 	opener := func(string, logstore.Options) (logstore.Store, error) { panic("page 17: no such thing") }
 	if _, err := Opener(opener, Options{Disk: newFakeDisk()})("dir", logstore.Options{}); !contains(err, "log store in dir is damaged", "page 17", "join again") {
 		t.Errorf("got %v, want an error that names the store and what it said", err)
@@ -90,7 +90,7 @@ func (p panicking) GetLog(index uint64, l *raft.Log) error {
 	return p.Store.GetLog(index, l)
 }
 
-func TestMissingEntryRefusesToOpen(t *testing.T) {
+func TestMissingEntryPreventsOpen(t *testing.T) {
 	for _, tc := range []struct {
 		index uint64
 		words []string
@@ -116,8 +116,7 @@ func TestMissingEntryRefusesToOpen(t *testing.T) {
 	}
 }
 
-// TestGapsAreNotDamage: a gap is allowed where entries were stored so, and where
-// some were removed.
+// A gap is allowed where entries were stored with one, and where some were deleted.
 func TestGapsAreNotDamage(t *testing.T) {
 	disk, d := used(t)
 	g := mustOpen(t, disk, d, On)
@@ -152,8 +151,8 @@ func TestDamageOnEitherSideOfAGap(t *testing.T) {
 	}
 }
 
-// TestOpenReadsOnlyNeededEntries: what a snapshot covers is checked when
-// Raft asks for it, and once it is found damaged the store does not open again.
+// Entries that a snapshot covers are checked only when Raft reads them. Once one is found damaged, the
+// store does not open again.
 func TestOpenReadsOnlyNeededEntries(t *testing.T) {
 	for index, opens := range map[uint64]bool{2: true, 3: true, 4: false} {
 		disk, d := used(t)
@@ -180,7 +179,7 @@ func TestOpenReadsOnlyNeededEntries(t *testing.T) {
 				t.Errorf("opened again: got %v, want an error that names entry %d", err, index)
 			}
 		}
-		damage(t, disk, index) // once more, and it is as it was
+		damage(t, disk, index) // flipping the bit again repairs it
 		s, err = again("dir", logstore.Options{})
 		if err != nil {
 			t.Errorf("entry %d was restored: %v", index, err)

@@ -17,15 +17,15 @@ import (
 
 var errStopped = errors.New("the machine stopped")
 
-// machine lets so many writes through, of the log store and of files, and then
-// stops: the next one happens as the machine says, and none after it.
+// machine allows a number of writes, to the log store and to files, and then stops. The next write is
+// lost, torn or completed, as configured, and all later ones are lost.
 type machine struct {
-	left    int // writes until the stop; below 0 it never stops
+	left    int // writes until the stop; negative for never
 	stopped bool
-	last    string // of the write that it stops in, what happens: nothing, torn, all
+	last    string // the outcome of the interrupted write: nothing, torn or all
 }
 
-// write says how much of a write happens.
+// write returns how much of a write takes effect.
 func (m *machine) write() (how string, err error) {
 	switch {
 	case m.stopped:
@@ -150,7 +150,7 @@ func (diskStore) Close() error { return nil }
 
 func (s diskStore) IsMonotonic() bool { return optional.IsMonotonic(s.Store) }
 
-// restart is the machine after a stop, or a copy of a running one.
+// restart returns the machine after a stop, or a copy of a running one.
 func (d *fakeDisk) restart() *fakeDisk {
 	return &fakeDisk{machine: &machine{left: -1}, files: maps.Clone(d.files)}
 }

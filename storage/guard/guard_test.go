@@ -15,7 +15,7 @@ import (
 
 var errDisk = errors.New("disk on fire")
 
-// failing answers every write with err while it is set, and counts them.
+// failing fails every write with err while that is set, and counts the writes.
 type failing struct {
 	logstore.Store
 	err    error
@@ -64,14 +64,14 @@ func TestFailStop(t *testing.T) {
 			if disk.writes != 0 || len(reported) != 1 {
 				t.Errorf("got %d writes to the disk and %d reports afterwards, want 0 and 1", disk.writes, len(reported))
 			}
-			if err := s.GetLog(1, new(raft.Log)); err != raft.ErrLogNotFound { //nolint:errorlint // Raft compares so
+			if err := s.GetLog(1, new(raft.Log)); err != raft.ErrLogNotFound { //nolint:errorlint // Raft compares without unwrapping
 				t.Errorf("GetLog afterwards: got %v, want raft.ErrLogNotFound itself", err)
 			}
 		})
 	}
 }
 
-func TestFailStopReportsOnceToMany(t *testing.T) {
+func TestFailStopReportsOnceForConcurrentCalls(t *testing.T) {
 	disk := &lockedDisk{Store: memstore.New()}
 	var mu sync.Mutex
 	reports := 0
@@ -116,7 +116,7 @@ func TestOnFailMayUseTheStore(t *testing.T) {
 	}
 }
 
-func TestWriteAfterCloseIsNoFailure(t *testing.T) {
+func TestWriteAfterCloseDoesNotCallOnFail(t *testing.T) {
 	s := guard.Wrap(memstore.New(), func(err error) { t.Errorf("reported: %v", err) })
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -126,6 +126,6 @@ func TestWriteAfterCloseIsNoFailure(t *testing.T) {
 	}
 }
 
-func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
+func TestWrapForwardsOptionalInterfaces(t *testing.T) {
 	logstoretest.RunWrapper(t, func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) })
 }

@@ -9,11 +9,10 @@ import (
 	"time"
 )
 
-// clockedFile is a file whose syncs take time, and that notes when each ended
-// and what it made durable.
+// clockedFile is a file with slow syncs. It records when each ended and what it made durable.
 type clockedFile struct {
 	takes time.Duration
-	held  time.Duration // how long the first write is under way before it happens
+	held  time.Duration // delay before the first write takes effect
 	err   error
 
 	mu      sync.Mutex
@@ -95,8 +94,8 @@ func TestMarkIsWrittenAfterTheLastAppend(t *testing.T) {
 	})
 }
 
-// TestMarkIsNeverBehindTheWindow appends without a pause and with all kinds of
-// disks, and looks before each acknowledgement.
+// TestMarkIsNeverBehindTheWindow appends continuously, with various disks, and checks the mark before
+// each acknowledgement.
 func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 	for _, takes := range []time.Duration{0, time.Millisecond, 40 * time.Millisecond, 300 * time.Millisecond} {
 		f := &clockedFile{takes: takes}
@@ -166,8 +165,8 @@ func TestStrictMarkIsWrittenBeforeTheAcknowledgement(t *testing.T) {
 	})
 }
 
-// TestLoweringWaitsForAWriteUnderWay, which would raise the mark again.
-func TestLoweringWaitsForAWriteUnderWay(t *testing.T) {
+// Lowering the mark waits for a write in progress, which would otherwise raise it again.
+func TestLoweringWaitsForWriteInProgress(t *testing.T) {
 	f := &clockedFile{held: 20 * time.Millisecond}
 	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
 		raise(t, w, 9)

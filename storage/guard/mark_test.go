@@ -14,7 +14,7 @@ func someRecord() record {
 	return record{low: 4, high: 1 << 40, highTerm: 7, current: 9, vote: 8, damaged: 5, owned: true, sums: spans{{3, 9}, {20, openEnded}}}
 }
 
-// memFile is a file that is its content.
+// memFile is an in-memory file.
 type memFile struct {
 	content []byte
 	err     error
@@ -25,7 +25,7 @@ func (f *memFile) WriteAt(b []byte, at int64) (int, error) { return copy(f.conte
 func (f *memFile) Sync() error                             { f.syncs++; return f.err }
 func (f *memFile) Close() error                            { return nil }
 
-// written is a file with first and second in it.
+// written returns a file that contains first and second.
 func written(t *testing.T, first, second record) []byte {
 	t.Helper()
 	f := &memFile{content: encodeMark(first)}
@@ -55,9 +55,9 @@ func TestMarkKeepsTheNewestRecord(t *testing.T) {
 	}
 }
 
-func TestTornRecordLeavesTheOneBefore(t *testing.T) {
+func TestTornRecordKeepsPreviousRecord(t *testing.T) {
 	old, replaced, next := someRecord(), record{high: 5}, record{high: 1<<40 + 1, sums: spans{{1, 2}, {4, openEnded}}, clean: true}
-	before := written(t, replaced, old) // next goes where replaced is
+	before := written(t, replaced, old) // next overwrites replaced
 	valid := encodeRecord(next, 2)
 	for n := range valid {
 		torn := bytes.Clone(before)
@@ -93,7 +93,7 @@ func TestDamagedMarkIsAnErrorOrTheOtherRecord(t *testing.T) {
 	}
 }
 
-// version1 is a file with r as the first version wrote it.
+// version1 returns a file with r in the format of version 1.
 func version1(r record) []byte {
 	b := encodeMark(record{})
 	copy(b, headOf(1))
@@ -110,7 +110,7 @@ func TestVersion1IsRead(t *testing.T) {
 	}
 }
 
-func TestUnknownMarkVersionSaysSo(t *testing.T) {
+func TestUnknownMarkVersionIsReported(t *testing.T) {
 	newer := headOf(9)
 	if _, err := decodeMark(newer); err == nil || !strings.Contains(err.Error(), "version 9") || strings.Contains(err.Error(), "damaged") {
 		t.Errorf("got %v, want an error that names version 9", err)

@@ -33,11 +33,11 @@ func mustOpen(t *testing.T, s logstore.Store, d *fakeDisk, mode Mode) logstore.S
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = g.Close() }) // twice, where the test closes it
+	t.Cleanup(func() { _ = g.Close() }) // a second Close, if the test closes it
 	return g
 }
 
-// used is a store that was guarded, with entries 1 to 5, and closed.
+// used returns a closed, guarded store with entries 1 to 5.
 func used(t *testing.T) (*memstore.Store, *fakeDisk) {
 	t.Helper()
 	disk, d := memstore.New(), newFakeDisk()
@@ -77,7 +77,7 @@ func TestSyncAfterAnUncleanStopOnly(t *testing.T) {
 	again()
 }
 
-func TestMarkThatIsGoneIsMissed(t *testing.T) {
+func TestMissingMarkIsDetected(t *testing.T) {
 	disk, d := used(t)
 	delete(d.files, "dir/"+FileName)
 	if _, err := open(disk, d, On); !contains(err, FileName, "missing", "off") {
@@ -92,7 +92,7 @@ func TestMarkThatIsGoneIsMissed(t *testing.T) {
 	}
 }
 
-func TestDamagedMarkRefusesToOpen(t *testing.T) {
+func TestDamagedMarkPreventsOpen(t *testing.T) {
 	for name, tc := range map[string]struct {
 		content []byte
 		want    string
@@ -110,7 +110,7 @@ func TestDamagedMarkRefusesToOpen(t *testing.T) {
 	}
 }
 
-func TestPutOnAStoreThatWasBare(t *testing.T) {
+func TestGuardingPreviouslyUnguardedStore(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
 	if err := disk.StoreLogs(logs(1, 5, 1)); err != nil {
 		t.Fatal(err)
@@ -149,14 +149,14 @@ func TestOffWritesTheVoteBack(t *testing.T) {
 	if term, err := disk.GetUint64([]byte("LastVoteTerm")); err != nil || term != 6 {
 		t.Errorf("got term %d of the vote after one without guard, error %v; want 6", term, err)
 	}
-	if err := disk.DeleteRange(6, 7); err != nil { // what was never marked is not missed
+	if err := disk.DeleteRange(6, 7); err != nil { // the loss of entries that were never marked is not detected
 		t.Fatal(err)
 	}
 	mustOpen(t, disk, d, On)
 }
 
-// TestManyGaps: entries that the mark has no room for are no longer required to have a
-// checksum, but are still read and converted.
+// Entries in ranges that do not fit into the mark no longer need a checksum, but are still read and
+// converted.
 func TestManyGaps(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
 	g := mustOpen(t, disk, d, On)
@@ -178,7 +178,7 @@ func TestReadOnlyChangesNothing(t *testing.T) {
 		} else if err := disk.StoreLogs(logs(1, 5, 1)); err != nil {
 			t.Fatal(err)
 		}
-		d.left, d.synced = 0, nil // every write is an error from here
+		d.left, d.synced = 0, nil // from here on, every write fails
 		before := maps.Clone(d.files)
 		opener := Opener(func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
 		g, err := opener("dir", logstore.Options{ReadOnly: true})
@@ -197,8 +197,8 @@ func TestReadOnlyChangesNothing(t *testing.T) {
 	}
 }
 
-// TestFilesOfTheGuard is the guard on a real disk.
-func TestFilesOfTheGuard(t *testing.T) {
+// TestGuardOnRealDisk runs the guard on a real file system.
+func TestGuardOnRealDisk(t *testing.T) {
 	dir, snapshots := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(snapshots, "meta"), nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -44,7 +44,7 @@ func TestLostWritesAreDetected(t *testing.T) {
 			g := mustOpen(t, disk, d, mode)
 			err := errors.Join(seeTerm(9)(g), voteIn(9)(g), g.DeleteRange(5, 5), g.StoreLogs(logs(5, 5, 2)))
 			if mode == On {
-				err = errors.Join(err, g.Close()) // else the window is open
+				err = errors.Join(err, g.Close()) // otherwise the mark may lag
 			}
 			if err := errors.Join(err, tc.forget(disk)); err != nil {
 				t.Fatal(err)
@@ -56,8 +56,9 @@ func TestLostWritesAreDetected(t *testing.T) {
 	}
 }
 
-// TestTermsOfABareStore become the guard's when it is put on, and go back.
-func TestTermsOfABareStore(t *testing.T) {
+// The guard takes over the term and vote of an unguarded store, and writes them back when it is turned
+// off.
+func TestTermsOfUnguardedStore(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
 	if err := errors.Join(seeTerm(7)(disk), voteIn(6)(disk)); err != nil {
 		t.Fatal(err)
@@ -81,8 +82,8 @@ func TestTermsOfABareStore(t *testing.T) {
 	}
 }
 
-// TestMarkOfVersion1 is one beside a store that was guarded by that version: the term is
-// where Raft keeps it, and so is a vote that was cast with the guard off.
+// TestMarkOfVersion1 opens a store that version 1 guarded. The term is under Raft's own key, and so is
+// a vote that was cast with the guard off.
 func TestMarkOfVersion1(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
 	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1), plainTrailer)), disk.Set([]byte(guardedKey), []byte(isGuarded)),
@@ -113,7 +114,7 @@ func TestMarkOfVersion1(t *testing.T) {
 	}
 }
 
-// TestReplacedInPlace: Raft cuts first, and a store allows it.
+// Raft truncates before it replaces entries, but a store also allows overwriting them.
 func TestReplacedInPlace(t *testing.T) {
 	disk, d := used(t)
 	g := mustOpen(t, disk, d, Strict)

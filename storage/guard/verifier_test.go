@@ -27,7 +27,7 @@ func verify(s logstore.Store) logstore.Store {
 	return verified{verifier.NewLogStore(s, isCheckpoint, nil, &metrics.NoOpCollector{}), s}
 }
 
-// hidden holds a store where hasVerifier does not look.
+// hidden wraps a store so that hasVerifier cannot find it.
 type hidden struct {
 	logstore.Store
 	store func([]*raft.Log) error
@@ -126,7 +126,7 @@ func TestCrashWhileReplacingBelowVerifier(t *testing.T) {
 	}
 }
 
-// interrupted calls before once, before it reads an entry.
+// interrupted calls before once, just before it reads an entry.
 type interrupted struct {
 	logstore.Store
 	before func()
@@ -140,7 +140,7 @@ func (s *interrupted) GetLog(index uint64, l *raft.Log) error {
 	return s.Store.GetLog(index, l)
 }
 
-func TestEntryThatIsReplacedWhileItIsRead(t *testing.T) {
+func TestEntryReplacedDuringRead(t *testing.T) {
 	slow := &interrupted{Store: memstore.New()}
 	g := mustOpen(t, verify(slow), newFakeDisk(), Strict)
 	must(t, g.StoreLogs(logs(1, 5, 1)))

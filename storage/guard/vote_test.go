@@ -17,8 +17,8 @@ import (
 
 var errCrashed = errors.New("the process is gone")
 
-// crashing is a disk under a process that dies: some writes of the vote and of
-// numbers reach it, later ones do not.
+// crashing is a store under a process that dies: the first few writes of the vote and of numbers reach
+// it, and later ones do not.
 type crashing struct {
 	logstore.Store
 	writes int
@@ -75,12 +75,12 @@ func savedVote(t *testing.T, s logstore.Store) string {
 func TestVoteIsAtomic(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
-		before, wrap func(logstore.Store) logstore.Store // at the first vote, and from the second on
+		before, wrap func(logstore.Store) logstore.Store // the wrappers for the first vote, and for later ones
 		writes       int
 		want         string
 	}{
 		{"unguarded, nothing written", unguarded, unguarded, 0, "3 B"},
-		{"unguarded, torn", unguarded, unguarded, 1, "9 B"}, // what the guard is for
+		{"unguarded, torn", unguarded, unguarded, 1, "9 B"}, // the fault that the guard prevents
 		{"unguarded, all written", unguarded, unguarded, 2, "9 V"},
 		{"guarded, nothing written", guarded, guarded, 0, "3 B"},
 		{"guarded, all written", guarded, guarded, 1, "9 V"},
@@ -103,7 +103,7 @@ func TestVoteIsAtomic(t *testing.T) {
 	}
 }
 
-func TestHeldTermIsNotRead(t *testing.T) {
+func TestPendingTermIsNotRead(t *testing.T) {
 	s := guarded(memstore.New())
 	if err := saveVote(s, 3, "B"); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestHeldTermIsNotRead(t *testing.T) {
 	}
 }
 
-func TestTakeOff(t *testing.T) {
+func TestUnguard(t *testing.T) {
 	for writes := range 3 {
 		t.Run(fmt.Sprintf("after %d writes", writes), func(t *testing.T) {
 			disk := memstore.New()
@@ -177,9 +177,9 @@ func TestDamagedVoteIsAnError(t *testing.T) {
 	}
 }
 
-// TestTornVoteIsNotGranted is what Raft makes of it. V has log (50, term 5) and
-// voted for B in term 3; it died while it saved its vote for itself in term 9.
-// Then B, whose log ends at (2, term 1), asks for a vote in term 9.
+// TestTornVoteIsNotGranted shows the effect on Raft. V has log (50, term 5) and voted for B in term 3.
+// It died while it saved its vote for itself in term 9. Then B, whose log ends at (2, term 1), requests
+// a vote in term 9.
 func TestTornVoteIsNotGranted(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -193,8 +193,8 @@ func TestTornVoteIsNotGranted(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := memstore.New()
 				prepareVoter(t, tc.wrap(disk))
-				// One write reaches the disk at most: less than both, and with a guard
-				// the term never leaves memory.
+				// At most one of the two writes reaches the disk. With a guard, the term never leaves
+				// memory.
 				dying := tc.wrap(&crashing{disk, 1})
 				if err := dying.SetUint64([]byte("LastVoteTerm"), 9); err != nil {
 					t.Fatal(err)

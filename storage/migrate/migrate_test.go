@@ -39,7 +39,7 @@ func open(t *testing.T, opener logstore.Opener, dir string, o logstore.Options) 
 	return s
 }
 
-// entry has something in every field, and not the same as its neighbours.
+// entry returns an entry with every field set, to values that differ from its neighbors'.
 func entry(index uint64) *raft.Log {
 	e := &raft.Log{
 		Index: index, Term: 1 + index/10, Type: raft.LogType(index % 4),
@@ -81,7 +81,7 @@ func mustNewest(t *testing.T, s logstore.Store) migrate.Span {
 	return span
 }
 
-// mustCopy copies what from has and compares it.
+// mustCopy copies the contents of from, and verifies the copy.
 func mustCopy(t *testing.T, from, to logstore.Store) {
 	t.Helper()
 	span := mustNewest(t, from)
@@ -99,7 +99,7 @@ func mustCopy(t *testing.T, from, to logstore.Store) {
 	mustDo(t, migrate.Verify(t.Context(), from, to, span, nil))
 }
 
-// wantSpan reads the log without the help of what is tested.
+// wantSpan reads the log without using the code under test.
 func wantSpan(t *testing.T, s logstore.Store, low, high uint64) {
 	t.Helper()
 	first, err := s.FirstIndex()
@@ -178,8 +178,8 @@ func TestLargeLog(t *testing.T) {
 	wantSpan(t, to, 3, 10_002)
 }
 
-// A guarded vote is one record that only the guard understands; on either side
-// it may be in use or not.
+// A guarded vote is one record that only the guard understands. Either side may or may not use the
+// guard.
 func TestVoteThroughTheGuard(t *testing.T) {
 	unguarded := func(s logstore.Store) logstore.Store { return s }
 	guarded := func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) }
@@ -203,8 +203,8 @@ func TestVoteThroughTheGuard(t *testing.T) {
 	}
 }
 
-// An unguarded store that was cut short while it voted for the first time has a term
-// without a candidate; that vote was never sent.
+// An unguarded store that was interrupted during its first vote has a term without a candidate. That
+// vote was never sent.
 func TestVoteWithoutACandidate(t *testing.T) {
 	from, to := memstore.New(), guard.Wrap(memstore.New(), nil)
 	mustDo(t, from.SetUint64([]byte("CurrentTerm"), 3))
@@ -253,7 +253,7 @@ func TestGapToContiguousStore(t *testing.T) {
 	}
 }
 
-// lying is a log that has other entries than it should.
+// lying is a log that returns wrong entries.
 type lying struct {
 	logstore.Store
 	at  uint64
@@ -269,7 +269,7 @@ func (l lying) GetLog(index uint64, e *raft.Log) error {
 
 var errDisk = errors.New("disk on fire")
 
-func TestNewestOfWhatIsNotRaftsLog(t *testing.T) {
+func TestNewestRejectsInvalidLog(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		lie  func(*raft.Log) error
@@ -313,7 +313,7 @@ func TestCancelled(t *testing.T) {
 	}
 }
 
-// What an earlier copy left may be anything: the node may have served since.
+// An earlier copy may have left anything, because the node may have served since.
 func TestResume(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -348,8 +348,8 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// dying is a store whose writes fail from the n-th on, as if the process had
-// been killed there. A write that fails may have been done or not.
+// dying is a store whose writes fail from the n-th on, as if the process had been killed there. A
+// failed write may or may not have taken effect.
 type dying struct {
 	logstore.Store
 	left int
@@ -450,8 +450,8 @@ func TestVerifyFindsEveryDifference(t *testing.T) {
 	}
 }
 
-// A vote in a target that the source never gave cannot be taken out again.
-func TestVoteTooMany(t *testing.T) {
+// A vote in the target that the source never cast cannot be removed.
+func TestExtraVoteInTarget(t *testing.T) {
 	from, to := memstore.New(), memstore.New()
 	vote(t, to, 2, "node9")
 	mustDo(t, migrate.Copy(t.Context(), from, to, migrate.Span{}, nil))

@@ -33,16 +33,15 @@ func openStore(t *testing.T, dir string, o logstore.Options) *Store {
 	return s.(*Store)
 }
 
-func TestFormatTellsDamageFromATornTail(t *testing.T) {
+func TestFormatDistinguishesDamageFromTornTail(t *testing.T) {
 	s := openStore(t, t.TempDir(), logstore.Options{})
 	if got := s.db.FormatMajorVersion(); got < pebble.FormatWALSyncChunks {
 		t.Errorf("got format %v, want %v or newer", got, pebble.FormatWALSyncChunks)
 	}
 }
 
-// TestDamageInTheMiddleIsFound flips a bit of a synced entry that others follow,
-// with enough between it and the end that pebble can tell: see the package
-// documentation.
+// TestDamageInTheMiddleIsFound flips a bit of a synced entry that is far enough from the end for pebble
+// to detect it. See the package documentation.
 func TestDamageInTheMiddleIsFound(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, logstore.Options{})
@@ -86,7 +85,7 @@ func TestDamageInTheMiddleIsFound(t *testing.T) {
 	}
 }
 
-func TestOpenAfterCreationWasCutShort(t *testing.T) {
+func TestOpenAfterInterruptedCreation(t *testing.T) {
 	dir := t.TempDir()
 	draft := filepath.Join(dir, draftName)
 	if err := os.Mkdir(draft, 0o700); err != nil {
@@ -146,7 +145,7 @@ func TestFailedBackgroundWorkEndsTheProcess(t *testing.T) {
 			case died <- recover():
 			default:
 			}
-			runtime.Goexit() // in place of the end of the process
+			runtime.Goexit() // instead of exiting the process
 		}()
 		end(err)
 	}
@@ -178,7 +177,7 @@ func TestScrubFailsWhileAFileCannotBeRemoved(t *testing.T) {
 	if err := os.Remove(obstacle); err != nil {
 		t.Fatal(err)
 	}
-	_ = s.Scrub() // it may still report an attempt from before
+	_ = s.Scrub() // it may still report an earlier attempt
 	if err := s.Scrub(); err != nil {
 		t.Error(err)
 	}

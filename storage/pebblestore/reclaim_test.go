@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// TestSpaceIsReclaimed cuts a log and writes nothing more.
+// TestSpaceIsReclaimed truncates a log and writes nothing more.
 func TestSpaceIsReclaimed(t *testing.T) {
 	const size, most, live = 8 << 10, 3000, 1000
 	for name, cut := range map[string]struct{ low, high uint64 }{
@@ -23,12 +23,12 @@ func TestSpaceIsReclaimed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			s := openStore(t, dir, logstore.Options{})
-			random := rand.NewChaCha8([32]byte{}) // what cannot be compressed
+			random := rand.NewChaCha8([32]byte{}) // incompressible data
 			for next := uint64(1); next <= most; {
 				logs := make([]*raft.Log, 50)
 				for i := range logs {
 					logs[i] = &raft.Log{Index: next, Term: 1, Data: make([]byte, size)}
-					_, _ = random.Read(logs[i].Data) // it has no errors
+					_, _ = random.Read(logs[i].Data) // never fails
 					next++
 				}
 				if err := s.StoreLogs(logs); err != nil {
@@ -52,8 +52,8 @@ func TestSpaceIsReclaimed(t *testing.T) {
 	}
 }
 
-// sizeOf is how many bytes the files in dir have. While pebble replaces one, a look may
-// miss both it and the new one, and is taken again.
+// sizeOf returns the total size of the files in dir. While pebble replaces a file, a scan may miss both
+// the old and the new one, and is then repeated.
 func sizeOf(t *testing.T, dir string) (total int64) {
 	t.Helper()
 	for {

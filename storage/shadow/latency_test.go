@@ -24,7 +24,7 @@ func TestPercentiles(t *testing.T) {
 	if got := h.latency(); got != (Latency{}) {
 		t.Errorf("of nothing: got %+v", got)
 	}
-	h.add(-time.Second) // a clock that was set
+	h.add(-time.Second) // a clock that jumped back
 	for range 97 {
 		h.add(time.Millisecond)
 	}

@@ -31,23 +31,23 @@ func batch(from, to, term uint64) []*raft.Log {
 	return logs
 }
 
-// A rig is a store with a candidate in its shadow, each of which can be made to
-// fail. It is used within a bubble of synctest.
+// A rig is a store with a shadow candidate, each of which can be made to fail. It must be used in a
+// synctest bubble.
 type rig struct {
 	t              *testing.T
 	onPrimary      faulty.Script
 	onCandidate    faulty.Script
-	primary        logstore.Store // below its faults
+	primary        logstore.Store // below its fault injector
 	candidate      logstore.Store
 	store          logstore.Store
 	shadow         *shadow.Shadow
 	log            locked
 	options        shadow.Options
-	noGaps         bool // the candidate takes none
+	noGaps         bool // the candidate rejects gaps
 	primaryHasNone bool
 }
 
-// locked is a buffer for the log.
+// locked is a log buffer that is safe for concurrent use.
 type locked struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -65,7 +65,7 @@ func (l *locked) String() string {
 	return l.buf.String()
 }
 
-// start begins the shadow over what the primary holds by then.
+// start starts the shadow on the primary's current contents.
 func (r *rig) start() {
 	r.t.Helper()
 	if r.primary == nil {
@@ -90,7 +90,7 @@ func inBubble(t *testing.T, test func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) { test(&rig{t: t}) })
 }
 
-// must fails the test at an error.
+// must fails the test on an error.
 func (r *rig) must(errs ...error) {
 	r.t.Helper()
 	if err := errors.Join(errs...); err != nil {
@@ -98,7 +98,7 @@ func (r *rig) must(errs ...error) {
 	}
 }
 
-// settled waits until the candidate has done all, and returns the report.
+// settled waits until the candidate has caught up, and returns the report.
 func (r *rig) settled() shadow.Report {
 	r.t.Helper()
 	synctest.Wait()
@@ -109,10 +109,10 @@ func (r *rig) settled() shadow.Report {
 	return rep
 }
 
-// readAll reads what a Raft could: each index from low to high, the bounds, keys.
+// readAll makes every read that Raft could: each index from low to high, the bounds, and the keys.
 func (r *rig) readAll(low, high uint64) (n uint64) {
 	for i := low; i <= high; i++ {
-		_ = r.store.GetLog(i, new(raft.Log)) // what it says is not what is tested
+		_ = r.store.GetLog(i, new(raft.Log)) // the result does not matter
 		synctest.Wait()                      // so that the queue never fills
 		n++
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/forkbikash/keyval/storage/shadow"
 )
 
-// work does what a Raft does to its log over time: appends, votes, replaces the
-// end, cuts the head, and after a snapshot from elsewhere goes on further up.
+// work uses the log as Raft does. It appends, votes, replaces the tail, truncates the head, and
+// continues at a higher index after an installed snapshot.
 func (r *rig) work() {
 	r.t.Helper()
 	s := r.store
@@ -33,8 +33,8 @@ func (r *rig) work() {
 	r.must(s.StoreLogs(batch(40, 50, 3)), s.SetUint64([]byte("n"), 8))
 }
 
-// Honest candidates never differ, whichever of the two takes gaps.
-func TestHonestCandidate(t *testing.T) {
+// A correct candidate never differs, whichever of the two stores allows gaps.
+func TestCorrectCandidateNeverDiffers(t *testing.T) {
 	for _, tc := range []struct {
 		name               string
 		primary, candidate bool
@@ -53,7 +53,7 @@ func TestHonestCandidate(t *testing.T) {
 				if rep.Reads+rep.Skipped != asked {
 					t.Errorf("%d compared and %d skipped of %d", rep.Reads, rep.Skipped, asked)
 				}
-				// A candidate that was emptied at the gap cannot be asked below it.
+				// A candidate that was emptied at the gap cannot be compared below it.
 				emptied := uint64(0)
 				if !tc.primary && tc.candidate {
 					emptied = 25 + 1 // entries 6 to 30, and FirstIndex
@@ -69,9 +69,9 @@ func TestHonestCandidate(t *testing.T) {
 	}
 }
 
-// A candidate beside a log that is there already is compared from where it
-// started, and all of the log once its head is cut off.
-func TestCandidateComesLater(t *testing.T) {
+// A candidate that is added to an existing log is compared from its starting point, and in full once
+// the older entries are truncated.
+func TestCandidateAddedToExistingLog(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.primary = memstore.New()
 		r.must(r.primary.StoreLogs(batch(1, 10, 1)), r.primary.Set([]byte("k"), []byte("old")))
@@ -82,7 +82,7 @@ func TestCandidateComesLater(t *testing.T) {
 		if rep.Differences != 0 || rep.Off != "" || rep.Skipped != 10+1+1 || rep.Reads != asked-rep.Skipped {
 			t.Errorf("got %+v, want the 10 old entries, FirstIndex and the old key skipped", rep)
 		}
-		// The end is replaced from below where the candidate started.
+		// The tail is replaced from below the candidate's starting point.
 		r.must(r.store.DeleteRange(8, 20), r.store.StoreLogs(batch(8, 12, 2)), r.store.DeleteRange(1, 7), r.store.Set([]byte("k"), []byte("new")))
 		asked += r.readAll(1, 25)
 		if rep := r.settled(); rep.Differences != 0 || rep.Off != "" || rep.Skipped != 12 || rep.Reads != asked-12 {
@@ -92,7 +92,7 @@ func TestCandidateComesLater(t *testing.T) {
 }
 
 // Every wrong answer is detected, and the caller gets the primary's answer.
-func TestLyingCandidate(t *testing.T) {
+func TestWrongAnswersAreDetected(t *testing.T) {
 	for name, tc := range map[string]struct {
 		alter func(*raft.Log)
 		spoil func(logstore.Store) error
@@ -161,8 +161,8 @@ func TestManyDifferences(t *testing.T) {
 	})
 }
 
-// Whatever a candidate does wrong, the primary is neither affected nor slowed: in the
-// bubble nothing may have waited for the candidate.
+// No failure of a candidate affects or delays the primary: no virtual time may pass waiting for the
+// candidate.
 func TestCandidateFails(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault   faulty.Fault
@@ -212,7 +212,7 @@ func TestCandidateFails(t *testing.T) {
 				if off := strings.Count(r.log.String(), "has been disabled"); (off == 1) != (tc.says != "") || off > 1 {
 					t.Errorf("the log has %d lines of it:\n%s", off, r.log.String())
 				}
-				// It goes on as if nothing had been.
+				// The primary keeps working.
 				r.must(r.store.StoreLogs(batch(51, 60, 3)), r.store.GetLog(60, new(raft.Log)))
 				if last, err := r.primary.LastIndex(); err != nil || last != 60 {
 					t.Errorf("got last index %d, error %v", last, err)
@@ -225,14 +225,14 @@ func TestCandidateFails(t *testing.T) {
 				if err := r.store.StoreLogs(batch(61, 61, 3)); err == nil {
 					t.Error("the primary is open after Close")
 				}
-				time.Sleep(2 * time.Hour) // what hung has returned, and its goroutine ends
+				time.Sleep(2 * time.Hour) // the hung call returns, and its goroutine exits
 			})
 		})
 	}
 }
 
-// Closing waits for neither what is queued nor, for long, a call that hangs.
-func TestCloseWithACandidateThatHangs(t *testing.T) {
+// Close does not wait for queued calls, and only briefly for one that hangs.
+func TestCloseWithHungCandidate(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		wake := make(chan struct{})
 		r.onCandidate.Inject(faulty.Fault{On: faulty.StoreLogs, Hang: wake})
@@ -255,15 +255,15 @@ func TestCloseWithACandidateThatHangs(t *testing.T) {
 	})
 }
 
-// A failed write of the primary is the primary's, and ends the comparison: what
-// it holds is not known.
+// A failed write of the primary is returned to the caller. It ends the comparison, because the
+// primary's contents are then unknown.
 func TestPrimaryFails(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.start()
 		r.must(r.store.StoreLogs(batch(1, 9, 1)))
 		r.settled()
 		r.onPrimary.Inject(faulty.Fault{On: faulty.GetLog, Times: 1, Err: errDisk})
-		if err := r.store.GetLog(1, new(raft.Log)); err != errDisk { //nolint:errorlint // as it is
+		if err := r.store.GetLog(1, new(raft.Log)); err != errDisk { //nolint:errorlint // not wrapped
 			t.Errorf("got %v, want the primary's error itself", err)
 		}
 		if rep := r.settled(); rep.Off != "" || rep.Reads != 0 {
@@ -279,7 +279,7 @@ func TestPrimaryFails(t *testing.T) {
 	})
 }
 
-// What Raft does with an entry once it is stored does not reach the candidate.
+// Changes that Raft makes to an entry after storing it do not reach the candidate.
 func TestEntriesAreCopied(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.onCandidate.Inject(faulty.Fault{On: faulty.StoreLogs, Times: 1, Delay: time.Second})
@@ -297,9 +297,9 @@ func TestEntriesAreCopied(t *testing.T) {
 	})
 }
 
-// A log with holes, which no Raft makes, cannot be shown to a candidate without
-// gaps. It is told so, and not blamed.
-func TestWhatAGaplessCandidateCannotFollow(t *testing.T) {
+// A log with holes, which Raft never creates, cannot be mirrored to a candidate without gaps. That is
+// reported, and not counted as a difference.
+func TestGaplessCandidateIsNotBlamedForHoles(t *testing.T) {
 	for name, write := range map[string]func(logstore.Store) error{
 		"a hole":             func(s logstore.Store) error { return s.DeleteRange(4, 5) },
 		"in the middle":      func(s logstore.Store) error { return s.StoreLogs(batch(4, 5, 2)) },
@@ -318,7 +318,7 @@ func TestWhatAGaplessCandidateCannotFollow(t *testing.T) {
 			})
 		})
 	}
-	// The end may be replaced without being cut first.
+	// The tail may be replaced without being truncated first.
 	inBubble(t, func(r *rig) {
 		r.noGaps = true
 		r.start()
@@ -341,8 +341,8 @@ func TestPrimaryFailsAtTheStart(t *testing.T) {
 	})
 }
 
-// Reads that a write overlaps are not held against the candidate, and others
-// are compared although writes go on.
+// Reads that overlap a write do not count against the candidate. Other reads are compared although
+// writes continue.
 func TestConcurrentReadsAndWrites(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.start()
@@ -351,7 +351,7 @@ func TestConcurrentReadsAndWrites(t *testing.T) {
 			for range 3 {
 				readers.Go(func() {
 					for i := range uint64(42) {
-						_ = r.store.GetLog(i, new(raft.Log)) // it may be there or not
+						_ = r.store.GetLog(i, new(raft.Log)) // the entry may or may not exist
 					}
 					_, _ = r.store.FirstIndex()
 					_, _ = r.store.LastIndex()
@@ -368,7 +368,7 @@ func TestConcurrentReadsAndWrites(t *testing.T) {
 	})
 }
 
-func TestWrapForwardsWhatThePrimaryHas(t *testing.T) {
+func TestWrapForwardsOptionalInterfaces(t *testing.T) {
 	for _, has := range []bool{true, false} {
 		inBubble(t, func(r *rig) {
 			r.primaryHasNone, r.noGaps = has, !has

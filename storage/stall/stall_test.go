@@ -17,7 +17,7 @@ import (
 
 const timeout = 8 * time.Second
 
-// calls are all methods but Close.
+// calls are all methods except Close.
 var calls = map[string]struct {
 	op faulty.Op
 	do func(logstore.Store) error
@@ -34,7 +34,7 @@ var calls = map[string]struct {
 	"SetUint64":   {faulty.SetUint64, func(s logstore.Store) error { return s.SetUint64([]byte("n"), 1) }},
 }
 
-// A rig is a timed store over one that follows a script.
+// A rig is a store with a stall detector over a scripted faulty store.
 type rig struct {
 	script   faulty.Script
 	disk     logstore.Store
@@ -125,7 +125,7 @@ func TestCallThatHangs(t *testing.T) {
 	}
 }
 
-// A write that was given up lands, but is still not acknowledged.
+// A write that timed out may still complete, but is not acknowledged.
 func TestLateWriteLands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -148,8 +148,8 @@ func TestLateWriteLands(t *testing.T) {
 	})
 }
 
-// Calls under way beside the one that hangs are not acknowledged either.
-func TestOtherCallsUnderWay(t *testing.T) {
+// Calls that are in progress alongside the hung one are not acknowledged either.
+func TestConcurrentCallsFailAfterHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		wake := make(chan struct{})
@@ -164,8 +164,8 @@ func TestOtherCallsUnderWay(t *testing.T) {
 	})
 }
 
-// However long a store is in use, only one call's own time counts.
-func TestSlowCallsAreNoStall(t *testing.T) {
+// Only a call's own duration counts, however long the store is busy.
+func TestSlowCallsAreNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.script.Inject(faulty.Fault{On: faulty.Writes | faulty.Reads, Delay: timeout - time.Second})
@@ -256,8 +256,8 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// An idle store has no timer: the bubble could not end otherwise, nor would a
-// hang be counted from when the call began.
+// An idle store has no timer. Otherwise the bubble could not end, and a hang would not be timed from
+// the start of the call.
 func TestHangAfterIdling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -303,7 +303,7 @@ func TestOnFailMayUseTheStore(t *testing.T) {
 	})
 }
 
-func TestPanicIsNoCallUnderWay(t *testing.T) {
+func TestPanicEndsTheCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.script.Inject(faulty.Fault{On: faulty.GetLog, Times: 1, Panic: "mad"})
@@ -329,7 +329,7 @@ type monotonicStore struct {
 
 func (m monotonicStore) IsMonotonic() bool { return m.answer }
 
-func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
+func TestWrapForwardsOptionalInterfaces(t *testing.T) {
 	bare, _ := stall.Wrap(memstore.New(), timeout, nil)
 	if _, ok := bare.(raft.MonotonicLogStore); ok {
 		t.Error("a store that does not say whether it is monotonic does when wrapped")
@@ -362,7 +362,7 @@ func (s slowScrubber) StoreLog(l *raft.Log) error {
 	return s.Store.StoreLog(l)
 }
 
-func TestWaitingForScrubIsNoStall(t *testing.T) {
+func TestWaitingForScrubIsNotAStall(t *testing.T) {
 	for name, c := range map[string]struct {
 		scrub, write uint64 // in timeouts
 		hangs        bool

@@ -37,9 +37,9 @@ func (f hookedFile) ReadAt(b []byte, at int64) (int, error) {
 	return f.WritableFile.ReadAt(b, at)
 }
 
-// A reader that is about to read a segment file which is cut off and closed
-// meanwhile gets the answer of the log as it is then.
-func TestReadOfSegmentThatIsCutOff(t *testing.T) {
+// If a segment file is truncated away and closed just before a reader reads it, the reader gets the
+// result for the log's new state.
+func TestReadOfTruncatedSegment(t *testing.T) {
 	fs := &hookedFS{VFS: walfs.New()}
 	s, err := openOn(fs, t.TempDir(), logstore.Options{}, minSegment)
 	if err != nil {
@@ -81,7 +81,7 @@ func TestReadOfSegmentThatIsCutOff(t *testing.T) {
 		cut(1, 2)
 	}
 	fs.before.Store(&hook)
-	if err := s.GetLog(1, &got); err != raft.ErrLogNotFound { //nolint:errorlint // Raft compares so
+	if err := s.GetLog(1, &got); err != raft.ErrLogNotFound { //nolint:errorlint // Raft compares without unwrapping
 		t.Errorf("got %v, want raft.ErrLogNotFound itself", err)
 	}
 }

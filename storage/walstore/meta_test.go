@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// Whatever is damaged at the head of a page of the metadata, the store does not open
-// or goes on to write; it never ends the process, nor writes over other pages.
+// After any damage at the start of a metadata page, the store either fails to open or keeps working. It
+// never crashes the process or overwrites other pages.
 func TestDamagedMetadata(t *testing.T) {
 	dir := t.TempDir()
 	key := []byte("key")

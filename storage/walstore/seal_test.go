@@ -32,8 +32,8 @@ func smallEntry(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: []byte{byte(index)}}
 }
 
-// atTail writes to the newest segment behind the back of the list of segments,
-// as raft-wal does before it brings that up to date. It returns the file.
+// atTail writes to the newest segment without updating the list of segments, as raft-wal does just
+// before it updates that list. It returns the file.
 func atTail(t *testing.T, dir string, do func(types.SegmentWriter) error) string {
 	t.Helper()
 	meta := &metaStore{readOnly: true}
@@ -52,7 +52,7 @@ func atTail(t *testing.T, dir string, do func(types.SegmentWriter) error) string
 	return filepath.Join(dir, segment.FileName(newest))
 }
 
-// fillSegment appends an entry with which the segment is full, and its index.
+// fillSegment appends an entry that fills the segment, and the segment's index.
 func fillSegment(w types.SegmentWriter) error {
 	var encoded bytes.Buffer
 	log := &raft.Log{Index: 4, Term: 1, Data: bytes.Repeat([]byte{4}, 2*minSegment)}
@@ -68,8 +68,8 @@ func fillSegment(w types.SegmentWriter) error {
 	return nil
 }
 
-// A process that ends while it seals a segment leaves a log that goes on.
-func TestSealCutShort(t *testing.T) {
+// A log remains usable after a process dies while it seals a segment.
+func TestInterruptedSeal(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		do   func(types.SegmentWriter) error

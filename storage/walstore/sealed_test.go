@@ -56,7 +56,7 @@ func TestSealedSegmentsAreReadSparingly(t *testing.T) {
 	if s, err = openOn(countingFS{walfs.New(), &read}, dir, logstore.Options{}, minSegment); err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close() //nolint:errcheck // it was only read
+	defer s.Close() //nolint:errcheck // read-only
 
 	got := make([]raft.Log, len(logs))
 	for i, l := range logs {

@@ -41,8 +41,8 @@ func files(t *testing.T, dir string) []string {
 	return names
 }
 
-// TestReadOnlyAfterCrash has the two things that raft-wal mends when it opens:
-// a newest segment that was listed and not made, and a segment left over.
+// TestReadOnlyAfterCrash covers the two things that raft-wal repairs when it opens: a newest segment
+// that was listed but not created, and a leftover segment.
 func TestReadOnlyAfterCrash(t *testing.T) {
 	dir := t.TempDir()
 	s, err := walstore.Open(dir, logstore.Options{Arg: "segment=64KiB"})
@@ -192,7 +192,7 @@ func TestFilesAreRaftWALs(t *testing.T) {
 	}
 }
 
-func TestLoggerHearsRaftWAL(t *testing.T) {
+func TestLoggerReceivesRaftWALMessages(t *testing.T) {
 	dir := t.TempDir()
 	var heard bytes.Buffer
 	s := open(t, dir, logstore.Options{Arg: "segment=64KiB", Logger: slog.New(slog.NewTextHandler(&heard, nil))})

@@ -63,7 +63,7 @@ type monotonic struct{ logstore.Store }
 
 func (monotonic) IsMonotonic() bool { return true }
 
-// What is not asked for is left out, and Raft sees what the store can do.
+// Wrappers that were not requested are omitted, and Raft sees the store's optional interfaces.
 func TestGuardAlone(t *testing.T) {
 	open := func(string, logstore.Options) (logstore.Store, error) { return monotonic{memstore.New()}, nil }
 	s, monitors, err := wrapped.Open(open, t.TempDir(), logstore.Options{}, wrapped.Options{})

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Windows has its own kind of archive, and no use for a unit of systemd.
+// Windows gets a different archive format, and no systemd unit.
 func TestArchiveForWindows(t *testing.T) {
 	r := release{version: "0.2.0", time: time.Date(2026, 12, 22, 11, 5, 9, 0, time.UTC), out: t.TempDir()}
 	r.texts = texts{"README.md": []byte("read"), unitName: nil, configName: nil}
@@ -20,7 +20,7 @@ func TestArchiveForWindows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer z.Close() //nolint:errcheck // it is only read
+	defer z.Close() //nolint:errcheck // read-only
 	var got []string
 	for _, f := range z.File {
 		got = append(got, filepath.Base(f.Name))

@@ -112,7 +112,7 @@ func openIndex(t *testing.T, archive string) (index v1.ImageIndex, one v1.Descri
 
 func unpack(t *testing.T, archive io.ReadCloser, dir string) {
 	t.Helper()
-	defer archive.Close() //nolint:errcheck // it is only read
+	defer archive.Close() //nolint:errcheck // read-only
 	tar := exec.Command("tar", "-xp", "-C", dir)
 	tar.Stdin = archive
 	if out, err := tar.CombinedOutput(); err != nil {

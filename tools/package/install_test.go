@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// startUnit does what the unit of the package says, as systemd would.
+// startUnit runs the package's unit as systemd would.
 func (r root) startUnit(t *testing.T) {
 	t.Helper()
 	unit := r.read(t, "/usr/lib/systemd/system/keyval.service")
@@ -54,11 +54,11 @@ func (r root) startUnit(t *testing.T) {
 	u.serves(t, strings.Fields(value("ExecStart"))...)
 }
 
-// step is something done as docs/install.md has it, and what must come of it.
+// step is an action from docs/install.md, with its expected result.
 type step struct {
 	do      string
 	says    string
-	manager string // is told this
+	manager string // the expected calls to the service manager
 }
 
 func (r root) take(t *testing.T, s step) {
@@ -86,7 +86,7 @@ const (
 	audit  = "/var/log/keyval/audit.log"
 )
 
-// An older and a newer package are made once for all.
+// An older and a newer package are built once for all cases.
 func TestInstalled(t *testing.T) {
 	needRoot(t)
 	older, newer := packaged(t, "v0.2.0-rc.1"), packaged(t, "v0.2.0")
@@ -129,7 +129,7 @@ func tryDeb(t *testing.T, olderDir, newerDir string) {
 	}
 }
 
-// The scripts of the package find what they need in any Linux.
+// The package's scripts need only what every Linux has.
 func tryRPM(t *testing.T, olderDir, newerDir string) {
 	if _, err := exec.LookPath("rpm"); err != nil {
 		t.Skipf("it installs the package (package rpm): %v", err)
@@ -166,8 +166,8 @@ func tryRPM(t *testing.T, olderDir, newerDir string) {
 	}
 }
 
-// What another machine makes of the same source, in another directory, is the same.
-func TestSameBytes(t *testing.T) {
+// Building the same source in another directory, as on another machine, yields the same bytes.
+func TestBuildIsReproducible(t *testing.T) {
 	files, err := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -195,7 +195,7 @@ func TestSameBytes(t *testing.T) {
 	}
 }
 
-// existing leaves out what was deleted and not committed yet.
+// existing omits files whose deletion is not committed yet.
 func existing(files []string) []string {
 	return slices.DeleteFunc(files, func(name string) bool {
 		_, err := os.Lstat(name)

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// They read what make package has built, and run as if from the repository's root.
+// The tests read what make package has built, and run as if from the repository's root.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../.."); err != nil {
 		panic(err)
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A root is a directory that programs run in as if there were nothing else.
+// A root is a directory in which programs run isolated from the rest of the system.
 type root string
 
 func needRoot(t *testing.T) {
@@ -36,7 +36,7 @@ func needRoot(t *testing.T) {
 	}
 }
 
-// newDebian copies the small Debian, with a service manager that only notes what it is told.
+// newDebian copies the minimal Debian, with a service manager that only records its calls.
 func newDebian(t *testing.T) root {
 	t.Helper()
 	needRoot(t)
@@ -77,7 +77,7 @@ func (r root) has(name string) bool {
 	return err == nil
 }
 
-// toldManager returns what the service manager was told since the last time.
+// toldManager returns the service manager's calls since the last time.
 func (r root) toldManager(t *testing.T) string {
 	t.Helper()
 	told := r.read(t, "/systemctl.log")
@@ -111,7 +111,7 @@ func (u user) run(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// serves runs a node, sees that it keeps what it is given, and has it end as service managers do.
+// serves runs a node, checks that it stores data, and stops it as a service manager would.
 func (u user) serves(t *testing.T, args ...string) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
@@ -145,8 +145,8 @@ func (u user) answers(ctx context.Context) bool {
 	return u.command(ctx, "/usr/bin/keyval", "ready").Run() == nil
 }
 
-// addresses are variables for a node. Its ports are free, and no other process is given them: they are those
-// of a loopback address of its own.
+// addresses returns a node's address variables. They use a private loopback address, so no other
+// process can take the ports.
 func addresses(t *testing.T) []string {
 	t.Helper()
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
@@ -162,7 +162,7 @@ func addresses(t *testing.T) []string {
 	return append(all, "KEYVAL_ENDPOINTS="+strings.TrimPrefix(all[0], "KEYVAL_HADDR="))
 }
 
-// packaged makes the packages of a version, of the program that is there.
+// packaged builds the packages of a version from the existing program.
 func packaged(t *testing.T, version string) (dir string) {
 	t.Helper()
 	r := release{describe: version, time: time.Date(2026, 12, 22, 11, 5, 9, 0, time.UTC), keyval: "bin/keyval", out: t.TempDir()}
@@ -172,7 +172,7 @@ func packaged(t *testing.T, version string) (dir string) {
 	return r.out
 }
 
-// put copies a package into a root, and returns where it is now.
+// put copies a package into a root, and returns its new path.
 func (r root) put(t *testing.T, dir, pattern string) (path string) {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -184,7 +184,7 @@ func (r root) put(t *testing.T, dir, pattern string) (path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer from.Close() //nolint:errcheck // it is only read
+	defer from.Close() //nolint:errcheck // read-only
 	to, err := os.Create(path)
 	if err == nil {
 		_, err = io.Copy(to, from)

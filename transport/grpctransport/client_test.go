@@ -13,9 +13,9 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// A name may lead to another node for a while, as after both have changed their addresses. The
-// one that is meant is found as soon as it leads there.
-func TestNameOfAnother(t *testing.T) {
+// A name may resolve to another node for a while, for example after both have changed their addresses.
+// The intended node is reached as soon as the name resolves to it.
+func TestNameResolvesToAnotherNode(t *testing.T) {
 	var leadsTo atomic.Value
 	name := relay(t, func() string { return string(leadsTo.Load().(raft.ServerAddress)) })
 	a, b, c := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"}), open(t, rafttransport.Config{ID: "c"})
@@ -29,8 +29,8 @@ func TestNameOfAnother(t *testing.T) {
 	}
 }
 
-// relay passes connections on to where an address leads when they are made. It has to be
-// there before those whom it connects, because it waits until they are closed.
+// relay forwards each connection to the address's current target. It must be created before the
+// transports that it connects, because its cleanup waits until they are closed.
 func relay(t *testing.T, leadsTo func() string) raft.ServerAddress {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

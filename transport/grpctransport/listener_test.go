@@ -24,7 +24,7 @@ func expectError(t *testing.T, want string, err error) {
 	}
 }
 
-// TestUntrustedPeersAreRefused also keeps a good peer talking beside each of them.
+// TestUntrustedPeersAreRefused also checks that a valid peer keeps working meanwhile.
 func TestUntrustedPeersAreRefused(t *testing.T) {
 	const settings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 	certified := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
@@ -60,16 +60,16 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			peer := open(t, rafttransport.Config{ID: "peer", ClusterID: "c", TLS: c.TLS})
-			// On a busy machine a short timeout may be too short for it too.
+			// On a busy machine, the short timeout may hit the valid peer too.
 			testbed.Until(t, "a vote for a good peer beside it", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
-			_, _ = io.Copy(io.Discard, untrusted) // it is hung up on: EOF, or a reset
+			_, _ = io.Copy(io.Discard, untrusted) // the node disconnects: EOF, or a reset
 			book.Wait(t, "level=WARN", "refused a connection", "peer="+untrusted.LocalAddr().String(), tt.want)
 		})
 	}
 }
 
-// TestCallsThatDoNotIntroduceThemselves come from any gRPC client.
-func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
+// Any gRPC client can make calls without a node's identity.
+func TestRejectsCallsWithoutIdentity(t *testing.T) {
 	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("raft got %T", rpc.Command) })
@@ -83,8 +83,8 @@ func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
 	book.Wait(t, "refused a connection", "does not introduce itself as a node")
 }
 
-// TestStallingPeersAreEvicted opens more silent connections than may wait; the oldest
-// go, and a good peer gets through before any deadline has passed.
+// TestStallingPeersAreEvicted opens more silent connections than the limit. The oldest are closed, and
+// a valid peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
@@ -101,7 +101,7 @@ func TestStallingPeersAreEvicted(t *testing.T) {
 	}
 }
 
-// TestCertificates is about mutual TLS; what refuses a peer is the same for tcp.
+// TestCertificates covers mutual TLS. The code that refuses a peer is shared with tcp.
 func TestCertificates(t *testing.T) {
 	const here, elsewhere = "127.0.0.1", "127.0.0.9"
 	soon, past := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
@@ -111,7 +111,7 @@ func TestCertificates(t *testing.T) {
 		dialer, acceptor rafttransport.Config
 		want             string // in the dialer's error
 	}{
-		{"expired", rafttransport.Config{TLS: ca.Mutual(t, here, past)}, rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, ""}, // it may not hear why
+		{"expired", rafttransport.Config{TLS: ca.Mutual(t, here, past)}, rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, ""}, // the dialer may not learn why
 		{"another CA", rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, rafttransport.Config{TLS: otherCA.Mutual(t, here, soon)}, "certificate signed by unknown authority"},
 		{"another host", rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, rafttransport.Config{TLS: ca.Mutual(t, elsewhere, soon)}, "127.0.0.9, not 127.0.0.1"},
 	} {
@@ -126,9 +126,8 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// TestStopInASnapshot has a peer that goes on with everything but the snapshot, which
-// would hold up raft's main loop.
-func TestStopInASnapshot(t *testing.T) {
+// TestStalledSnapshot uses a peer that stalls only the snapshot, which would block raft's main loop.
+func TestStalledSnapshot(t *testing.T) {
 	var book testbed.LogBuffer
 	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b", Arg: "timeout=100ms", Logger: book.Logger()})
 	read := make(chan error, 1)
@@ -136,14 +135,14 @@ func TestStopInASnapshot(t *testing.T) {
 		_, err := io.Copy(io.Discard, rpc.Reader)
 		select {
 		case read <- err:
-		default: // it was tried again
+		default: // this is a retry
 		}
 	})
 	data, stuck := io.Pipe()
 	var sender sync.WaitGroup
 	done := make(chan struct{})
 	sender.Go(func() {
-		for { // it fails, on a busy machine also before it gets there
+		for { // it fails, on a busy machine possibly before it arrives
 			_ = a.InstallSnapshot("b", b.LocalAddr(), &raft.InstallSnapshotRequest{Size: 1 << 20}, new(raft.InstallSnapshotResponse), data)
 			select {
 			case <-done:

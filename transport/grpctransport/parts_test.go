@@ -56,7 +56,7 @@ func TestRulesWithReports(t *testing.T) {
 	}
 }
 
-// olderRelease knows nothing of parts and reports. It responds with the bytes that it has got.
+// olderRelease does not support parts and reports. It responds with the bytes that it has received.
 type olderRelease struct {
 	raftpb.UnimplementedRaftServiceServer
 }
@@ -97,7 +97,7 @@ func TestDowngradedPeer(t *testing.T) {
 	}
 	server := grpc.NewServer()
 	raftpb.RegisterRaftServiceServer(server, olderRelease{})
-	go server.Serve(l) //nolint:errcheck // it ends with Stop
+	go server.Serve(l) //nolint:errcheck // returns after Stop
 	defer server.Stop()
 	n, to := testbed.Open(t, Open, rafttransport.Config{ID: "a"}).(*network), raft.ServerAddress(l.Addr().String())
 

@@ -26,7 +26,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// checkRules is transporttest.Run in this process. Where a rule waits for a timeout, that is short.
+// checkRules is like transporttest.Run, but in this process. It shortens the timeouts that rules wait
+// for.
 func checkRules(t *testing.T, open rafttransport.Opener) {
 	t.Helper()
 	for _, r := range transporttest.Rules() {
@@ -46,7 +47,7 @@ func TestNoPipelineWithOneInFlight(t *testing.T) {
 	}
 }
 
-func TestConfigThatCannotWork(t *testing.T) {
+func TestRejectsUnusableConfig(t *testing.T) {
 	for want, c := range map[string]rafttransport.Config{
 		`grpc transport: unknown option "pool": want timeout=`: {Arg: "pool=3"},
 		"it is a wildcard, which peers cannot dial":            {Bind: ":12000"},

@@ -7,7 +7,7 @@ import (
 )
 
 // The answer to the first entries after a snapshot is lost, so they are sent again.
-func TestEntriesBehindSnapshotSentTwice(t *testing.T) {
+func TestEntriesAfterSnapshotSentTwice(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		l.start(setup{}, "a")
 		a := l.peer("a", nil)

@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// opener opens the transport of one node after the other.
+// opener opens the transport of each node in turn.
 type opener func(id string) raft.Transport
 
 func ours(t *testing.T, open rafttransport.Opener, bind func(id string) string) opener {
@@ -41,10 +41,10 @@ func networkTransport(t *testing.T) opener {
 	}
 }
 
-// A cluster of which one node has no guard elects, commits, hands over leadership and
-// stops, over every transport.
+// A cluster in which one node has no guard elects, commits, transfers leadership and stops, over every
+// transport.
 func TestMixedCluster(t *testing.T) {
-	// hashicorp/raft's transport leaves the connections of others open when it closes.
+	// hashicorp/raft's transport leaves incoming connections open when it closes.
 	t.Cleanup(func() {
 		goleak.VerifyNone(t, goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*NetworkTransport).handleConn"))
 	})
@@ -91,7 +91,7 @@ func mixedCluster(t *testing.T, open opener) {
 		if w, ok := wire.(raft.WithPeers); ok {
 			others := plain
 			if guards[i] != nil {
-				others = wires // a guarded one takes them as they are
+				others = wires // a guarded node uses them unchanged
 			}
 			for _, other := range others {
 				w.Connect(other.LocalAddr(), other)
@@ -123,7 +123,7 @@ func mixedCluster(t *testing.T, open opener) {
 		}()
 	}
 	var want []string
-	for i := range members { // each leads once
+	for i := range members { // each is the leader once
 		entry := fmt.Sprint("entry", i)
 		want = append(want, entry)
 		await(t, fmt.Sprintf("node%d to commit as the leader", i), func() bool {
@@ -133,7 +133,7 @@ func mixedCluster(t *testing.T, open opener) {
 	}
 	for i, m := range members {
 		await(t, fmt.Sprint(want, " at ", i), func() bool {
-			return slices.Equal(slices.Compact(m.state.All()), want) // an entry may have been tried again
+			return slices.Equal(slices.Compact(m.state.All()), want) // an entry may have been retried
 		})
 	}
 }
@@ -148,7 +148,7 @@ func lead(t *testing.T, members []member, i int) {
 				_, id := m.LeaderWithID()
 				for _, s := range m.GetConfiguration().Configuration().Servers {
 					if s.ID != id && s.ID == raft.ServerID(fmt.Sprint("node", i)) {
-						_ = m.LeadershipTransferToServer(s.ID, s.Address).Error() // tried again
+						_ = m.LeadershipTransferToServer(s.ID, s.Address).Error() // retried on failure
 					}
 				}
 			}

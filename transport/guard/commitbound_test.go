@@ -47,8 +47,8 @@ func TestCommitBoundOfRequests(t *testing.T) {
 	}
 }
 
-// A receiver within the process may still have a heartbeat when its sender sends it again:
-// the race detector notices a write to it.
+// An in-process receiver may still be using a heartbeat when the sender reuses it. The race detector
+// reports a write to it.
 func TestHeartbeatsAreShared(t *testing.T) {
 	heartbeat := &raft.AppendEntriesRequest{Term: 1}
 	var receiver sync.WaitGroup

@@ -44,8 +44,8 @@ func (f *follower) answer(rpc raft.RPC) {
 	}
 }
 
-// A leader is deposed while it reads an entry for a follower, and reads what the next
-// leader has put there.
+// A leader is deposed while it reads an entry for a follower, and reads the entry that the next leader
+// has stored at that index.
 func TestFormerLeader(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		slow := slowLog{slow: new(atomic.Uint64), leader: new(atomic.Pointer[node]), resume: make(chan struct{})}

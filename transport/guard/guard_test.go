@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
-// A program that holds back a vote does not hold up what comes after it.
-func TestReceived(t *testing.T) {
+// A hook that delays a vote does not block later requests.
+func TestReceivedHookDoesNotBlockLaterRequests(t *testing.T) {
 	const later = 50 * time.Millisecond
 	each(t, receiver, func(l *lab) {
 		var n *node
@@ -32,14 +32,14 @@ func TestReceived(t *testing.T) {
 		if !a.append(raft.AppendEntriesRequest{Term: 7}) {
 			l.Error("a request was refused while a vote was held back")
 		}
-		if got := <-voted; got != l.plain { // it came too late
+		if got := <-voted; got != l.plain { // it arrived too late
 			l.Errorf("voted: got %t, want %t", got, l.plain)
 		}
 	})
 }
 
-// A program sees the commit index that the guard cuts.
-func TestSending(t *testing.T) {
+// A hook sees the commit index before the guard caps it.
+func TestSendingHookSeesUncappedCommitIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wire, err := new(memtransport.Network).Open(rafttransport.Config{ID: "a", Bind: "a"})
 		if err != nil {

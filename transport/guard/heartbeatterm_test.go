@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowTerms is a store that takes its time over some terms.
+// slowTerms is a store that is slow to save some terms.
 type slowTerms struct {
 	raft.StableStore
 	takes map[uint64]time.Duration
@@ -36,9 +36,9 @@ func (p peer) vote(term uint64) bool {
 	return resp.Granted
 }
 
-// A heartbeat brings a new term, and a vote in a later one is asked for meanwhile. The
-// leader of the first could then commit what that of the second does not have.
-func TestHeartbeatOfATermThatIsOver(t *testing.T) {
+// A heartbeat brings a new term, and a vote request for a later term arrives meanwhile. The first
+// term's leader could then commit entries that the second's does not have.
+func TestHeartbeatOfSupersededTerm(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		n := l.start(setup{stable: slowly(map[uint64]time.Duration{5: 200 * time.Millisecond})}, "a", "b")
 		a, b := l.peer("a", nil), l.peer("b", nil)
@@ -56,8 +56,8 @@ func TestHeartbeatOfATermThatIsOver(t *testing.T) {
 	})
 }
 
-// slowWire holds up the next heartbeat: hashicorp/raft asks its transport for addresses
-// while it deals with one.
+// slowWire delays the next heartbeat. hashicorp/raft calls its transport to decode addresses while it
+// handles one.
 type slowWire struct {
 	raft.Transport
 	raft.WithPreVote
@@ -88,9 +88,9 @@ func (s slowWire) DecodePeer(b []byte) raft.ServerAddress {
 	return s.Transport.DecodePeer(b)
 }
 
-// A heartbeat that is acknowledged proves that its leader still led when it was sent. So
-// the node must not vote for another before it is answered.
-func TestVoteWithinAHeartbeat(t *testing.T) {
+// An acknowledged heartbeat proves that its sender was still the leader when it was sent. So the node
+// must not vote for another before it responds.
+func TestVoteDuringHeartbeat(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		wire := newSlowWire()
 		l.start(setup{wire: wire.wrap}, "a", "b")
@@ -112,9 +112,9 @@ func TestVoteWithinAHeartbeat(t *testing.T) {
 	})
 }
 
-// The node stands for election by itself while it deals with a heartbeat, and votes for
-// itself. Only its StableStore reveals that.
-func TestElectionWithinAHeartbeat(t *testing.T) {
+// The node starts an election while it handles a heartbeat, and votes for itself. Only its StableStore
+// reveals that.
+func TestElectionDuringHeartbeat(t *testing.T) {
 	fault(t, ways{"with StableStore": {guarded: true, stable: true}}, func(l *lab) bool {
 		wire := newSlowWire()
 		n := l.start(setup{
@@ -135,7 +135,7 @@ func TestElectionWithinAHeartbeat(t *testing.T) {
 		}
 		wire.encode.Store(&wait)
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 5}
-		_ = a.AppendEntries("node", "node", heartbeat, new(raft.AppendEntriesResponse)) // it takes too long for an answer
+		_ = a.AppendEntries("node", "node", heartbeat, new(raft.AppendEntriesResponse)) // it times out
 		<-stands
 		time.Sleep(500 * time.Millisecond)
 		voted, err := n.log.GetUint64([]byte("LastVoteTerm"))

@@ -19,14 +19,14 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// snapshots holds one in memory, from when it is whole.
+// snapshots holds the newest complete snapshot in memory.
 type snapshots struct {
 	mu    sync.Mutex
 	whole *raft.InmemSnapshotStore
 	index uint64
 }
 
-// Create writes to a store of its own: raft's shows what is not whole yet.
+// Create writes to a separate store, because raft's exposes incomplete snapshots.
 func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, tr raft.Transport) (raft.SnapshotSink, error) {
 	own := raft.NewInmemSnapshotStore()
 	sink, err := own.Create(v, index, term, c, at, tr)
@@ -61,7 +61,7 @@ func (w *writing) Close() error {
 	return w.SnapshotSink.Close()
 }
 
-// member is a node of a cluster, and what outlives its process.
+// member is a node of a cluster, with the state that survives its restarts.
 type member struct {
 	id        string
 	log       *raft.InmemStore
@@ -88,7 +88,7 @@ func (m *member) start(t *testing.T, net *memtransport.Network) {
 	m.state = &testbed.Register{}
 	attach, stable := func(*raft.Raft) {}, raft.StableStore(m.log)
 	if m.guarded {
-		c.TrailingLogs = 10 // so that snapshots are sent, with which hashicorp/raft may go back
+		c.TrailingLogs = 10 // so that snapshots are sent, which can roll back hashicorp/raft's state
 		guarded, g := guard.Wrap(wire)
 		wire, attach, stable = guarded, g.Attach, g.StableStore(m.log)
 	}
@@ -98,7 +98,7 @@ func (m *member) start(t *testing.T, net *memtransport.Network) {
 	attach(m.raft)
 }
 
-// stop ends the node. Raft closes the transport.
+// stop stops the node. Raft closes the transport.
 func (m *member) stop(t *testing.T) {
 	t.Helper()
 	if err := m.raft.Shutdown().Error(); err != nil {
@@ -145,11 +145,11 @@ func (c cluster) apply(entry string) bool {
 	return false
 }
 
-// lossy is a link on which everything goes wrong now and then.
+// lossy is a link with occasional faults of every kind.
 var lossy = memtransport.Link{Jitter: 20 * time.Millisecond, Drop: 0.02, Duplicate: 0.05, Reorder: 0.05, Late: 10 * time.Second}
 
-// lossyForRaft spares snapshots: hashicorp/raft takes one that comes late for a new one,
-// and goes back to it (installSnapshot in raft.go).
+// lossyForRaft spares snapshots, because hashicorp/raft treats a late one as new, and rolls back to it
+// (installSnapshot in raft.go).
 func lossyForRaft() memtransport.Link {
 	l := lossy
 	l.Only = func(m memtransport.Message) bool { return m.Kind() != "InstallSnapshot" }
@@ -180,8 +180,7 @@ func hazards(t *testing.T, net *memtransport.Network, all cluster, usual memtran
 	}
 }
 
-// TestHourOfFaults runs a cluster for an hour of virtual time in which something
-// is always wrong.
+// TestHourOfFaults runs a cluster for an hour of virtual time, with continuous faults.
 func TestHourOfFaults(t *testing.T) {
 	t.Run("hashicorp/raft", func(t *testing.T) { hourOfFaults(t, 7, false, lossyForRaft()) })
 	t.Run("guarded", func(t *testing.T) { hourOfFaults(t, 7, true, lossy) })
@@ -216,7 +215,7 @@ func hourOfFaults(t *testing.T, seed uint64, guarded bool, usual memtransport.Li
 		for !all.apply("last") {
 			time.Sleep(time.Second)
 		}
-		time.Sleep(time.Minute) // what is late arrives
+		time.Sleep(time.Minute) // let delayed messages arrive
 		want := all[0].state.All()
 		for _, m := range all {
 			if got := m.state.All(); !slices.Equal(got, want) {

@@ -16,18 +16,17 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// lab has one node that runs Raft, called node, and others that are the test's: what they
-// send is up to it.
+// lab has one node that runs Raft, called node, and peers whose messages the test controls.
 type lab struct {
 	*testing.T
 	net     *memtransport.Network
 	plain   bool // whether nothing is guarded
 	sender  bool // whether the test's nodes are guarded
-	guarded bool // whether the node is
-	stable  bool // whether its StableStore is, too
+	guarded bool // whether the Raft node is guarded
+	stable  bool // whether its StableStore is guarded too
 }
 
-// ways are those in which a scenario runs, beside plain hashicorp/raft.
+// ways are the guarded configurations in which a scenario runs.
 type ways map[string]lab
 
 // fault runs a scenario with plain hashicorp/raft, where it must show the fault, and in
@@ -63,7 +62,7 @@ var (
 	sender   = ways{"guarded": {sender: true}}
 )
 
-// node runs Raft. It votes, and stands for election when it hears from no leader.
+// node runs Raft. It votes, and starts an election when it hears from no leader.
 type node struct {
 	*raft.Raft
 	state *testbed.Register
@@ -80,7 +79,7 @@ type setup struct {
 	hooks  Hooks
 }
 
-// start starts node in a cluster with the others, of which it knows from its first entry.
+// start starts node in a cluster with the others, which its first log entry lists.
 func (l *lab) start(s setup, others ...string) *node {
 	l.Helper()
 	c := raft.DefaultConfig()
@@ -141,14 +140,14 @@ func (l *lab) open(id string) rafttransport.Transport {
 	return wire
 }
 
-// peer is a node whose Raft is the test.
+// peer is a node that the test controls.
 type peer struct {
 	*lab
 	raft.Transport
 	id string
 }
 
-// peer opens one. What it is asked is answered by answer, if there is one.
+// peer opens a peer. If answer is not nil, it handles the peer's requests.
 func (l *lab) peer(id string, answer func(raft.RPC)) peer {
 	l.Helper()
 	wire := l.open(id)
@@ -184,7 +183,7 @@ func (p peer) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(p.id), Addr: []byte(p.id)}
 }
 
-// append sends node a request for entries, and returns whether it was taken.
+// append sends node an AppendEntries request, and reports whether it was accepted.
 func (p peer) append(request raft.AppendEntriesRequest) bool {
 	p.Helper()
 	request.RPCHeader = p.header()
@@ -195,7 +194,7 @@ func (p peer) append(request raft.AppendEntriesRequest) bool {
 	return resp.Success
 }
 
-// entries are commands of term from index first on.
+// entries returns commands of a term, from index first on.
 func entries(term, first uint64, data ...string) []*raft.Log {
 	var all []*raft.Log
 	for i, d := range data {
@@ -204,7 +203,7 @@ func entries(term, first uint64, data ...string) []*raft.Log {
 	return all
 }
 
-// snapshot sends node one of what was applied up to index, of the term of its last entry.
+// snapshot sends node a snapshot up to index, with the term of its last entry.
 func (p peer) snapshot(term, index, lastTerm uint64, applied ...string) (raft.InstallSnapshotResponse, error) {
 	data, err := json.Marshal(applied)
 	if err != nil {
@@ -224,6 +223,5 @@ func (p peer) install(term, index, lastTerm uint64, size int, data io.Reader) (r
 	return resp, err
 }
 
-// soon is long enough for what was sent to arrive and be applied, and too short for an
-// election.
+// soon is long enough for a message to arrive and be applied, and too short for an election.
 func soon() { time.Sleep(100 * time.Millisecond) }

@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// A snapshot comes a second time when the node has gone on.
+// A duplicate of a snapshot arrives after the node has applied later entries.
 func TestLateSnapshot(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		n, a := l.start(setup{}, "a"), l.peer("a", nil)
@@ -31,9 +31,9 @@ func TestLateSnapshot(t *testing.T) {
 	})
 }
 
-// A node that has just started has applied nothing, and may have acknowledged what the
-// snapshot holds and more.
-func TestLateSnapshotOfWhatIsInTheLog(t *testing.T) {
+// A node that has just started has applied nothing, but may have acknowledged all entries in the
+// snapshot and more.
+func TestLateSnapshotCoveredByLog(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		n, a := l.start(setup{log: func(s raft.LogStore) raft.LogStore { return contiguous{s} }}, "a"), l.peer("a", nil)
 		a.append(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries(2, 2, "x", "y", "z")})
@@ -49,7 +49,7 @@ type contiguous struct{ raft.LogStore }
 
 func (contiguous) IsMonotonic() bool { return true }
 
-// One that is newer is installed, whatever the log has there.
+// A newer snapshot is installed, whatever the log contains at its index.
 func TestNewerSnapshot(t *testing.T) {
 	each(t, receiver, func(l *lab) {
 		n, a := l.start(setup{}, "a"), l.peer("a", nil)
@@ -61,7 +61,7 @@ func TestNewerSnapshot(t *testing.T) {
 	})
 }
 
-// slowData is a snapshot that takes its time.
+// slowData is a snapshot that is slow to read.
 type slowData struct{ io.Reader }
 
 func (s slowData) Read(p []byte) (int, error) {
@@ -69,14 +69,14 @@ func (s slowData) Read(p []byte) (int, error) {
 	return s.Reader.Read(p)
 }
 
-// Its leader needs a node that is sent a long snapshot, also one that stood for election.
+// A node that receives a long snapshot must follow the leader, even if it had started an election.
 func TestSnapshotForACandidate(t *testing.T) {
 	each(t, receiver, func(l *lab) {
 		n, a := l.start(setup{}, "a"), l.peer("a", nil)
 		for n.State() != raft.Candidate {
 			time.Sleep(time.Millisecond)
 		}
-		term := n.CurrentTerm() // hashicorp/raft makes a follower of it for a later one
+		term := n.CurrentTerm() // hashicorp/raft only steps down for a later term
 		installed := make(chan error, 1)
 		go func() {
 			_, err := a.install(term, 10, term, len(`["new"]`), slowData{strings.NewReader(`["new"]`)})
@@ -97,9 +97,8 @@ type ahead struct{ agreeable }
 
 func (ahead) hasApplied(uint64) bool { return true }
 
-// A sender that stops in the middle of a snapshot holds up neither the requests of others
-// nor Close.
-func TestSnapshotThatStopsWhileItIsSkipped(t *testing.T) {
+// A sender that stalls in the middle of a snapshot blocks neither other requests nor Close.
+func TestStalledSkippedSnapshotBlocksNothing(t *testing.T) {
 	port := func(string) string { return testbed.FreeAddr(t) }
 	for name, open := range map[string]opener{
 		"tcp":                   ours(t, tcp.Open, port),

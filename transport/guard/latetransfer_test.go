@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leadership transfer request arrives when another node leads, or the same in a later
+// A leadership transfer request arrives when another node is the leader, or the same node in a later
 // term.
 func TestLateTransfer(t *testing.T) {
 	for name, from := range map[string]func(a, b peer) raft.RPCHeader{

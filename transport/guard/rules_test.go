@@ -15,8 +15,7 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// agreeable is a Raft to which every request is right: what the kit sends makes no sense to
-// a real one.
+// agreeable is a Raft that accepts every request. A real one would reject what the kit sends.
 type agreeable struct{}
 
 func (agreeable) term() uint64           { return 7 }
@@ -27,7 +26,7 @@ func (agreeable) hasApplied(uint64) bool { return false }
 func (agreeable) lastIndex() uint64      { return 0 }
 func (agreeable) ask(any) (any, bool)    { return nil, true }
 
-// opened is a guarded transport with the interface that the kit asks for.
+// opened is a guarded transport with the interface that the kit requires.
 type opened struct {
 	raft.Transport
 	raft.WithPreVote

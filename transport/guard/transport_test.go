@@ -19,7 +19,7 @@ type barePeers struct {
 	raft.WithPeers
 }
 
-// hashicorp/raft looks for pre-vote by the methods that a transport has.
+// hashicorp/raft detects support for pre-vote from a transport's methods.
 func TestOptionalInterfaces(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("")
 	for name, tt := range map[string]struct {
@@ -72,7 +72,7 @@ func TestNotAttached(t *testing.T) {
 	g.Attach(nil)
 }
 
-// A node is closed while entries wait in its queue, which came by a pipeline.
+// A node is closed while pipelined entries wait in its queue.
 func TestCloseWithEntriesInTheQueue(t *testing.T) {
 	_, a := raft.NewInmemTransport("a")
 	_, inner := raft.NewInmemTransport("b")

@@ -34,7 +34,7 @@ func TestUnknownCandidate(t *testing.T) {
 	})
 }
 
-// A node that was removed has an older log, and is refused however it asks.
+// A removed node has an older log, and is refused with every kind of vote request.
 func TestRemovedCandidate(t *testing.T) {
 	each(t, sender, func(l *lab) {
 		l.start(setup{}, "b")

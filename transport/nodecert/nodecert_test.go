@@ -25,7 +25,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestCertificatesOfOthers(t *testing.T) {
+func TestNonNodeCertificates(t *testing.T) {
 	parse := func(all ...string) *x509.Certificate {
 		c := new(x509.Certificate)
 		for _, s := range all {

@@ -17,10 +17,10 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// BenchmarkOptions commits entries of 128 B in clusters of three nodes that differ in the
-// transport's options alone, or in TLS, and sync each write to the log. They take turns,
-// so that background load affects them equally. For each it reports the median of a
-// commit, and that over the one of the defaults.
+// BenchmarkOptions commits 128 B entries in three-node clusters that differ only in the transport's
+// options or in TLS, and that sync each write to the log. The clusters alternate, so that background
+// load affects them equally. For each, it reports the median commit latency and its ratio to that of
+// the defaults.
 func BenchmarkOptions(b *testing.B) {
 	names := []string{"default", "TLS", "inflight=1", "inflight=4", "inflight=16", "inflight=64", "pool=1", "pool=16"}
 	certified := testbed.NewAuthority(b).Mutual(b, "127.0.0.1", time.Now().Add(time.Hour))
@@ -38,13 +38,13 @@ func BenchmarkOptions(b *testing.B) {
 				leaders[i] = benchCluster(b, c)
 			}
 			took := make([][]time.Duration, len(names))
-			for first := 0; b.Loop(); first++ { // another one each time
+			for first := 0; b.Loop(); first++ { // rotate which goes first
 				for turn := range leaders {
 					i := (first + turn) % len(leaders)
 					took[i] = append(took[i], commitAll(b, leaders[i], clients)...)
 				}
 			}
-			b.ReportMetric(0, "ns/op") // it has all of them together
+			b.ReportMetric(0, "ns/op") // it would cover all clusters together
 			medians := make([]float64, len(names))
 			for i, name := range names {
 				slices.Sort(took[i])
@@ -56,7 +56,7 @@ func BenchmarkOptions(b *testing.B) {
 	}
 }
 
-// commitAll has each client commit some entries, one after the other.
+// commitAll makes each client commit several entries in sequence.
 func commitAll(b *testing.B, leader *raft.Raft, clients int) []time.Duration {
 	const each = 8
 	took := make([]time.Duration, clients*each)
@@ -76,7 +76,7 @@ func commitAll(b *testing.B, leader *raft.Raft, clients int) []time.Duration {
 	return took
 }
 
-// benchCluster starts three nodes and returns the one that leads.
+// benchCluster starts three nodes and returns the leader.
 func benchCluster(b *testing.B, config rafttransport.Config) *raft.Raft {
 	b.Helper()
 	var servers []raft.Server

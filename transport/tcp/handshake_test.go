@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// wire is a frame with any lengths, as far as the node's id.
+// wire returns the start of a frame, up to the node's ID, with arbitrary lengths.
 func wire(clusterLen uint16, cluster string, nodeLen uint16, node string) []byte {
 	b := append([]byte(magic), version, kindHello, byte(clusterLen>>8), byte(clusterLen))
 	b = append(b, cluster...)
@@ -38,7 +38,7 @@ func TestFrameRoundTrip(t *testing.T) {
 		if len(encoded) > maxFrameLen {
 			t.Errorf("%d bytes, the limit is %d", len(encoded), maxFrameLen)
 		}
-		// One byte at a time, as a network may.
+		// One byte at a time, as a network may deliver it.
 		r := iotest.OneByteReader(io.MultiReader(bytes.NewReader(encoded), strings.NewReader("raft")))
 		got, err := readFrame(r)
 		if err != nil || got != want {
@@ -50,7 +50,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 }
 
-func TestReadFrameRefuses(t *testing.T) {
+func TestReadFrameRejectsInvalidFrames(t *testing.T) {
 	tests := []struct {
 		name string
 		in   []byte
@@ -84,7 +84,7 @@ func TestReadFrameRefuses(t *testing.T) {
 	}
 }
 
-func TestWhoIsAccepted(t *testing.T) {
+func TestHandshakeChecksIdentity(t *testing.T) {
 	tests := []struct {
 		dialer, acceptor string
 		want             string
@@ -146,8 +146,8 @@ func TestDialerChecksTheReply(t *testing.T) {
 	}
 }
 
-// FuzzReadFrame: whatever comes, the decoder reads no more than a frame can hold,
-// and what it takes for a frame is one that encodes to the same bytes.
+// FuzzReadFrame checks that the decoder reads no more than a frame can hold, and that any frame it
+// accepts encodes to the same bytes.
 func FuzzReadFrame(f *testing.F) {
 	f.Add(frame{kindHello, identity.Node{Cluster: "cluster", ID: "node0"}, "node1"}.encode())
 	f.Add(frame{kindAccepted, identity.Node{}, ""}.encode())
@@ -187,7 +187,7 @@ func timeoutFor(want string) string {
 	return "timeout=5s"
 }
 
-// TestUntrustedPeersAreRefused also keeps a good peer talking beside each of them.
+// TestUntrustedPeersAreRefused also checks that a valid peer keeps working meanwhile.
 func TestUntrustedPeersAreRefused(t *testing.T) {
 	tests := []struct {
 		name      string
@@ -222,7 +222,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 				}
 			}
 			peer := open(t, rafttransport.Config{ID: "peer", ClusterID: "c"})
-			// On a busy machine a short timeout may be too short for it too.
+			// On a busy machine, the short timeout may hit the valid peer too.
 			testbed.Until(t, "a vote for a good peer beside it", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
 			// An untrusted peer receives nothing and is disconnected: EOF, or a reset.
 			if got, _ := io.ReadAll(c); len(got) != 0 {
@@ -236,7 +236,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 	}
 }
 
-func TestOtherVersionIsTold(t *testing.T) {
+func TestVersionMismatchIsReported(t *testing.T) {
 	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()})
 	c := testbed.Dial(t, n)
@@ -251,8 +251,8 @@ func TestOtherVersionIsTold(t *testing.T) {
 	book.Wait(t, "refused a connection", "speaks version 3 of the handshake, but this node speaks version 2")
 }
 
-// TestStallingPeersAreEvicted opens more silent connections than may wait; the
-// oldest go, and a good peer gets through before any deadline has passed.
+// TestStallingPeersAreEvicted opens more silent connections than the limit. The oldest are closed, and
+// a valid peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
@@ -276,7 +276,7 @@ func TestStallingPeersAreEvicted(t *testing.T) {
 	}
 }
 
-// TestDialingOtherServices is the other end: what an address of something else says.
+// TestDialingOtherServices checks the errors from dialing an address that serves another protocol.
 func TestDialingOtherServices(t *testing.T) {
 	tests := []struct {
 		name, answer string
@@ -322,8 +322,8 @@ func TestDialingOtherServices(t *testing.T) {
 
 const someHTTP = "client.example:2379"
 
-// TestLocate asks nodes that have no cluster yet, and one of another: a node that looks for
-// others has none.
+// TestLocate queries nodes that have no cluster yet, and a node of another cluster. The caller has no
+// cluster itself.
 func TestLocate(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	for name, conf := range map[string]*tls.Config{"in plain text": nil, "with TLS": conf} {
@@ -345,7 +345,7 @@ func TestLocate(t *testing.T) {
 	}
 }
 
-// TestLocateFindsNone says what is there instead.
+// TestLocateFindsNone checks that the error describes what was found instead.
 func TestLocateFindsNone(t *testing.T) {
 	other := httptest.NewServer(http.NotFoundHandler())
 	defer other.Close()
@@ -362,7 +362,7 @@ func TestLocateFindsNone(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := rafttransport.Config{ID: "a"}
 			if strings.Contains(tt.want, "waiting for HTTP") {
-				c.Arg = "timeout=300ms" // which passes
+				c.Arg = "timeout=300ms" // the test waits for it
 			}
 			a := open(t, c)
 			got, err := a.Locate(t.Context(), raft.ServerAddress(tt.at))
@@ -373,7 +373,7 @@ func TestLocateFindsNone(t *testing.T) {
 	}
 }
 
-// answers listens for one peer, and answers what it begins with.
+// answers accepts one peer, and replies to its first bytes.
 func answers(t *testing.T, with string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

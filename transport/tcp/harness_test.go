@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// open opens a transport that ends with the test. An empty Bind is filled in.
+// open opens a transport that is closed when the test ends. An empty Bind is filled in.
 func open(t *testing.T, c rafttransport.Config) *network {
 	t.Helper()
 	return testbed.Open(t, Open, c).(*network)

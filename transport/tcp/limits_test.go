@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// kinds are raft's requests, at the byte that they begin with.
+// kinds lists raft's requests by their first byte.
 func kinds() []any {
 	return []any{
 		new(raft.AppendEntriesRequest), new(raft.RequestVoteRequest), new(raft.InstallSnapshotRequest),
@@ -27,7 +27,7 @@ func kinds() []any {
 	}
 }
 
-// encoded is a request as raft sends it.
+// encoded returns a request as raft sends it.
 func encoded(kind byte, req any) []byte {
 	b := bytes.NewBuffer([]byte{kind})
 	if err := codec.NewEncoder(b, &codec.MsgpackHandle{}).Encode(req); err != nil {
@@ -36,7 +36,7 @@ func encoded(kind byte, req any) []byte {
 	return b.Bytes()
 }
 
-func TestRequestsThatAreNone(t *testing.T) {
+func TestRejectsMalformedRequests(t *testing.T) {
 	const fixmap, text, bin32, array32, map32 = "\x81", "\xa4", "\xc6", "\xdd", "\xdf"
 	const most = "\xff\xff\xff\xff"
 	small := requests{limit: 1000}
@@ -71,9 +71,9 @@ func TestRequestsThatAreNone(t *testing.T) {
 	}
 }
 
-// FuzzRequests gives raft's decoder what requests lets through: it takes no more
-// memory than the limit allows, and where it finds a request, that ends at the same
-// byte for both, and a snapshot of the same size follows.
+// FuzzRequests passes everything that requests accepts to raft's decoder. The decoder must stay within
+// the memory limit. If it finds a request, both must agree on where it ends and on the size of the
+// snapshot that follows.
 func FuzzRequests(f *testing.F) {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a:1")}
 	f.Add(encoded(0, &raft.AppendEntriesRequest{RPCHeader: header, Term: 4, Entries: []*raft.Log{
@@ -96,7 +96,7 @@ func FuzzRequests(f *testing.F) {
 				end++
 			}
 			if err != nil {
-				return // raft gets no more than what came before
+				return // raft gets only the preceding bytes
 			}
 			rest := bytes.NewReader(in[at+1 : end])
 			req := kinds()[in[at]]
@@ -122,7 +122,7 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// TestMisbehavingMember sends, once it is let in, what would take all memory.
+// TestMisbehavingMember completes the handshake, and then sends requests that would exhaust memory.
 func TestMisbehavingMember(t *testing.T) {
 	for name, sends := range map[string]string{
 		"stops within bytes": "\x00\x81\xa4Data\xc6\xff\xff\xff\xffx",
@@ -153,7 +153,7 @@ func TestMisbehavingMember(t *testing.T) {
 	}
 }
 
-// TestPeerWithEndlessResponse is the other direction.
+// TestPeerWithEndlessResponse checks the same limit for responses.
 func TestPeerWithEndlessResponse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -183,8 +183,8 @@ func TestPeerWithEndlessResponse(t *testing.T) {
 	<-ended
 }
 
-// TestDeadlineAppliesOnlyMidRequest: a connection may be idle for as long as it likes, and a
-// request may take its time, but not without any progress.
+// A connection may be idle indefinitely, and a request may be slow, but a request must keep making
+// progress.
 func TestDeadlineAppliesOnlyMidRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const readTimeout = 10 * time.Second

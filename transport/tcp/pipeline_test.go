@@ -34,7 +34,7 @@ func pipelineTo(t *testing.T, s settings) (raft.AppendPipeline, net.Conn) {
 	return p, there
 }
 
-// The time for an answer is that of one request, however many wait for their turn.
+// The timeout for a response applies to one request, however many are queued before it.
 func TestPipelineToSlowPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := defaults()
@@ -72,8 +72,8 @@ func TestPipelineToSlowPeer(t *testing.T) {
 	})
 }
 
-// An answer that is begun and not ended takes too long as well.
-func TestPipelineWithHalfAnAnswer(t *testing.T) {
+// An incomplete response also times out.
+func TestPipelineTimesOutOnPartialResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, peer := pipelineTo(t, defaults())
 		go func() {
@@ -138,7 +138,7 @@ func firstCommit() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 1}
 }
 
-// Notices get no response, and only so many may be sent before the next one.
+// Notices get no response, and only a limited number may be sent between responses.
 func TestNotices(t *testing.T) {
 	r := newNoticeRig(t, open(t, rafttransport.Config{ID: "follower"}))
 	for range 2 {

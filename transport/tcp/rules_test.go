@@ -37,8 +37,8 @@ func TestRulesOfLongPipelines(t *testing.T) {
 	})
 }
 
-// checkRules is transporttest.Run in this process, for the rules whose names begin with prefix.
-// Where a rule waits for a timeout, that is short.
+// checkRules is like transporttest.Run, but in this process, for the rules whose names begin with
+// prefix. It shortens the timeouts that rules wait for.
 func checkRules(t *testing.T, prefix string, open rafttransport.Opener) {
 	t.Helper()
 	for _, r := range transporttest.Rules() {

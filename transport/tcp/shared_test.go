@@ -51,7 +51,7 @@ func TestClusterOnSharedPortWithTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = r.Shutdown().Error() }) // it has no error
+		t.Cleanup(func() { _ = r.Shutdown().Error() }) // never fails
 		members, states = append(members, r), append(states, state)
 	}
 	if err := members[0].BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-func TestLocalAddrIsWhatWasGiven(t *testing.T) {
+func TestLocalAddrIsTheConfiguredAddress(t *testing.T) {
 	bind := testbed.FreeAddr(t)
 	_, port, _ := strings.Cut(bind, ":")
 	n := open(t, rafttransport.Config{ID: "a", Bind: bind, Advertise: "some-host.example:" + port})
@@ -40,7 +40,7 @@ func freePort(t *testing.T) string {
 	return port
 }
 
-func TestTakenPort(t *testing.T) {
+func TestOpenFailsOnPortInUse(t *testing.T) {
 	first := open(t, rafttransport.Config{ID: "a"})
 	bind := string(first.LocalAddr())
 	_, err := Open(rafttransport.Config{ID: "b", Bind: bind})
@@ -54,7 +54,7 @@ func TestTakenPort(t *testing.T) {
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsInvalidConfig(t *testing.T) {
 	tests := []struct {
 		name string
 		c    rafttransport.Config
@@ -115,8 +115,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestPeerUnderAnotherID: a pooled connection to b is not reused for c at the same
-// address.
+// A pooled connection to b is not reused for c at the same address.
 func TestPeerUnderAnotherID(t *testing.T) {
 	var logA, logB testbed.LogBuffer
 	a := open(t, rafttransport.Config{ID: "a", Logger: logA.Logger()})
@@ -138,7 +137,7 @@ func TestPeerUnderAnotherID(t *testing.T) {
 	}
 }
 
-// TestAliasOfThisNode: another spelling of its own address leads a node to itself.
+// A node detects that another spelling of its own address leads to itself.
 func TestAliasOfThisNode(t *testing.T) {
 	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Bind: "localhost:0", Advertise: testbed.FreeAddr(t), Logger: book.Logger()})
@@ -160,7 +159,7 @@ func TestAliasOfThisNode(t *testing.T) {
 	book.Wait(t, "level=WARN", "refused a connection", "claims to be node n, which is this node's id")
 }
 
-// TestNoIDsToCompare is how a program without ids in its transports goes on.
+// A program that sets no IDs in its transports still works.
 func TestNoIDsToCompare(t *testing.T) {
 	for _, tt := range []struct{ dialer, wanted, acceptor string }{
 		{"a", "b", ""}, {"a", "", "b"}, {"", "b", "b"}, {"", "", ""}, {"", "", "b"}, {"", "b", ""},
@@ -175,7 +174,7 @@ func TestNoIDsToCompare(t *testing.T) {
 	}
 }
 
-func TestIDThatNoNodeHas(t *testing.T) {
+func TestRejectsInvalidPeerID(t *testing.T) {
 	a := open(t, rafttransport.Config{ID: "a"})
 	for id, want := range map[string]string{
 		"x\x00y":                               `the node id "x\x00y" is not printable text`,
@@ -187,9 +186,8 @@ func TestIDThatNoNodeHas(t *testing.T) {
 	}
 }
 
-// TestCloseUnblocksEverything closes the transport at both ends of what the rules
-// do not have: a connection that does not introduce itself, and a dial that is not
-// answered.
+// TestCloseUnblocksEverything covers two cases that the kit's rules do not: an incoming connection
+// without a handshake, and a dial that is not answered.
 func TestCloseUnblocksEverything(t *testing.T) {
 	for _, closeFirst := range []string{"the caller", "the called"} {
 		t.Run(closeFirst, func(t *testing.T) {
@@ -235,8 +233,8 @@ func TestCloseUnblocksEverything(t *testing.T) {
 	}
 }
 
-// noLeak checks, after all cleanups that the test registers later, that no
-// goroutine of the test is left.
+// noLeak checks that the test leaves no goroutine behind. It runs after the cleanups that are
+// registered later.
 func noLeak(t *testing.T) {
 	t.Helper()
 	before := goleak.IgnoreCurrent()

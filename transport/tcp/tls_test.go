@@ -21,7 +21,7 @@ func TestTLS(t *testing.T) {
 	soon, past := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
 	ca, otherCA := testbed.NewAuthority(t), testbed.NewAuthority(t)
 	anonymous := ca.Mutual(t, here, soon)
-	// A server of its own needs a certificate; as a client it shows none.
+	// A server needs a certificate, but presents none as a client.
 	anonymous.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return new(tls.Certificate), nil }
 	foreign := otherCA.Mutual(t, here, soon)
 	foreign.RootCAs = ca.Mutual(t, here, soon).RootCAs
@@ -57,7 +57,7 @@ func TestTLS(t *testing.T) {
 			if err == nil {
 				t.Fatal("they talked")
 			}
-			reset := strings.Contains(err.Error(), "reset by peer") // the answer may be lost to it
+			reset := strings.Contains(err.Error(), "reset by peer") // a reset may discard the response
 			if !reset && !strings.Contains(err.Error(), tt.dialErr) || !strings.HasPrefix(err.Error(), string(b.LocalAddr())) {
 				t.Errorf("dialer: got %v, want %q", err, tt.dialErr)
 			}
@@ -90,7 +90,7 @@ func TestTLSRefusesOldVersions(t *testing.T) {
 	}
 	book.Wait(t, "refused a connection", "unsupported versions")
 
-	// A configuration chosen for each client does not undercut it either.
+	// A per-client configuration cannot lower the minimum version either.
 	lax := conf.Clone()
 	lax.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return conf, nil }
 	m := open(t, rafttransport.Config{ID: "m", TLS: lax, Logger: book.Logger()})
@@ -137,7 +137,7 @@ func TestOpenTLSNeedsCertificates(t *testing.T) {
 	}
 }
 
-func TestTLSConfigThatCannotWork(t *testing.T) {
+func TestRejectsUnusableTLSConfig(t *testing.T) {
 	ca := testbed.NewAuthority(t)
 	old := ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	old.MaxVersion = tls.VersionTLS12
@@ -155,8 +155,8 @@ func TestImpostors(t *testing.T) { testbed.Impostors(t, Open) }
 
 func TestRevocation(t *testing.T) { testbed.Revocation(t, Open) }
 
-// TestRulesWhileBothAreAccepted has the nodes of each check dial in turns with TLS and in
-// plain text.
+// TestRulesWhileBothAreAccepted makes the nodes of each check dial alternately with TLS and in plain
+// text.
 func TestRulesWhileBothAreAccepted(t *testing.T) {
 	t.Parallel()
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
@@ -174,8 +174,7 @@ func TestRulesWhileBothAreAccepted(t *testing.T) {
 	})
 }
 
-// steps lead from plain text to TLS. Each is understood by a peer at the one before and
-// at the one after.
+// steps lead from plain text to TLS. Each is compatible with peers at the previous and the next step.
 func steps(conf *tls.Config) []rafttransport.Encryption {
 	return []rafttransport.Encryption{
 		{},
@@ -185,8 +184,8 @@ func steps(conf *tls.Config) []rafttransport.Encryption {
 	}
 }
 
-// TestNoRequestFailsWhileEncryptionChanges goes from plain text to TLS and back, one node
-// after the other, while one of them sends requests of each kind.
+// TestNoRequestFailsWhileEncryptionChanges moves from plain text to TLS and back, node by node, while
+// one node sends requests of each kind.
 func TestNoRequestFailsWhileEncryptionChanges(t *testing.T) {
 	noLeak(t)
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
@@ -261,8 +260,8 @@ func TestNoRequestFailsWhileEncryptionChanges(t *testing.T) {
 	}
 }
 
-// TestWhatEachStepRefuses dials a node in both ways at each step.
-func TestWhatEachStepRefuses(t *testing.T) {
+// TestEachStepRefusesWrongMode dials a node with and without TLS at each step.
+func TestEachStepRefusesWrongMode(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	want := []struct{ plain, encrypted bool }{{true, false}, {true, true}, {true, true}, {false, true}}
 	for i, e := range steps(conf) {
@@ -281,7 +280,7 @@ func TestWhatEachStepRefuses(t *testing.T) {
 	}
 }
 
-// TestPlainConnectionsEndWhenTLSIsRequired has a peer that did not switch.
+// TestPlainConnectionsEndWhenTLSIsRequired uses a peer that did not switch.
 func TestPlainConnectionsEndWhenTLSIsRequired(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
@@ -292,14 +291,14 @@ func TestPlainConnectionsEndWhenTLSIsRequired(t *testing.T) {
 	if err := b.SetEncryption(rafttransport.Encryption{TLS: conf}); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the connection that was there, and a new one
+	for range 2 { // the existing connection, and a new one
 		if testbed.Vote(a, b.LocalAddr()) == nil {
 			t.Error("a vote came in plain text")
 		}
 	}
 }
 
-func TestSetEncryptionRefusesWhatCannotWork(t *testing.T) {
+func TestSetEncryptionRejectsUnusableConfig(t *testing.T) {
 	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
 	if err := a.SetEncryption(rafttransport.Encryption{TLS: &tls.Config{}}); err == nil || !strings.Contains(err.Error(), "no certificate to present") {
 		t.Errorf("got %v", err)

@@ -98,7 +98,7 @@ func TestCodersMatchMsgpack(t *testing.T) {
 	}
 }
 
-// What the parser accepts, go-msgpack reads alike.
+// go-msgpack must decode everything that the parser accepts to the same value.
 func FuzzParser(f *testing.F) {
 	for _, m := range samples() {
 		if b := packed(m); len(b) < 500 {

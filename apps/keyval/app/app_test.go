@@ -35,8 +35,7 @@ type invocation struct {
 	cfg            *server.Config // nil when nothing was served
 }
 
-// invoke runs the command line args in a process whose environment is env, and
-// serves nothing.
+// invoke runs the command line args with the environment env, without serving.
 func invoke(env map[string]string, args ...string) invocation {
 	var got invocation
 	var stdout, stderr bytes.Buffer
@@ -89,7 +88,7 @@ func defaults() server.Config {
 
 func unchanged(*server.Config) {}
 
-func TestServes(t *testing.T) {
+func TestFlagsProduceServerConfig(t *testing.T) {
 	for _, c := range []struct {
 		line string
 		env  string

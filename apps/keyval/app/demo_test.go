@@ -27,7 +27,7 @@ func TestDemoServesItsPage(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v, at the address of %q", err, line)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	if page, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(page), "<title>keyval demo") {
 		t.Errorf("got %s, %v", page, err)
 	}

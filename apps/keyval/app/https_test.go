@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// issued makes an authority and a certificate for host, and returns their files.
+// issued creates a CA and a certificate for host, and returns their files.
 func issued(t *testing.T, valid time.Duration, host string) certs.Files {
 	t.Helper()
 	dir := t.TempDir()
@@ -35,7 +35,7 @@ func issued(t *testing.T, valid time.Duration, host string) certs.Files {
 	return f
 }
 
-// serveKey answers as a node that has one key, over HTTPS if f has a certificate.
+// serveKey responds like a node that has one key, over HTTPS if f has a certificate.
 func serveKey(t *testing.T, f certs.Files) (addr string) {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

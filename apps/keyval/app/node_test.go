@@ -24,7 +24,7 @@ func TestNewCommandOrDirectory(t *testing.T) {
 			return false
 		}
 		if got.code != 0 || got.cfg.Dir != "lock" || got.cfg.ID != "node0" {
-			t.Errorf("keyval %s ended with %d and served %q as %q: %s", line, got.code, got.cfg.Dir, got.cfg.ID, got.stderr)
+			t.Errorf("keyval %s exited with %d and served %q as %q: %s", line, got.code, got.cfg.Dir, got.cfg.ID, got.stderr)
 		}
 		if !strings.Contains(got.stderr, "use ./lock") {
 			t.Errorf("keyval %s does not say how to avoid this: %s", line, got.stderr)
@@ -57,7 +57,7 @@ func TestNewCommandOrDirectory(t *testing.T) {
 }
 
 // Every newer command yields to a data directory of its name.
-func TestNewCommandsGiveWay(t *testing.T) {
+func TestNewCommandsYieldToDataDirectories(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, cmd := range newProgram(plugs.Builtin(), nil, nil).app().Commands {
 		if slices.Contains(firstCommands, cmd.Name) {

@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-func TestRefuses(t *testing.T) {
+func TestRejectsInvalidFlags(t *testing.T) {
 	for _, c := range []struct{ line, env, want string }{
 		// Where to keep data.
 		{line: "serve", want: "no data directory"},
@@ -168,7 +168,7 @@ func TestRefusesOddArguments(t *testing.T) {
 }
 
 // Plain "keyval" prints the help, and still fails because no node was started.
-func TestNothingToDo(t *testing.T) {
+func TestNoArgumentsPrintsHelp(t *testing.T) {
 	for _, env := range []string{"", "KEYVAL_ID=node0 KEYVAL_LOG_STORE=wal KEYVAL_ENDPOINTS=:11000"} {
 		got := invoke(environment(env))
 		if got.code != cmdline.ExitUsage || got.cfg != nil || got.stdout != "" {

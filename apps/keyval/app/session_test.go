@@ -21,8 +21,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
-// TestClientCommands replays sessions with a node: these files have each command,
-// what it prints, and its exit code where that is not 0.
+// TestClientCommands replays sessions with a node. The files list each command, its output, and its
+// exit code if that is not 0.
 func TestClientCommands(t *testing.T) {
 	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt"} {
 		t.Run(name, func(t *testing.T) { replaySession(t, filepath.Join("testdata", name)) })

@@ -39,13 +39,13 @@ func (w *world) trouble(mayWipe func(*machine) bool) bool {
 	return true
 }
 
-// Whatever the order in which nodes start, die, come back and lose their disks,
-// and whatever the network loses, there is one cluster.
+// Exactly one cluster forms, in whatever order nodes start, die, restart and lose their disks, and
+// whatever messages are lost.
 func TestOneClusterInAnyOrder(t *testing.T) {
 	for seed := range uint64(stories) {
 		play(t, seed, func(w *world) {
 			size := 1 + w.below(5)
-			all := names(size + w.below(2)) // there may be one more than was said
+			all := names(size + w.below(2)) // possibly one more node than expected
 			for _, name := range all {
 				join := slices.Clone(all[:size])
 				if w.below(2) == 0 { // itself included or not
@@ -147,7 +147,7 @@ func TestOneClusterWhileNamesChange(t *testing.T) {
 }
 
 // Nodes that cannot form a cluster report why, and form one once that is fixed.
-func TestReasons(t *testing.T) {
+func TestReportsWhyNoClusterForms(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil func(w *world)
 		want  string

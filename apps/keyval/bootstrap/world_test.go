@@ -21,14 +21,14 @@ type world struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
-	calm   bool // nothing is lost
+	calm   bool // no messages are lost
 	log    []string
 }
 
 // A machine runs at most one process, on a disk that outlives it.
 type machine struct {
 	w      *world
-	name   string // its address, and the node's id unless there is one
+	name   string // its address, and the default node ID
 	id     string
 	expect int
 	token  string
@@ -42,20 +42,20 @@ type machine struct {
 type disk struct {
 	incarnation uint64
 	promised    string
-	member      string // the cluster whose log is there
+	member      string // the cluster whose log is on the disk
 }
 
 type process struct {
 	stop context.CancelFunc
-	node *Node  // nil when it began as a member
-	why  string // it has no cluster yet
+	node *Node  // nil if it started as a member
+	why  string // why it has no cluster yet
 }
 
-// play runs a story in virtual time, and ends all processes after it.
+// play runs a scenario in virtual time, and then stops all processes.
 func play(t *testing.T, seed uint64, story func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // a story to repeat, not a secret
+		w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // deterministic, and not a secret
 		story(w)
 		for _, m := range w.machines {
 			m.kill()
@@ -66,7 +66,7 @@ func play(t *testing.T, seed uint64, story func(w *world)) {
 	})
 }
 
-// add makes a machine that is down.
+// add adds a machine that is down.
 func (w *world) add(name string, expect int, join ...string) {
 	m := &machine{w: w, name: name, id: name, expect: expect, join: join}
 	w.machines = append(w.machines, m)
@@ -139,7 +139,7 @@ func (m *machine) run(ctx context.Context, p *process) {
 	if err != nil {
 		return
 	}
-	m.w.delay(50 * time.Millisecond) // in which it may be killed
+	m.w.delay(50 * time.Millisecond) // it may be killed during this delay
 	for !o.Found && !m.w.admits(o.Cluster) {
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -154,7 +154,7 @@ func (m *machine) run(ctx context.Context, p *process) {
 			return
 		}
 	}
-	_ = m.write(p, func(d *disk) { d.member = o.Cluster }) // fails when it is dead
+	_ = m.write(p, func(d *disk) { d.member = o.Cluster }) // fails if the process is dead
 }
 
 var errDown = errors.New("connection refused")
@@ -171,7 +171,7 @@ func (m *machine) write(p *process, change func(*disk)) error {
 	return nil
 }
 
-// kill ends the process at once, whatever it is doing.
+// kill stops the process immediately.
 func (m *machine) kill() {
 	m.w.mu.Lock()
 	p := m.process

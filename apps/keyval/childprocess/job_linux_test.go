@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A command with a group of its own is continued twice when its user brings it to the
-// foreground, and may stop each time until it has the terminal.
+// A command with its own process group is continued twice when the user brings it to the foreground,
+// and may stop each time until it has the terminal.
 func TestRemedy(t *testing.T) {
 	t.Parallel()
 	const command, front, shell = 10, 20, 30

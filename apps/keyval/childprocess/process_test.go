@@ -43,11 +43,11 @@ func TestProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer out.Close() //nolint:errcheck // it was only read
+	defer out.Close() //nolint:errcheck // read-only
 	cmd := exec.Command(os.Args[0])
 	cmd.Env, cmd.Stdout = append(os.Environ(), roleVariable+"=leaves"), in
 	p, err := Start(cmd, nil, false)
-	_ = in.Close() // the command has it
+	_ = in.Close() // the command has its own copy
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestProcess(t *testing.T) {
 	}
 	p.Kill()
 	<-p.Gone()
-	if _, err := io.Copy(io.Discard, printed); err != nil { // it ends with the last process that has the pipe
+	if _, err := io.Copy(io.Discard, printed); err != nil { // EOF comes when the last process with the pipe exits
 		t.Error(err)
 	}
 }

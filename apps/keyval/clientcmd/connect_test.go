@@ -42,7 +42,7 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 		{"http://one", false, 0},
 		{"http://one http://same", false, 0},
 		{"http://one http://same http://other", true, 0},
-		{"http://rest http://one", false, 0}, // a recovery has left it over
+		{"http://rest http://one", false, 0}, // left over from a recovery
 		{"http://off http://one", false, minStragglerWait},
 		{"http://off http://away", false, firstStatusTimeout},
 	} {

@@ -41,7 +41,7 @@ func importInto(t *testing.T, cluster http.HandlerFunc) (*etcdImport, *strings.B
 // An import copies all names that the cluster accepts, and lists the rest.
 func TestImportOfNames(t *testing.T) {
 	for _, test := range []struct {
-		older bool // the cluster takes no colons
+		older bool // the cluster rejects colons in names
 		added []string
 		left  string
 	}{

@@ -46,7 +46,7 @@ func TestSupervise(t *testing.T) {
 	const second = time.Second
 	for _, test := range []struct {
 		name           string
-		ends, lost     time.Duration // 0 is never
+		ends, lost     time.Duration // 0 means never
 		wantTerminated []time.Duration
 		wantKilled     time.Duration
 		wantCode       int

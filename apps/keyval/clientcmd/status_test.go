@@ -82,7 +82,7 @@ func TestOtherPort(t *testing.T) {
 						return
 					}
 					_, _ = c.Read(make([]byte, 4096)) // of the request
-					_, _ = io.WriteString(c, answer)  // the client may have gone
+					_, _ = io.WriteString(c, answer)  // the client may have disconnected
 					_ = c.Close()
 				}
 			}()

@@ -18,7 +18,7 @@ func TestProgress(t *testing.T) {
 	}
 	s.End()
 	lines := strings.Split(out.String(), "\r")
-	if len(lines) != 103 { // nothing, 0 to 100 percent, and what wipes it
+	if len(lines) != 103 { // an empty line, 0 to 100 percent, and the line that erases it
 		t.Errorf("got %d lines: %q", len(lines), lines)
 	}
 	got := []string{lines[1], lines[51], lines[101], lines[102]}

@@ -18,7 +18,7 @@ func TestClosest(t *testing.T) {
 	}
 }
 
-func TestMisspelt(t *testing.T) {
+func TestMisspelledVariables(t *testing.T) {
 	known := []string{"KEYVAL_ID", "KEYVAL_LOG_STORE", "KEYVAL_HADDR", "KEYVAL_DIR"}
 	for _, tt := range []struct {
 		variable, want string

@@ -79,7 +79,7 @@ func FuzzDecodeMarker(f *testing.F) {
 	})
 }
 
-// Whatever a marker says, the log is in a directory of ours.
+// A marker cannot place the log outside the data directory.
 func TestDecodeMarkerWithLogDir(t *testing.T) {
 	for _, dir := range []string{"log.2", "log.10"} {
 		in := strings.Replace(aMarker, `"format":1`, `"format":2,"log_dir":"`+dir+`"`, 1)

@@ -18,7 +18,7 @@ func mustOpenExisting(t *testing.T, dir string) *datadir.Dir {
 	return d
 }
 
-// withLog is a directory of node0's on bolt, with a log in it.
+// withLog returns a directory of node0 with a bolt log in it.
 func withLog(t *testing.T) *datadir.Dir {
 	t.Helper()
 	d := mustOpen(t, t.TempDir(), node0)
@@ -119,7 +119,7 @@ func TestRemoveShadow(t *testing.T) {
 	}
 }
 
-func TestMigrationIsTakenUp(t *testing.T) {
+func TestMigrationResumes(t *testing.T) {
 	d := withLog(t)
 	first := mustBegin(t, d, "wal", "")
 	write(t, d.MigrationDir(first), "half")
@@ -136,7 +136,7 @@ func TestMigrationIsTakenUp(t *testing.T) {
 }
 
 // A copy for another store, of another log or of another node is restarted from scratch.
-func TestMigrationOfSomethingElse(t *testing.T) {
+func TestMismatchedMigrationRestarts(t *testing.T) {
 	begin := func(t *testing.T) *datadir.Dir {
 		d := withLog(t)
 		write(t, d.MigrationDir(mustBegin(t, d, "wal", "")), "half")
@@ -200,7 +200,7 @@ func TestMigrationKilledAfterTheSwitch(t *testing.T) {
 	}
 }
 
-func TestMigrationNoteThatCannotBeRead(t *testing.T) {
+func TestUnreadableMigrationNote(t *testing.T) {
 	for _, note := range []string{"", "{", `{"format":7,"to":"log.2"}`, `{"format":1,"to":"log"}`, `{"format":1,"to":"../x"}`} {
 		d := withLog(t)
 		mustDo(t, os.WriteFile(filepath.Join(d.Path(), "migration.json"), []byte(note), 0o600))

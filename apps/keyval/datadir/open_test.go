@@ -53,7 +53,7 @@ func write(t *testing.T, elem ...string) {
 	mustDo(t, os.WriteFile(name, []byte("data"), 0o600))
 }
 
-// wantRefusal checks that err is one line that says each of want.
+// wantRefusal checks that err is one line that contains each of want.
 func wantRefusal(t *testing.T, err error, want ...string) {
 	t.Helper()
 	if err == nil {
@@ -99,7 +99,7 @@ func TestNewDirectory(t *testing.T) {
 	}
 }
 
-func TestAskedForWinsOverDefault(t *testing.T) {
+func TestExplicitOptionOverridesDefault(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), datadir.Options{
 		NodeID: "asked", DefaultNodeID: "node0", LogStore: "wal", DefaultLogStore: "bolt", Guard: "off",
 	})
@@ -153,7 +153,7 @@ func TestForeignDirectories(t *testing.T) {
 	}
 }
 
-func TestPathThatIsNoDirectory(t *testing.T) {
+func TestRejectsPathThatIsNotADirectory(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "file")
 	_, err := datadir.Open(filepath.Join(dir, "file"), node0)
@@ -162,7 +162,7 @@ func TestPathThatIsNoDirectory(t *testing.T) {
 	wantRefusal(t, err, "cannot create", "below")
 }
 
-func TestAnotherLogStore(t *testing.T) {
+func TestRejectsDifferentLogStore(t *testing.T) {
 	asWAL := datadir.Options{LogStore: "wal", HasState: func(datadir.Marker, string, string) (bool, error) { return false, nil }}
 
 	t.Run("nothing there yet", func(t *testing.T) {
@@ -215,7 +215,7 @@ func TestAnotherLogStore(t *testing.T) {
 	})
 }
 
-func TestAnotherNodeID(t *testing.T) {
+func TestRejectsDifferentNodeID(t *testing.T) {
 	asNode1 := datadir.Options{NodeID: "node1"}
 
 	t.Run("nothing there yet", func(t *testing.T) {
@@ -287,7 +287,7 @@ func TestDiscardOfANewDirectory(t *testing.T) {
 	for _, dir := range []string{root, filepath.Join(root, "not", "there")} {
 		d, err := datadir.Open(dir, node0)
 		mustDo(t, err)
-		write(t, d.LogDir(), "raft.db") // what a store left that could not be opened
+		write(t, d.LogDir(), "raft.db") // left by a store that failed to open
 		write(t, d.SnapshotBase(), "snapshots", "permTest")
 		write(t, d.ShadowDir(), "CURRENT")
 		mustDo(t, d.Discard())
@@ -298,7 +298,7 @@ func TestDiscardOfANewDirectory(t *testing.T) {
 	}
 }
 
-func TestDiscardOfWhatWasThereBefore(t *testing.T) {
+func TestDiscardKeepsExistingDirectory(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), node0)
 	want := d.Marker()
 	write(t, d.LogDir(), "raft.db")
@@ -307,13 +307,13 @@ func TestDiscardOfWhatWasThereBefore(t *testing.T) {
 	if got, want := listing(t, d.Path()), "LOCK keyval.json log"; got != want {
 		t.Errorf("the directory holds %q, want %q", got, want)
 	}
-	d = reopen(t, d, node0) // it was given back
+	d = reopen(t, d, node0) // the lock was released
 	if got := d.Marker(); got != want {
 		t.Errorf("got marker %+v, want %+v", got, want)
 	}
 }
 
-func TestDiscardOfAStartCutShort(t *testing.T) {
+func TestDiscardAfterInterruptedStart(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "LOCK")
 	d, err := datadir.Open(dir, node0)
@@ -357,14 +357,14 @@ func TestDiscardLeavesAnotherDirectoryAtThePath(t *testing.T) {
 }
 
 // A marker that is listed but cannot be opened is unreadable: the directory is not new.
-func TestMarkerThatLeadsNowhere(t *testing.T) {
+func TestDanglingMarkerLink(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), node0)
 	write(t, d.LogDir(), "raft.db")
 	mustDo(t, d.Close())
 	marker := filepath.Join(d.Path(), "keyval.json")
 	mustDo(t, os.Remove(marker))
 	if err := os.Symlink(filepath.Join(t.TempDir(), "unmounted", "keyval.json"), marker); err != nil {
-		t.Skip(err) // Windows lets few make one
+		t.Skip(err) // Windows restricts symbolic links
 	}
 	before := listing(t, d.Path())
 	_, err := datadir.Open(d.Path(), datadir.Options{NodeID: "node1", LogStore: "wal"})
@@ -377,8 +377,7 @@ func TestMarkerThatLeadsNowhere(t *testing.T) {
 	}
 }
 
-// holdEnv makes the test binary a process that holds the directory it names
-// until its standard input ends.
+// holdEnv makes the test binary lock the directory that it names, until its standard input is closed.
 const holdEnv = "KEYVAL_TEST_HOLD"
 
 func TestMain(m *testing.M) {
@@ -430,9 +429,9 @@ func TestTwoProcesses(t *testing.T) {
 	_, err := datadir.Open(dir, node0)
 	wantRefusal(t, err, dir, "in use by another keyval", "use another directory")
 
-	// The lock ends with the process, however that ends.
+	// The lock is released when the process exits, for whatever reason.
 	mustDo(t, holder.Process.Kill())
-	_ = holder.Wait() // says that it was killed
+	_ = holder.Wait() // reports the kill
 	d := mustOpen(t, dir, node0)
 
 	if _, said := startHolder(t, dir); !strings.Contains(said, "refused: "+dir+" is in use") {
@@ -450,7 +449,7 @@ func TestTwiceInOneProcess(t *testing.T) {
 	wantRefusal(t, err, "in use by another keyval")
 }
 
-func TestRefusedDirectoryIsNotHeld(t *testing.T) {
+func TestRefusedDirectoryIsNotLocked(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), node0)
 	write(t, d.LogDir(), "raft.db")
 	mustDo(t, d.Close())

@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
 
-// open starts a cluster, and returns what serves its page.
+// open starts a cluster, and returns the handler of its page.
 func open(t *testing.T) *handler {
 	t.Helper()
 	record := recording.New()
@@ -35,11 +35,11 @@ func serve(t *testing.T) *httptest.Server {
 	h := open(t)
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
-	t.Cleanup(h.endStreams) // for which Close waits
+	t.Cleanup(h.endStreams) // Close waits for the streams
 	return s
 }
 
-// send makes a request as the page does, but for the headers that are given.
+// send makes a request as the page does, with the given headers overridden.
 func send(t *testing.T, s *httptest.Server, method, path, body string, header ...string) (status int, answer string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, s.URL+path, strings.NewReader(body))
@@ -57,7 +57,7 @@ func send(t *testing.T, s *httptest.Server, method, path, body string, header ..
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestOnlyThePageChangesAnything(t *testing.T) {
 	}
 }
 
-func TestWrongRequests(t *testing.T) {
+func TestRejectsInvalidRequests(t *testing.T) {
 	s := serve(t)
 	for name, c := range map[string]struct {
 		path, body string
@@ -119,7 +119,7 @@ func TestWrongRequests(t *testing.T) {
 	}
 }
 
-// events reads the stream until until says so.
+// events reads the stream until the function until returns true.
 func events(t *testing.T, s *httptest.Server, last string, until func(id, kind string) bool) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+"/events", http.NoBody)
@@ -131,7 +131,7 @@ func events(t *testing.T, s *httptest.Server, last string, until func(id, kind s
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	defer time.AfterFunc(time.Minute, func() { _ = resp.Body.Close() }).Stop()
 	lines, id := bufio.NewScanner(resp.Body), ""
 	for lines.Scan() {
@@ -151,7 +151,7 @@ func events(t *testing.T, s *httptest.Server, last string, until func(id, kind s
 	t.Fatalf("the stream ended: %v", lines.Err())
 }
 
-func TestEventsGoOnWhereTheyWere(t *testing.T) {
+func TestEventsResume(t *testing.T) {
 	s := serve(t)
 	var first, last string
 	seen := 0

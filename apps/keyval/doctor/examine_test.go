@@ -25,7 +25,7 @@ type network struct {
 	ahead    time.Duration // the clock of node2
 	older    bool          // nodes have no diagnostics
 	asked    map[string]int
-	reported map[string]string // who was said to ask
+	reported map[string]string // the reported caller
 	writes   int
 }
 
@@ -142,7 +142,7 @@ func TestUnknown(t *testing.T) {
 		n := newNetwork()
 		n.denies, n.older, n.ahead = "/metrics", true, 3*time.Second
 		r, _ := n.examine(t, "http://node0:1")
-		if got := codes(r); !slices.Equal(got, []string{"not-ready", "clock"}) { // by the Date of another answer
+		if got := codes(r); !slices.Equal(got, []string{"not-ready", "clock"}) { // from the Date header of another response
 			t.Errorf("got %+v", r.Findings)
 		}
 		if len(r.Unknown) != 6 || r.Unknown[0].Why != "not reported by this version" || r.Unknown[1].Why != "requires a user with the metrics right" {
@@ -158,7 +158,7 @@ func TestUnknown(t *testing.T) {
 }
 
 // Credentials are sent only over HTTPS or to a loopback address.
-func TestCredentialsAreNotShown(t *testing.T) {
+func TestCredentialsAreNotSentInPlainText(t *testing.T) {
 	n := newNetwork()
 	a := &Client{Transport: n, Header: http.Header{"Authorization": {"secret"}}}
 	for base, want := range map[string]string{"http://node0:1": "", "https://node0:1": "secret", "http://localhost:1": "secret", "http://127.0.0.1": "secret"} {

@@ -48,7 +48,7 @@ func dataDir(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = d.Close() }) // while it is looked at, the node runs
+	t.Cleanup(func() { _ = d.Close() }) // the node runs during the examination
 	return dir
 }
 
@@ -109,7 +109,7 @@ func TestDiskHangs(t *testing.T) {
 	})
 }
 
-func TestFilesOfOthers(t *testing.T) {
+func TestFilesReadableByOtherUsers(t *testing.T) {
 	dir := dataDir(t)
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -155,7 +155,7 @@ func TestFilesOfOthers(t *testing.T) {
 	}
 }
 
-func TestSurroundings(t *testing.T) {
+func TestEnvironmentFindings(t *testing.T) {
 	r := NewReport()
 	environment{free: 2, needed: 1}.judge(r, "d")
 	if len(r.Findings) > 0 {
@@ -176,7 +176,7 @@ func TestNoDirectory(t *testing.T) {
 }
 
 // Every condition is triggered by some test.
-func TestEveryConditionIsMade(t *testing.T) {
+func TestEveryConditionIsTested(t *testing.T) {
 	made := []string{ // by the tests above
 		"slow-disk", "faster-store", "disk-hangs", "old-log", "data-readable", "secrets-readable", "wrong-owner", "volatile-disk", "clock-free", "network-disk",
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
-// start reads words as flags, and those before them that begin with a capital as variables.
+// start parses words as flags. Leading words that begin with a capital are environment variables.
 func start(words ...string) (n *Node, cfg server.Config, err error) {
 	var environ []string
 	for len(words) > 0 && words[0] != "" && words[0][0] >= 'A' && words[0][0] <= 'Z' {
@@ -40,7 +40,7 @@ func start(words ...string) (n *Node, cfg server.Config, err error) {
 const three = " --initial-cluster a=http://h1:2380,b=http://h2:2380,c=http://h3:2380"
 
 func TestConfig(t *testing.T) {
-	// What etcd has without flags.
+	// etcd's defaults.
 	base := func() server.Config {
 		_, c, err := start()
 		if err != nil {
@@ -65,7 +65,7 @@ func TestConfig(t *testing.T) {
 		{"ETCD_NAME=a --name=", func(*server.Config) {}},
 		{"KEYVAL_LOG_STORE=wal KEYVAL_LOG_FORMAT=text KEYVAL_ID=x", func(c *server.Config) { c.LogStore.Name, c.LogFormat = "wal", "text" }},
 
-		// Where to listen, and what others are told.
+		// Listen and advertise addresses.
 		{"--listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://h1:2379", func(c *server.Config) { c.HTTPAddr, c.HTTPAdvertise = "0.0.0.0:2379", "h1:2379" }},
 		{"--listen-client-urls http://0.0.0.0:79 --advertise-client-urls http://0.0.0.0:79", func(c *server.Config) { c.HTTPAddr, c.HTTPAdvertise = "0.0.0.0:79", "localhost:79" }},
 		{"--listen-client-urls http://127.0.0.1:79,http://10.0.0.1:79 --listen-client-http-urls http://10.0.0.1:80", func(c *server.Config) {
@@ -79,7 +79,7 @@ func TestConfig(t *testing.T) {
 			c.RaftAddr, c.RaftAdvertise = "10.0.0.1:80", "10.0.0.1:80"
 		}},
 
-		// Whom to find a cluster with.
+		// Cluster formation.
 		{"--name a --listen-client-urls http://0.0.0.0:79 --advertise-client-urls http://localhost:79 --listen-peer-urls http://0.0.0.0:80" + three, func(c *server.Config) {
 			c.ID, c.Dir, c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise = "a", "a.etcd", "0.0.0.0:79", "h1:79", "0.0.0.0:80", "h1:2380"
 			c.Peers, c.BootstrapExpect = peers, 3
@@ -147,7 +147,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-func TestRefuses(t *testing.T) {
+func TestRejectsUnsupportedFlags(t *testing.T) {
 	for _, tt := range []struct{ line, want string }{
 		{"--data-dri a", "there is no flag --data-dri (did you mean data-dir?)"},
 		{"--name", "--name needs a value"},
@@ -206,9 +206,9 @@ func TestRefuses(t *testing.T) {
 	}
 }
 
-// A node that comes back needs no company, and is not asked for it. It still is to form a cluster with
-// others if it died before there was one.
-func TestReturns(t *testing.T) {
+// A restarted member needs no peers, and none are required. It must still bootstrap with the others if
+// it died before the cluster existed.
+func TestRestartedMemberNeedsNoPeers(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "keyval.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -255,7 +255,7 @@ func TestLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(strings.Fields(cfg.Settings.String()), " "); got != tt.want { // it spaces as it likes
+		if got := strings.Join(strings.Fields(cfg.Settings.String()), " "); got != tt.want { // the formatter randomizes whitespace
 			t.Errorf("%s: got %s, want %s", tt.line, got, tt.want)
 		}
 	}

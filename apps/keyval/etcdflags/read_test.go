@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
-// sample is like the one that comes with etcd.
+// sample resembles etcd's sample configuration file.
 const sample = `
 name: 'a'
 data-dir: /var/lib/etcd
@@ -97,7 +97,7 @@ func TestConfigFile(t *testing.T) {
 	}
 }
 
-func TestConfigFileThatIsWrong(t *testing.T) {
+func TestInvalidConfigFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: a/b":                                    `name in`,
 		"- name":                                       "cannot unmarshal",
@@ -115,8 +115,8 @@ func TestConfigFileThatIsWrong(t *testing.T) {
 	}
 }
 
-// What is told of a file is the same each time.
-func TestConfigFileInOrder(t *testing.T) {
+// Messages about a file are the same on every run.
+func TestConfigFileMessagesAreDeterministic(t *testing.T) {
 	file := write(t, "z: 1\ny: 1\nx: 1\nclient-transport-security: {w: 1, v: 1}")
 	wrong := write(t, "strict-reconfig-check: x\npre-vote: x\nmemory-mlock: x\nenable-pprof: x")
 	for range 10 {
@@ -130,8 +130,8 @@ func TestConfigFileInOrder(t *testing.T) {
 	}
 }
 
-// Each flag of an etcd is known, and has one meaning.
-func TestTablesAreWhole(t *testing.T) {
+// Every etcd flag is known, and has exactly one meaning.
+func TestFlagTablesAreComplete(t *testing.T) {
 	count := len(unusedSwitches) + len(unusedValues) + len(refused)
 	for _, g := range groups {
 		count += len(g.flags)

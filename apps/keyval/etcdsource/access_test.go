@@ -40,7 +40,7 @@ func TestUsersOfOldServers(t *testing.T) {
 		}
 		server := grpc.NewServer()
 		pb.RegisterAuthServer(server, &oldAuth{fake{password: password}})
-		go server.Serve(l) //nolint:errcheck // it ends with Stop
+		go server.Serve(l) //nolint:errcheck // returns after Stop
 		t.Cleanup(server.Stop)
 		c := Config{Addresses: []string{l.Addr().String()}, RetryTimeout: time.Minute}
 		if password != "" {

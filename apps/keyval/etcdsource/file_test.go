@@ -14,15 +14,14 @@ import (
 	"testing"
 )
 
-// snapshot is what an etcd of release 3.7.4 has saved, after writes of every kind, a compaction,
-// and with users.
+// snapshot was saved by etcd 3.7.4 after writes of every kind and a compaction, and has users.
 func snapshot(t *testing.T) []byte {
 	t.Helper()
 	f, err := os.Open("testdata/etcd-3.7.4.snapshot.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // it is only read
+	defer f.Close() //nolint:errcheck // read-only
 	r, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +50,7 @@ func open(t *testing.T, snapshot []byte) (Source, error) {
 	return source, err
 }
 
-// told is all that a source tells of the keys with a prefix.
+// told returns everything that a source reports about the keys with a prefix.
 func told(t *testing.T, s Source, prefix string) string {
 	t.Helper()
 	c, err := s.Newest(t.Context(), prefix)
@@ -110,7 +109,7 @@ lease 571291528653036043 of 1m40s`; got != want {
 	}
 }
 
-// A file that is not whole is refused when it is opened.
+// An incomplete or damaged file is rejected when it is opened.
 func TestDamagedSnapshots(t *testing.T) {
 	good := snapshot(t)
 	withHash := func(b []byte) []byte {

@@ -23,7 +23,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// fake is as much of an etcd as is asked, with the faults that one can have.
+// fake implements the parts of etcd that a source uses, with injectable faults.
 type fake struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedLeaseServer
@@ -31,9 +31,9 @@ type fake struct {
 
 	kvs      []*mvccpb.KeyValue // by key
 	streams  bool
-	fault    func(call int64) error // of the reads, counted from 1
+	fault    func(call int64) error // called for each read, counted from 1
 	calls    atomic.Int64
-	asked    atomic.Int64 // the most keys at once
+	asked    atomic.Int64 // the most keys in one request
 	password string
 	logins   atomic.Int64
 }
@@ -48,7 +48,7 @@ func (f *fake) serve(t *testing.T) Config {
 	pb.RegisterKVServer(s, f)
 	pb.RegisterLeaseServer(s, f)
 	pb.RegisterAuthServer(s, f)
-	go s.Serve(l) //nolint:errcheck // it ends with Stop
+	go s.Serve(l) //nolint:errcheck // returns after Stop
 	t.Cleanup(s.Stop)
 	return Config{Addresses: []string{l.Addr().String()}, RetryTimeout: time.Minute}
 }
@@ -131,7 +131,7 @@ func (f *fake) RangeStream(r *pb.RangeRequest, s grpc.ServerStreamingServer[pb.R
 	return nil
 }
 
-// Leases 1 to 9 last for as many seconds.
+// Leases 1 to 9 have a TTL of that many seconds.
 func (f *fake) LeaseLeases(context.Context, *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	return &pb.LeaseLeasesResponse{Leases: []*pb.LeaseStatus{{ID: 9}, {ID: 1}}}, nil
 }
@@ -150,8 +150,8 @@ func many(n int) (kvs []*mvccpb.KeyValue) {
 	return kvs
 }
 
-// All keys come, each once and in order, whatever fails meanwhile that can be asked again.
-func TestAllKeysInSpiteOfFaults(t *testing.T) {
+// All keys arrive once and in order, despite any retryable failures.
+func TestReadsAllKeysDespiteFaults(t *testing.T) {
 	each := func(n int64) func(int64) error {
 		return func(call int64) error {
 			if call%n == 0 {
@@ -163,7 +163,7 @@ func TestAllKeysInSpiteOfFaults(t *testing.T) {
 	var expiring *fake
 	expiring = &fake{kvs: many(3000), streams: true, password: "secret", fault: func(call int64) error {
 		if call%50 == 0 {
-			expiring.logins.Add(1) // so that no token is valid
+			expiring.logins.Add(1) // invalidates all tokens
 			return rpctypes.ErrGRPCInvalidAuthToken
 		}
 		return nil
@@ -198,15 +198,15 @@ func TestAllKeysInSpiteOfFaults(t *testing.T) {
 	}
 }
 
-// A key whose lease has ended since is gone. One whose lease etcd has forgotten stays.
-func TestLeasesThatEnded(t *testing.T) {
+// A key whose lease has since expired is omitted. A key whose lease etcd has forgotten is kept.
+func TestExpiredLeases(t *testing.T) {
 	kv := func(key string, lease, mod int64) *mvccpb.KeyValue {
 		return &mvccpb.KeyValue{Key: []byte(key), CreateRevision: 2, ModRevision: mod, Version: 1, Lease: lease}
 	}
 	f := &fake{kvs: []*mvccpb.KeyValue{kv("forgotten", 20, 2), kv("gone", 30, 2), kv("stays", 5, 2)}, streams: true}
-	f.fault = func(call int64) error { // the counting, the stream, then the look at each key without lease
+	f.fault = func(call int64) error { // the count, the stream, and then a check of each key without a lease
 		if call == 4 {
-			f.kvs[1] = kv("gone", 0, 1000) // which came again
+			f.kvs[1] = kv("gone", 0, 1000) // the key was recreated
 		}
 		return nil
 	}
@@ -254,8 +254,8 @@ func TestServerErrors(t *testing.T) {
 	}
 }
 
-// Who has read a part must begin anew.
-func TestCompactedMeanwhile(t *testing.T) {
+// If the revision is compacted after a part was read, the caller must start over.
+func TestCompactionDuringRead(t *testing.T) {
 	f := &fake{kvs: many(500), fault: func(call int64) error {
 		if call > 2 {
 			return rpctypes.ErrGRPCCompacted

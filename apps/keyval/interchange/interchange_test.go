@@ -153,7 +153,7 @@ func TestForms(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejectsInvalidInput(t *testing.T) {
 	for name, tt := range map[string]struct {
 		file   string
 		format Format
@@ -308,7 +308,7 @@ func TestJSONHasNoControlCharacters(t *testing.T) {
 }
 
 // The file name decides when the contents fit two formats.
-func TestNamesDecide(t *testing.T) {
+func TestFileNameSelectsFormat(t *testing.T) {
 	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|"} {
 		if got, _, err := read([]byte("A=1,2\n"), Options{Name: name}); err != nil || shown(got) != want {
 			t.Errorf("%s: got %q, %v, want %q", name, shown(got), err, want)
@@ -335,7 +335,7 @@ func TestVariablesWithBackslashes(t *testing.T) {
 	}
 }
 
-func TestNotesOfWhatIsLeftOut(t *testing.T) {
+func TestNotesListSkippedItems(t *testing.T) {
 	for file, want := range map[string]string{
 		"key,value,remark\na,1,x\nb,2,y\n":                              `skipped the column "remark"`,
 		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "skipped Consul's flags",

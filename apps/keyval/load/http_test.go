@@ -60,7 +60,7 @@ func TestHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := h.Connect(1)[0]
-	defer c.Close() //nolint:errcheck // it has none
+	defer c.Close() //nolint:errcheck // never fails
 	if err := Fill(t.Context(), []Conn{c}, Work{Duration: 1, Keys: 1}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestHTTP(t *testing.T) {
 		t.Errorf("client 0 did not read from the first node")
 	}
 
-	// The leader changes: one write fails, and the next ones find the new one.
+	// The leader changes: one write fails, and the next ones find the new leader.
 	lead("a")
 	if err := c.Put(t.Context(), "k", nil); err == nil || err.Error() != "HTTP status 503: no_leader" {
 		t.Errorf("a write to a follower: %v", err)
@@ -91,7 +91,7 @@ func TestHTTP(t *testing.T) {
 		t.Errorf("a write after that: %v", err)
 	}
 
-	// It dies.
+	// The leader dies.
 	a.Close()
 	lead("b")
 	if err := c.Put(t.Context(), "k", nil); err == nil {

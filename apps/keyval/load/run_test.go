@@ -93,8 +93,8 @@ func TestLatencyOfAPause(t *testing.T) {
 					t.Fatal(err)
 				}
 				near(t, "p50", r.Writes.P50, c.p50)
-				// While it catches up, a client needs 1 ms for what is due every 10 ms: the last
-				// 200 operations waited from 2 s down to none, and a few more after them.
+				// While it catches up, a client needs 1 ms for an operation that is due every 10 ms. So
+				// 200 operations wait between 2 s and 0, followed by a few more.
 				if c.rate == 0 {
 					near(t, "p90", r.Writes.P90, c.p90)
 				} else if r.Writes.P90 < c.p90 {

@@ -50,7 +50,7 @@ func TestOneLoginForEachCluster(t *testing.T) {
 	keep(t, file, login("a", "1", "https://a:1", "https://a:2"))
 	keep(t, file, login("b", "2", "https://b:1"))
 	keep(t, file, login("a", "3", "https://a:3"), "1")
-	keep(t, file, login("new", "4", "https://b:1"), "2") // the node was made anew
+	keep(t, file, login("new", "4", "https://b:1"), "2") // the node was recreated
 	if got := tokens(t, file); !slices.Equal(got, []string{"4", "3"}) {
 		t.Errorf("got %v, want 4 and 3", got)
 	}
@@ -81,7 +81,7 @@ func TestOneLoginForEachCluster(t *testing.T) {
 }
 
 // Concurrent updates do not lose each other's logins.
-func TestLoginsAtOnce(t *testing.T) {
+func TestConcurrentLogins(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "login.json")
 	var all sync.WaitGroup
 	for i := range 20 {
@@ -98,7 +98,7 @@ func TestLoginsAtOnce(t *testing.T) {
 	}
 }
 
-func TestNoPlaceToKeepALogin(t *testing.T) {
+func TestSaveFailsWithoutWritableLocation(t *testing.T) {
 	blocked := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(blocked, nil, 0o600); err != nil {
 		t.Fatal(err)

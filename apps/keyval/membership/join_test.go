@@ -39,7 +39,7 @@ func peer(t *testing.T, answers ...http.HandlerFunc) (addr string) {
 	return strings.TrimPrefix(s.URL, "http://")
 }
 
-// says answers as a node does, or as something else that names no node.
+// says responds like a node, or like another server that names no node.
 func says(status int, mediaType, nodeID, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", mediaType)
@@ -47,7 +47,7 @@ func says(status int, mediaType, nodeID, body string) http.HandlerFunc {
 			w.Header().Set(api.HeaderNode, nodeID)
 		}
 		w.WriteHeader(status)
-		_, _ = io.WriteString(w, body) // the joiner reads it or not
+		_, _ = io.WriteString(w, body) // the client may not read it
 	}
 }
 
@@ -101,7 +101,7 @@ func TestClusterIDOfALateNode(t *testing.T) {
 	}
 }
 
-// An address that has answered as a node stays one, however often its connections break.
+// An address that has responded as a node is still treated as one, however often its connections break.
 func TestJoinOverABadNetwork(t *testing.T) {
 	drop := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	answer := says(200, "application/json", "node0", `{"cluster_id":"c1"}`)

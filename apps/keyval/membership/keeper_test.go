@@ -77,7 +77,7 @@ func TestNameOfAnotherNode(t *testing.T) {
 }
 
 // A node that knows no other node logs what would help.
-func TestNobodyToAsk(t *testing.T) {
+func TestLogsAdviceWithoutKnownPeers(t *testing.T) {
 	var said bytes.Buffer
 	k := &Keeper{Node: open(t), Client: New(slog.New(slog.NewTextHandler(&said, nil)))}
 	k.ask(t.Context())

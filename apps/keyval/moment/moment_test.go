@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/moment"
 )
 
-// in returns a time in RFC 3339 as the clocks of a place show it.
+// in formats a time as RFC 3339 in the given location.
 func in(tb testing.TB, place, text string) time.Time {
 	tb.Helper()
 	loc, err := time.LoadLocation(place)
@@ -158,7 +158,7 @@ func TestAmbiguousTimesAreNotGuessed(t *testing.T) {
 }
 
 func TestTimeOfDayAroundAClockChange(t *testing.T) {
-	for _, c := range []struct{ now, want string }{ // no want: ambiguous
+	for _, c := range []struct{ now, want string }{ // an empty want means ambiguous
 		{"2026-10-25T02:10:00+02:00", "2026-10-24T02:30:00+02:00"},
 		{"2026-10-25T02:10:00+01:00", "2026-10-25T02:30:00+02:00"},
 		{"2026-10-25T09:00:00+01:00", ""},

@@ -59,9 +59,8 @@ func mustDo(t *testing.T, err error) {
 	}
 }
 
-// aLog is the log of a node that founded cluster c1: entry 1 has its members,
-// entry 2 the cluster's id, and each of the others a key. Ten entries are of one
-// term.
+// aLog is the log of the node that bootstrapped cluster c1. Entry 1 has the members, entry 2 the
+// cluster's ID, and each later one a key. The term changes every ten entries.
 func aLog(low, high uint64) []*raft.Log {
 	var logs []*raft.Log
 	for i := low; i <= high; i++ {
@@ -85,12 +84,12 @@ func termOf(index uint64) uint64 { return 1 + index/10 }
 func anEntry(c *pb.Command) []byte {
 	b, err := command.Append(nil, c)
 	if err != nil {
-		panic(err) // a message of ours always marshals
+		panic(err) // our messages always marshal
 	}
 	return b
 }
 
-// member makes the data directory of a member with that log store and fills it.
+// member creates and fills the data directory of a member with the given log store.
 func member(t *testing.T, store string, fill func(logstore.Store)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "node0")
@@ -103,7 +102,7 @@ func member(t *testing.T, store string, fill func(logstore.Store)) string {
 	return path
 }
 
-// inLog does something with the log of a directory, as a node would.
+// inLog opens the log of a directory as a node would, and calls a function with it.
 func inLog(t *testing.T, path string, do func(logstore.Store)) {
 	t.Helper()
 	d, err := datadir.OpenExisting(path)
@@ -116,7 +115,7 @@ func inLog(t *testing.T, path string, do func(logstore.Store)) {
 	mustDo(t, d.Close())
 }
 
-// filled is entries 1 to high, and a vote in the newest term.
+// filled stores entries 1 to high, and a vote in the newest term.
 func filled(t *testing.T, high uint64) func(logstore.Store) {
 	return func(s logstore.Store) {
 		mustDo(t, s.StoreLogs(aLog(1, high)))
@@ -160,7 +159,7 @@ func addSnapshot(t *testing.T, path string, index uint64, cluster string) string
 	return filepath.Join(path, "snapshots", sink.ID())
 }
 
-// tree is every file below path and what it holds.
+// tree returns every file below path with its contents.
 func tree(t *testing.T, path string) map[string]string {
 	t.Helper()
 	files := map[string]string{}

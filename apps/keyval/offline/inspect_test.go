@@ -31,8 +31,7 @@ func TestInspect(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			path := member(t, store, filled(t, 25))
 			addSnapshot(t, path, 20, "c1")
-			// bbolt and raft-wal keep their files at the same bytes, and pebble replays
-			// in memory.
+			// bbolt and raft-wal leave their files unchanged, and pebble replays in memory.
 			untouched(t, path, func() {
 				wantRun(t, keyval("log", "inspect", path),
 					"node0, a member of cluster c1", store+", guard on, in "+filepath.Join(path, "log"),
@@ -82,7 +81,7 @@ func TestInspectEntries(t *testing.T) {
 }
 
 // A node that was stopped before it wrote anything.
-func TestInspectOfNothing(t *testing.T) {
+func TestInspectEmptyLog(t *testing.T) {
 	path := t.TempDir()
 	d, err := datadir.Open(path, datadir.Options{NodeID: "node7", LogStore: "wal"})
 	mustDo(t, err)
@@ -93,7 +92,7 @@ func TestInspectOfNothing(t *testing.T) {
 	})
 }
 
-func TestLogRefuses(t *testing.T) {
+func TestLogRejectsInvalidArguments(t *testing.T) {
 	path := member(t, "bolt", filled(t, 3))
 	for _, c := range []struct {
 		args []string
@@ -129,7 +128,7 @@ func TestLogRefuses(t *testing.T) {
 	}
 }
 
-// wantUsage checks that the command line is refused, with one line that says want.
+// wantUsage checks that the command line is refused with one line that contains want.
 func wantUsage(t *testing.T, got outcome, want string) {
 	t.Helper()
 	if got.code != cmdline.ExitUsage || got.stdout != "" {

@@ -16,8 +16,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// checkpointed is a store that was opened for reading, and leaves out what is newer than its
-// last checkpoint.
+// checkpointed is a read-only store that omits everything after its last checkpoint.
 type checkpointed struct {
 	logstore.Store
 	last uint64
@@ -44,7 +43,7 @@ func openCheckpointed(dir string, o logstore.Options) (logstore.Store, error) {
 		return s, os.RemoveAll(pending)
 	}
 	if _, err := os.Stat(pending); err != nil {
-		return s, nil //nolint:nilerr // all is in the database
+		return s, nil //nolint:nilerr // everything is in the database
 	}
 	return checkpointed{s, 15}, nil
 }
@@ -76,7 +75,7 @@ func wantNoted(t *testing.T, got outcome, want string) {
 
 // A store that skips its write-ahead log when opened read-only must not make a node look damaged,
 // or a migration lose entries.
-func TestKilledNodeIsReadWhole(t *testing.T) {
+func TestKilledNodeLogIsReadInFull(t *testing.T) {
 	table := plugs.Builtin()
 	table.LogStores["bolt"] = openCheckpointed
 	for _, mode := range []guard.Mode{guard.On, guard.Strict, guard.Off} {
@@ -91,7 +90,7 @@ func TestKilledNodeIsReadWhole(t *testing.T) {
 	}
 }
 
-// The log of a killed node can be large. One that is known to be read whole is not copied.
+// A killed node's log can be large, so it is not copied if the store is known to read all of it.
 func TestNoCopyForOwnStores(t *testing.T) {
 	path := killedMember(t, guard.On)
 	t.Setenv("TMPDIR", filepath.Join(path, "missing"))

@@ -79,7 +79,7 @@ func TestMigrate(t *testing.T) {
 }
 
 // A node that never wrote anything, with and without an opened store.
-func TestMigrateNothing(t *testing.T) {
+func TestMigrateEmptyLog(t *testing.T) {
 	for _, opened := range []bool{false, true} {
 		for _, to := range []string{"wal", "pebble"} {
 			t.Run(fmt.Sprint(to, " ", opened), func(t *testing.T) {
@@ -219,7 +219,7 @@ func wantMine(t *testing.T, path string, high uint64) {
 	mustDo(t, s.Close())
 }
 
-// The process ends before each step.
+// The process dies before each step.
 func TestMigrateFailsAtEachStep(t *testing.T) {
 	var steps []string
 	mustDo(t, runMigration(t, member(t, "bolt", filled(t, 25)), plugsWith(ptr(1000)), func(step string) error {
@@ -255,7 +255,7 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 func ptr[T any](v T) *T { return &v }
 
 // A store that returns different data than it was given is detected.
-func TestMigrateToALyingStore(t *testing.T) {
+func TestMigrateDetectsFaultyStore(t *testing.T) {
 	table := plugs.Builtin()
 	table.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := walstore.Open(dir, o)
@@ -314,7 +314,7 @@ func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 }
 
 // A store that cannot resume what a killed process left gets a new directory.
-func TestMigrateMakesACopyAnew(t *testing.T) {
+func TestMigrateRestartsUnresumableCopy(t *testing.T) {
 	path := member(t, "bolt", filled(t, 1100))
 	if err := runMigration(t, path, plugsWith(ptr(1)), nil); !errors.Is(err, errKilled) {
 		t.Fatalf("got %v", err)

@@ -55,11 +55,11 @@ func TestRecover(t *testing.T) {
 			wantRun(t, keyval("recover", path), append(said, "node0 is now the only member of cluster ")...)
 			wantRecovered(t, path)
 
-			// What it was, killed before it wrote the marker.
+			// Restore the old marker, as if the command had been killed before it wrote the new one.
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte {
 				d, err := datadir.OpenForReading(path)
 				mustDo(t, err)
-				defer d.Close() //nolint:errcheck // it was only read
+				defer d.Close() //nolint:errcheck // read-only
 				return []byte(strings.Replace(string(b), d.Marker().ClusterID, "c1", 1))
 			})
 			wantRun(t, keyval("recover", path), "23 keys")
@@ -68,13 +68,13 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// wantRecovered checks that a node starts there as the only member of a cluster
-// of its own, which knows the others as removed.
+// wantRecovered checks that a node starts from the directory as the only member of a new cluster, which
+// lists the others as removed.
 func wantRecovered(t *testing.T, path string) {
 	t.Helper()
 	d, err := datadir.OpenForReading(path)
 	mustDo(t, err)
-	defer d.Close() //nolint:errcheck // it is only read
+	defer d.Close() //nolint:errcheck // read-only
 	r, err := program{plugs: plugs.Builtin()}.readRemains(d, plugs.Choice{})
 	mustDo(t, err)
 	m := d.Marker()
@@ -131,7 +131,7 @@ func TestRecoverRefuses(t *testing.T) {
 }
 
 // Only voters count toward a majority.
-func TestMajorityThatLives(t *testing.T) {
+func TestLiveMajorityCountsOnlyVoters(t *testing.T) {
 	for _, tt := range []struct {
 		self                 node.Role
 		alive, dead, readers int // of the others

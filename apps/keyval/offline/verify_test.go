@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-func TestVerifyOfWhatIsWhole(t *testing.T) {
+func TestVerifyIntactDirectory(t *testing.T) {
 	for _, store := range durableNames {
 		t.Run(store, func(t *testing.T) {
 			path := member(t, store, filled(t, 25))
@@ -152,7 +152,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 	}
 }
 
-func TestVerifyOfAMarkerThatCannotBeRead(t *testing.T) {
+func TestVerifyUnreadableMarker(t *testing.T) {
 	path := member(t, "bolt", filled(t, 3))
 	file := filepath.Join(path, "keyval.json")
 	edit(t, file, func(b []byte) []byte { return b[:20] })

@@ -20,7 +20,7 @@ func TestKilledOftenWhileSnapshotsAreWritten(t *testing.T) {
 	}
 }
 
-// fullEnv names the directory at which the test, run by itself, mounts a small disk.
+// fullEnv names the directory at which the re-executed test mounts a small disk.
 const fullEnv = "KEYVAL_TEST_FULL_DISK"
 
 // A snapshot that does not fit on the disk is removed, and the earlier ones stay intact. The next
@@ -55,7 +55,7 @@ func fillDisk(base string) error {
 	s.shareFrom, s.roomFrom = 1000, roomFrom
 	failed := 0
 	for index := uint64(1); index < 100; index++ {
-		// Others take another part of the disk each time.
+		// Other files fill a different share of the disk each time.
 		others := filepath.Join(base, "others")
 		if err := os.WriteFile(others, make([]byte, index%25*20_000), 0o600); err != nil && !errors.Is(err, syscall.ENOSPC) {
 			return err

@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// stateAt is the state at an index. A tenth of it changes from one to the next, and all of
-// it now and then.
+// stateAt returns the state at an index. A tenth of it changes from one index to the next, and
+// occasionally all of it.
 func stateAt(index uint64) (s aState) {
 	for i := range uint64(100) {
 		version := (index+i)/10 + index/30*1000
@@ -44,8 +44,7 @@ func stateAt(index uint64) (s aState) {
 	return s
 }
 
-// writeForEver writes one snapshot after the other, and prints the index of each that is
-// whole.
+// writeForEver writes snapshots continuously, and prints the index of each completed one.
 func writeForEver(base string) error {
 	newest, err := Newest(base)
 	if err != nil {
@@ -90,8 +89,8 @@ func killWriters(t *testing.T, times int) (shared int) {
 	return shared
 }
 
-// killWriter has a process write snapshots and kills it at any moment. It returns the index
-// of the last that was finished.
+// killWriter starts a process that writes snapshots, and kills it at a random time. It returns the
+// index of the last completed one.
 func killWriter(t *testing.T, base string) (finished uint64) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0]) //nolint:gosec // this program

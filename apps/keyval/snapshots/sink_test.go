@@ -40,12 +40,12 @@ func names(t *testing.T, base string) (names []string) {
 	return names
 }
 
-// A snapshot that was not finished is gone: at once when writing failed, and at the next
-// start when the node was killed.
+// An unfinished snapshot is removed: immediately if writing failed, and at the next start if the node
+// was killed.
 func TestPartialSnapshots(t *testing.T) {
 	base, whole := snapshotDir(t)
 	failed := begin(t, mustOpenSnapshots(t, base)).(*sink)
-	// As on a full disk, what is buffered cannot be written.
+	// As on a full disk, the buffered data cannot be written.
 	if err := os.RemoveAll(filepath.Join(failed.dir, "meta.json")); err != nil {
 		t.Fatal(err)
 	}
@@ -246,13 +246,13 @@ func changed(r *rand.Rand, s aState) aState {
 		for i := range next {
 			next[i] = newBlock(r)
 		}
-	case 1: // much goes
+	case 1: // shrink a lot
 		next = next[:max(10, len(next)/2)]
-	case 2: // much comes
+	case 2: // grow a lot
 		for range 100 {
 			next = append(next, newBlock(r))
 		}
-	case 3: // nothing
+	case 3: // no change
 	default:
 		for range 1 + r.IntN(8) {
 			next[r.IntN(len(next))] = newBlock(r)

@@ -90,7 +90,7 @@ func TestSnapshotWithDamagedMetadata(t *testing.T) {
 }
 
 // Foreign files and incomplete snapshots are not listed.
-func TestSnapshotsThatNeverWere(t *testing.T) {
+func TestIncompleteSnapshotsAreNotListed(t *testing.T) {
 	base, ids := snapshotDir(t)
 	for _, name := range []string{"2-99-1700000000000.tmp", "lost+found"} {
 		if err := os.Mkdir(filepath.Join(base, "snapshots", name), 0o700); err != nil {
@@ -110,7 +110,7 @@ func TestRoomForLargeSnapshots(t *testing.T) {
 		name       string
 		from       int64
 		damaged    bool
-		meanwhile  []int // of the two that there are, the oldest first
+		meanwhile  []int // which of the two remain, oldest first
 		afterwards []int
 	}{
 		{"small", 100, false, []int{0, 1}, []int{1}},
@@ -153,7 +153,7 @@ func equalSets(a, b []string) bool {
 
 // A snapshot that was being removed during a crash does not count as damaged, and is deleted at the
 // next start. One with damaged metadata is deleted once a newer one is complete.
-func TestRemovalIsCutShort(t *testing.T) {
+func TestInterruptedRemoval(t *testing.T) {
 	base, ids := snapshotDir(t)
 	dir := filepath.Join(base, "snapshots", ids[0])
 	if err := os.Rename(dir, dir+partial); err != nil {
@@ -278,7 +278,7 @@ func TestListOfPartsIsDamaged(t *testing.T) {
 	}
 }
 
-// Whichever bit of a snapshot's files flips, it is read as it was written, or not at all.
+// After any bit flip in a snapshot's files, it is either read as it was written or rejected.
 func TestAnyBitFlips(t *testing.T) {
 	s, base, ids, _ := sharingPair(t)
 	_, rc, err := s.Open(ids[1])

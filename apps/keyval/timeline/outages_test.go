@@ -14,9 +14,9 @@ import (
 
 func second(s float64) time.Time { return time.Unix(1_000_000, 0).Add(time.Duration(s * 1e9)).UTC() }
 
-// play records a script on the members a, b and c, of which a leads in term 1. A line is
-// "SECOND OBSERVERS WHAT [MEMBER [TERM]]". Members in down do not answer, and those in led know a
-// leader in the end.
+// play records a script on the members a, b and c, of which a is the leader in term 1. A line is
+// "SECOND OBSERVERS WHAT [MEMBER [TERM]]". Members in down do not respond, and those in led know a
+// leader at the end.
 func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timeline {
 	t.Helper()
 	recorders := map[rune]*Recorder{'a': load("a", ""), 'b': load("b", ""), 'c': load("c", "")}
@@ -110,7 +110,7 @@ func TestEventsAppearOnce(t *testing.T) {
 	if wantMessages(t, got.Events, "node_started", "a answers b again"); len(got.Outages) > 0 {
 		t.Errorf("got the outages %+v from before the period", got.Outages)
 	}
-	// An outage that contains the period is whole.
+	// An outage that spans the period is reported in full.
 	got = play(t, script, "", "abc", api.TimelineQuery{Since: second(11), Until: second(11.5)})
 	if len(got.Outages) != 1 || !got.Outages[0].Until.Equal(second(12)) {
 		t.Errorf("got the outages %+v, want one until second 12", got.Outages)

@@ -37,7 +37,7 @@ func start(dir string) *Recorder {
 	return r
 }
 
-// kill ends a Recorder like kill -9, once it has saved what it was signalled to.
+// kill stops a Recorder like kill -9, after it has completed its pending saves.
 func kill(r *Recorder) {
 	synctest.Wait()
 	close(r.wake)
@@ -198,7 +198,7 @@ func TestPausesClockStepsAndSlowSyncs(t *testing.T) {
 	wantMessages(t, r.Local(always).Events, "a did not run for up to 21s", "a needed a second or more for 1 write to its log", "the clock of a jumped back by 1h0m0s")
 }
 
-func TestFiguresOfMembersAreCombined(t *testing.T) {
+func TestMetricsOfMembersAreCombined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, since := load("a", ""), load("b", ""), time.Now()
 		sampleAfter(a, 0, Reading{})

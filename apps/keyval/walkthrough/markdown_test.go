@@ -66,8 +66,8 @@ func fences(text string) (all []fence, err error) {
 type command struct {
 	line    int
 	text    string
-	want    []string // what it prints; nil when that is not shown
-	machine string   // where the reader types it; empty for the reader's own
+	want    []string // the expected output; nil if the page shows none
+	machine string   // the machine on which the reader types it; empty for the local one
 }
 
 const (
@@ -77,7 +77,7 @@ const (
 	untilEnded = "# Wait for the end of "
 )
 
-// commands takes a bash block apart.
+// commands splits a bash block into commands.
 func commands(f fence) (all []command, err error) {
 	machine, continued := "", false
 	for i, line := range f.lines {
@@ -103,7 +103,7 @@ func commands(f fence) (all []command, err error) {
 	return all, nil
 }
 
-// matches says whether got is what want shows.
+// matches reports whether got matches the pattern want.
 func matches(want []string, got string) bool {
 	parts := strings.Split(strings.Join(want, "\n"), "...")
 	if !strings.HasPrefix(got, parts[0]) {

@@ -28,7 +28,7 @@ var walked = []string{"README.md", "CLUSTERING.md", "docs/api.md", "docs/cli.md"
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 
-// walk does what a file shows, after what was done before.
+// walk runs the commands of a file, after the given setup.
 func walk(t *testing.T, name string, before ...string) {
 	t.Parallel()
 	blocks, err := fences(read(t, name))
@@ -62,7 +62,7 @@ func walk(t *testing.T, name string, before ...string) {
 	}
 }
 
-// run runs one command, by what it begins with.
+// run runs one command, dispatching on its first word.
 func (s *session) run(c command) error {
 	if isNode(c.text) && c.want == nil {
 		return s.start(c)
@@ -98,8 +98,7 @@ func (s *session) run(c command) error {
 
 var program = regexp.MustCompile(`^(keyval|go run \./apps/keyval\S*) `)
 
-// isNode says whether the command runs a node: one does that has no word for
-// anything else where commands stand.
+// isNode reports whether the command runs a node, which it does unless it names a subcommand.
 func isNode(text string) bool {
 	begin := program.FindString(text)
 	words := strings.Fields(text[len(begin):])
@@ -113,7 +112,7 @@ func isNode(text string) bool {
 	return words[0] == "serve" || strings.ContainsAny(words[0][:1], "-~./")
 }
 
-// showsFailure says whether the file shows that the command fails.
+// showsFailure reports whether the file shows the command failing.
 func showsFailure(c command) bool {
 	return len(c.want) > 0 && strings.HasPrefix(c.want[len(c.want)-1], "keyval: ")
 }
@@ -140,7 +139,7 @@ func (s *session) install(c command) error {
 	return err
 }
 
-// once runs a command to its end and compares all that it prints.
+// once runs a command to completion and compares its full output.
 func (s *session) once(c command, mustSucceed bool) error {
 	within := 5 * patience
 	if strings.HasPrefix(c.text, "go ") {
@@ -160,12 +159,12 @@ func (s *session) once(c command, mustSucceed bool) error {
 	return nil
 }
 
-// columns are as far apart as the session's addresses are long.
+// Column widths depend on the length of the session's addresses.
 var columns = regexp.MustCompile(` {2,}`)
 
 var refused = regexp.MustCompile(`"status":\d+`)
 
-// curl runs a request. A reader sees its first answer, and so it is never asked again.
+// curl runs a request. It never retries, because a reader sees the first response.
 func (s *session) curl(c command) error {
 	got, err := s.ask(c)
 	if err == nil && (c.want == nil && !refused.MatchString(got) || c.want != nil && matches(c.want, got)) {
@@ -174,7 +173,7 @@ func (s *session) curl(c command) error {
 	return errors.Join(err, fmt.Errorf("got\n%s\nwant\n%s", got, strings.Join(c.want, "\n")))
 }
 
-// A node that shows a write late fails the page, though it shows it in the end.
+// A node that shows a write late fails the page, even if it shows it eventually.
 func TestFirstAnswerCounts(t *testing.T) {
 	s := newSession(t)
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", s.net.real("localhost:11000"))
@@ -200,7 +199,7 @@ func TestFirstAnswerCounts(t *testing.T) {
 	}
 }
 
-// ask returns what a request is answered.
+// ask returns the response to a request.
 func (s *session) ask(c command) (string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
@@ -217,7 +216,7 @@ func (s *session) ask(c command) (string, error) {
 
 var whoseTerminal = regexp.MustCompile(`^# Ctrl-C in (\S+)'s terminal`)
 
-// interrupt does Ctrl-C: the node ends, and without an error.
+// interrupt sends Ctrl-C, and checks that the node exits without an error.
 func (s *session) interrupt(c command) error {
 	id := ""
 	if m := whoseTerminal.FindStringSubmatch(c.text); m != nil {
@@ -245,7 +244,7 @@ func (s *session) ended(n *process, want error) error {
 	return nil
 }
 
-// awaitEnd waits until the node ends by itself, without an error.
+// awaitEnd waits until the node exits on its own, without an error.
 func (s *session) awaitEnd(id string) error {
 	for _, n := range slices.Backward(s.nodes) {
 		if flagOf(n.text, "-id", "") == id {
@@ -319,8 +318,8 @@ func (s *session) checkBenchmarks(dir string) error {
 	return fmt.Errorf("%s has no benchmarks", dir)
 }
 
-// checkMake sees that a target is there and, for the tests, that it runs those
-// of all modules. It runs none: this is one of them.
+// checkMake checks that a target exists and, for the tests, that it covers all modules. It does not run
+// the target, because this test is part of it.
 func (s *session) checkMake(target string) error {
 	out, err := exec.CommandContext(s.t.Context(), "make", "-n", "-C", s.root, target).CombinedOutput()
 	if err != nil {

@@ -26,11 +26,11 @@ import (
 )
 
 const (
-	// patience is for what happens soon: an election, a join, an entry's way to
-	// the other nodes. A machine that is busy with other tests needs it.
+	// patience bounds waits for quick events, such as an election, a join or replication. It is
+	// generous for machines that are busy with other tests.
 	patience = time.Minute
-	// buildPatience is for what may compile the program first. With an empty build cache
-	// on a busy machine that takes twenty minutes.
+	// buildPatience bounds commands that may compile the program first. With an empty build cache on a
+	// busy machine, that takes twenty minutes.
 	buildPatience = 45 * time.Minute
 	pause         = 10 * time.Millisecond
 )
@@ -57,10 +57,10 @@ func TestMain(m *testing.M) {
 // session is a reader who types the commands of one file.
 type session struct {
 	t     *testing.T
-	root  string // of the repository, where the reader is
+	root  string // the repository's root, and the reader's working directory
 	home  string // holds a home directory for each machine
 	net   subnet
-	env   []string // what every command sees beside its HOME
+	env   []string // every command's environment, apart from HOME
 	nodes []*process
 
 	leases leases
@@ -88,7 +88,7 @@ func (s *session) environment() []string {
 		// The defaults, on this session's addresses.
 		"KEYVAL_HADDR="+s.net.real("localhost:11000"), "KEYVAL_RADDR="+s.net.real("localhost:12000"),
 		"KEYVAL_ENDPOINTS="+s.net.real("localhost:11000"))
-	// Else they are sought in HOME.
+	// Otherwise they would default to directories in HOME.
 	out, err := exec.CommandContext(s.t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOPATH", "GOFLAGS").Output()
 	if err != nil {
 		s.t.Fatal(err)
@@ -98,7 +98,7 @@ func (s *session) environment() []string {
 		"GOFLAGS="+value[3]+" -ldflags=-w") // without debug information it is linked in half the time
 }
 
-// end stops what still runs, and checks that it stops well.
+// end stops the remaining processes, and checks that they exit cleanly.
 func (s *session) end() {
 	for _, n := range s.nodes {
 		if n.running() {
@@ -119,8 +119,8 @@ func (s *session) end() {
 	}
 }
 
-// subnet holds the addresses that stand for those in the text. All of 127/8 is
-// this machine's, so every session has its own, and the ports can stay.
+// subnet holds the addresses that replace those in the text. All of 127/8 is loopback, so each session
+// has its own addresses and can keep the ports.
 type subnet string // its first three numbers and a dot
 
 const (
@@ -149,25 +149,25 @@ var (
 	portOnly = regexp.MustCompile(`(^|[\s=,])(:1[12]\d{3})\b`)
 )
 
-// real is the text with addresses that exist here.
+// real returns the text with this session's addresses.
 func (n subnet) real(text string) string {
 	text = machine.ReplaceAllString(text, string(n)+"$1")
 	text = local.ReplaceAllString(text, string(n)+localhost+":")
 	return portOnly.ReplaceAllString(text, "${1}"+string(n)+localhost+"$2")
 }
 
-// shown is the text with the addresses that the reader would see.
+// shown returns the text with the addresses that the reader would see.
 func (n subnet) shown(text string) string {
 	text = strings.ReplaceAll(text, string(n)+localhost, "localhost")
 	return strings.ReplaceAll(text, string(n), "192.168.0.")
 }
 
-// leases are the ids of leases by those that a page shows in their place: each is another one every time.
+// leases maps the lease IDs that a page shows to the real ones, which differ on every run.
 type leases map[string]string
 
 var leaseID = regexp.MustCompile(`\b\d{14,}\b`)
 
-// shown is an output with the ids that the page shows.
+// shown returns an output with the IDs that the page shows.
 func (l leases) shown(page, output string) string {
 	ids := leaseID.FindAllString(output, -1)
 	for i, id := range leaseID.FindAllString(page, -1) {
@@ -181,12 +181,12 @@ func (l leases) shown(page, output string) string {
 	return output
 }
 
-// real is a command with the ids that exist.
+// real returns a command with the real IDs.
 func (l leases) real(command string) string {
 	return leaseID.ReplaceAllStringFunc(command, func(id string) string { return cmp.Or(l[id], id) })
 }
 
-// homeOf is the home directory on a machine, and is made when it is first needed.
+// homeOf returns the home directory on a machine, and creates it on first use.
 func (s *session) homeOf(machine string) string {
 	home := filepath.Join(s.home, "home", machine)
 	if err := os.MkdirAll(home, 0o700); err != nil {
@@ -195,7 +195,7 @@ func (s *session) homeOf(machine string) string {
 	return home
 }
 
-// shell is a command as the reader's shell would run it.
+// shell returns a command as the reader's shell would run it.
 func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
 	home := s.homeOf(c.machine)
 	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(c.text)))
@@ -214,8 +214,8 @@ func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
 type process struct {
 	command
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
-	err  error         // how; valid once done is closed
+	done chan struct{} // closed when it has exited
+	err  error         // its result; valid once done is closed
 
 	settled bool // it was waited for
 
@@ -245,12 +245,12 @@ func (p *process) running() bool {
 }
 
 func (p *process) signal(sig syscall.Signal) {
-	// The group may be gone, which is as good.
+	// It is fine if the group is already gone.
 	_ = syscall.Kill(-p.cmd.Process.Pid, sig)
 }
 
-// start runs a node. Nodes that are started one after the other may need each
-// other, so settle waits for them.
+// start starts a node without waiting. Consecutive nodes may depend on each other, so settle waits for
+// them.
 func (s *session) start(c command) error {
 	p := &process{command: c, done: make(chan struct{})}
 	c.text = "exec " + c.text
@@ -267,7 +267,7 @@ func (s *session) start(c command) error {
 	return nil
 }
 
-// settle waits until every node that was started says that it serves, as readers do.
+// settle waits until every started node reports that it is serving, as a reader would.
 func (s *session) settle() error {
 	for _, p := range s.nodes {
 		if p.settled {
@@ -304,7 +304,7 @@ func cmpErr(err error) error {
 	return err
 }
 
-// flagOf is the value of a flag in a command, or what it has without.
+// flagOf returns the value of a flag in a command, or its default.
 func flagOf(text, name, otherwise string) string {
 	words := strings.Fields(text)
 	if i := slices.Index(words, name); i >= 0 && i+1 < len(words) {

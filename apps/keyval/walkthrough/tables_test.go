@@ -17,15 +17,14 @@ import (
 	"testing"
 )
 
-// serveHelp is what keyval serve -h prints, as a test of the program makes sure.
+// serveHelp is the output of keyval serve -h. A test of the program keeps it current.
 const serveHelp = "apps/keyval/app/testdata/serve.txt"
 
-// Every flag of a node is in the table of docs/configuration.md with its default, and no
-// other is.
-func TestFlags(t *testing.T) {
+// The table in docs/configuration.md lists exactly the node's flags, with their defaults.
+func TestFlagsAreDocumented(t *testing.T) {
 	help := read(t, serveHelp)
 	want := map[string]string{}
-	// One flag a match: its name and value, then its text up to the next one.
+	// Each match is one flag: its name and value, and then its text up to the next flag.
 	for _, m := range regexp.MustCompile(`(?m)^  (-[a-z-]+(?: \S+)?|-h, -help)(?:  +|\n {20,})((?:.*\n)(?: {20,}.*\n)*)`).FindAllStringSubmatch(help, -1) {
 		words := strings.Join(strings.Fields(m[2]), " ")
 		def := regexp.MustCompile(`\(default: (.*?)\)`).FindStringSubmatch(words)
@@ -56,7 +55,7 @@ func TestFlags(t *testing.T) {
 }
 
 // Every plug that the program has is in the table of its kind.
-func TestPlugs(t *testing.T) {
+func TestBackendsAreDocumented(t *testing.T) {
 	help := strings.Join(strings.Fields(read(t, serveHelp)), " ")
 	for _, kind := range []struct{ page, heading, says string }{
 		{"docs/log-stores.md", "## Log stores", `storage backend for the Raft log: ([a-z, ]+);`},
@@ -97,8 +96,8 @@ func TestOwnStore(t *testing.T) {
 	t.Error("the README shows no Go program")
 }
 
-// Every refusal of the membership is explained, and no other is.
-func TestRefusals(t *testing.T) {
+// The docs explain exactly the membership refusals that exist.
+func TestMembershipRefusalsAreDocumented(t *testing.T) {
 	want := codes(t, "core/node/errors.go", func(spec *ast.ValueSpec) bool {
 		kind, ok := spec.Type.(*ast.Ident)
 		return ok && kind.Name == "RefusalCode"
@@ -108,8 +107,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// So is every other code that a client may meet.
-func TestProblems(t *testing.T) {
+// The same holds for every other code that a client may receive.
+func TestProblemCodesAreDocumented(t *testing.T) {
 	table := section(t, "docs/api.md", "## Problems")
 	for _, source := range []string{"core/httpapi/errors.go"} {
 		for _, code := range codes(t, source, func(spec *ast.ValueSpec) bool {
@@ -146,7 +145,7 @@ func codes(t *testing.T, source string, isCode func(*ast.ValueSpec) bool) (all [
 	return all
 }
 
-// explained lists the codes that a table begins its rows with.
+// explained returns the codes in the first column of a table.
 func explained(t *testing.T, name, heading string) (all []string) {
 	t.Helper()
 	for _, row := range rows(section(t, name, heading)) {

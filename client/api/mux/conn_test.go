@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// answers serves streams that answer each operation as f does; it ends the stream
-// where f is false.
+// answers serves streams that answer each operation with f. It ends the stream when f returns false.
 func answers(t *testing.T, f func(Operation) (Result, bool)) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
@@ -30,7 +29,7 @@ func answers(t *testing.T, f func(Operation) (Result, bool)) string {
 				_ = control.Flush()
 			}
 			if !goesOn {
-				_ = control.SetReadDeadline(time.Now()) // net/http reads on, else
+				_ = control.SetReadDeadline(time.Now()) // otherwise net/http keeps reading
 				panic(http.ErrAbortHandler)
 			}
 		}
@@ -52,7 +51,7 @@ func open(t *testing.T, url string) *Conn {
 	return c
 }
 
-// What an operation's error promises, however its stream ends.
+// An operation's error says whether it may have taken effect, however its stream ends.
 func TestOperationWithoutResult(t *testing.T) {
 	healthy := func(o Operation) bool { return o.Target == "/healthz" }
 	for _, test := range []struct {

@@ -14,7 +14,7 @@ import (
 
 const secret = "kv_1_abcdefghijklmnopqrstuvwxyz"
 
-func TestFilesAsTheyAreSaved(t *testing.T) {
+func TestParsesTokenFilesFromEditors(t *testing.T) {
 	want := pinned.Token{Authority: strings.Repeat("ab2d", 13), Secret: secret}
 	text := want.String()
 	utf16 := "\xff\xfe"
@@ -35,7 +35,7 @@ func TestFilesAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestNoToken(t *testing.T) {
+func TestRejectsInvalidTokens(t *testing.T) {
 	fingerprint := strings.Repeat("ab2d", 13)
 	for name, text := range map[string]string{
 		"empty": "", "blank": " \n", "two lines": secret + "\n" + secret, "short fingerprint": "abcd." + secret,
@@ -64,7 +64,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestSecretsGoToTheRightClusterAlone(t *testing.T) {
+func TestSecretsAreSentOnlyToPinnedCluster(t *testing.T) {
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
 	defer srv.Close()
 	other, err := x509.ParseCertificate(srv.TLS.Certificates[0].Certificate[0])

@@ -88,7 +88,7 @@ func TestSplits(t *testing.T) {
 	}
 }
 
-// What is accepted is JSON, and its parts are what encoding/json finds.
+// Accepted input must be valid JSON, with the same parts that encoding/json finds.
 func FuzzFields(f *testing.F) {
 	for _, text := range []string{`{"a":"b"}`, `{"a":{"b":[1,2,null]},"c":"\ud83d\ude00"}`, "{\"a\":\"\xff\"}", `{"a":1,"A":2}`, `{"a":1e400}`} {
 		f.Add([]byte(text))

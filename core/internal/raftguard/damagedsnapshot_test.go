@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot that was damaged in transit is not there at the next start.
+// A snapshot that was damaged in transit is gone at the next start.
 func TestDamagedSnapshot(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		snapshots, err := raft.NewFileSnapshotStoreWithLogger(l.TempDir(), 2, hclog.NewNullLogger())

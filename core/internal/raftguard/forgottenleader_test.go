@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A voter that was killed and is back is asked for its vote while the leader that it
-// followed may still answer reads.
+// A voter that was killed and restarted is asked for its vote while its former leader may still serve
+// reads.
 func TestForgottenLeader(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		l.start("node", setup{}, "node", "a", "b")

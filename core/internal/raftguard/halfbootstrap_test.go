@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// noAppends fails to append, as if the process had ended before.
+// noAppends fails to append, as if the process had died first.
 type noAppends struct{ Store }
 
 func (noAppends) StoreLog(*raft.Log) error { return errors.New("killed") }

@@ -34,7 +34,7 @@ func fault(t *testing.T, shows func(*lab) bool) {
 	}
 }
 
-// wire opens the transport of a node, and connects it with all others.
+// wire opens the transport of a node, and connects it to all others.
 func (l *lab) wire(id string) *raft.InmemTransport {
 	_, wire := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), time.Second)
 	l.wires[id] = wire
@@ -58,7 +58,7 @@ func (l *lab) isolate(id string) {
 	}
 }
 
-// node is one that runs Raft.
+// node is a node that runs Raft.
 type node struct {
 	*raft.Raft
 	id    string
@@ -76,8 +76,8 @@ type setup struct {
 	positions func() map[raft.ServerID]uint64
 }
 
-// start starts a node in a cluster of voters, of which it knows from its first entry unless
-// it has others.
+// start starts a node in a cluster of voters. Its first log entry lists them, unless it already has a
+// log.
 func (l *lab) start(id string, s setup, voters ...string) *node {
 	l.Helper()
 	n, err := l.tryStart(id, s, voters...)
@@ -148,7 +148,7 @@ func members(ids ...string) (c raft.Configuration) {
 	return c
 }
 
-// leader waits for one.
+// leader waits for a leader.
 func (l *lab) leader(nodes ...*node) *node {
 	l.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {

@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// gatedStore is a store whose writes wait for their turn.
+// gatedStore is a store whose writes block until the test releases them.
 type gatedStore struct {
 	*raft.InmemStore
 	turn chan error // what each write returns
 
 	mu     sync.Mutex
-	writes []int // entries of each
+	writes []int // the number of entries in each write
 }
 
 func (s *gatedStore) StoreLogs(logs []*raft.Log) error {
@@ -34,7 +34,7 @@ func logOf(index uint64, kind raft.LogType) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Type: kind, Data: []byte{byte(index)}}
 }
 
-// A leader's commands are sent while they are stored, and nothing else is.
+// Only a leader's commands are sent while they are still being stored.
 func TestLeaderLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &gatedStore{InmemStore: raft.NewInmemStore(), turn: make(chan error)}
@@ -88,8 +88,8 @@ func TestLeaderLog(t *testing.T) {
 	})
 }
 
-// A receiver within the process may still have a heartbeat when its sender sends it again:
-// the race detector notices a write to it.
+// An in-process receiver may still be using a heartbeat when the sender reuses it. The race detector
+// reports a write to it.
 func TestHeartbeatsAreShared(t *testing.T) {
 	l := &leaderLog{Store: raft.NewInmemStore()}
 	heartbeat := &raft.AppendEntriesRequest{Term: 1}

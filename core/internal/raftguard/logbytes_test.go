@@ -29,7 +29,7 @@ func TestLogBytes(t *testing.T) {
 			return n.LastIndex() - first
 		}
 		shows := kept() > 40
-		for range 1000 { // small ones stay by their number
+		for range 1000 { // small entries are retained by count
 			if err := n.Apply([]byte("v"), 0).Error(); err != nil {
 				l.Fatal(err)
 			}

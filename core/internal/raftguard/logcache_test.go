@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// countedLog is a log that counts what is read, and refuses writes when told to.
+// countedLog is a log that counts reads, and can be made to refuse writes.
 type countedLog struct {
 	*raft.InmemStore
 	reads  int

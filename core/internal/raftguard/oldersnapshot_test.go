@@ -79,7 +79,7 @@ func TestCheckSnapshots(t *testing.T) {
 	}
 }
 
-// twoSnapshots has a newer one before that of the store, of another place in the log.
+// twoSnapshots adds a newer snapshot, at another log index, in front of the store's.
 type twoSnapshots struct {
 	raft.SnapshotStore
 	open func() (io.ReadCloser, error)
@@ -103,7 +103,7 @@ func (s twoSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error)
 	return &raft.SnapshotMeta{ID: id}, rc, err
 }
 
-// What only the newest snapshot had is lost when a node starts on an older one.
+// Data that only the newest snapshot had is lost when a node starts from an older one.
 func TestOlderSnapshot(t *testing.T) {
 	for name, open := range map[string]func() (io.ReadCloser, error){
 		"cannot be read":     func() (io.ReadCloser, error) { return nil, errors.New("CRC mismatch") },
@@ -118,15 +118,15 @@ func TestOlderSnapshot(t *testing.T) {
 	}
 }
 
-// unreadable is a snapshot store of which nothing can be opened.
+// unreadable is a snapshot store whose snapshots cannot be opened.
 type unreadable struct{ raft.SnapshotStore }
 
 func (unreadable) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, errors.New("CRC mismatch")
 }
 
-// The only snapshot is damaged, and the log has all that was in it.
-func TestDamagedSnapshotOfAWholeLog(t *testing.T) {
+// The only snapshot is damaged, and the log still has all its entries.
+func TestDamagedSnapshotWithCompleteLog(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		store := raft.NewInmemStore()
 		if err := store.StoreLogs(entries(1, 1, "a", "b", "c")); err != nil {

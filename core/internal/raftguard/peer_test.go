@@ -10,14 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peer is a node that the test plays. It talks to the node with the id "node".
+// peer is a node that the test controls. It talks to the node with the ID "node".
 type peer struct {
 	*lab
 	*raft.InmemTransport
 	id string
 }
 
-// peer opens one that answers nothing.
+// peer opens a peer that never responds.
 func (l *lab) peer(id string) peer { return peer{l, l.wire(id), id} }
 
 // voter opens a peer that grants every vote and accepts every entry.
@@ -49,7 +49,7 @@ func (p peer) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(p.id), Addr: []byte(p.id)}
 }
 
-// append sends a request for entries, and returns whether it was taken.
+// append sends an AppendEntries request, and reports whether it was accepted.
 func (p peer) append(request raft.AppendEntriesRequest) bool {
 	p.Helper()
 	request.RPCHeader = p.header()
@@ -60,7 +60,7 @@ func (p peer) append(request raft.AppendEntriesRequest) bool {
 	return resp.Success
 }
 
-// entries are commands of term from index first on.
+// entries returns commands of a term, from index first on.
 func entries(term, first uint64, data ...string) []*raft.Log {
 	var all []*raft.Log
 	for i, d := range data {
@@ -69,8 +69,7 @@ func entries(term, first uint64, data ...string) []*raft.Log {
 	return all
 }
 
-// snapshot sends one of what was applied up to entry 3, of term 3, and returns whether it was
-// taken.
+// snapshot sends a snapshot up to entry 3 of term 3, and reports whether it was accepted.
 func (p peer) snapshot(data string) bool {
 	const term, index = 3, 3
 	p.Helper()
@@ -111,7 +110,7 @@ func (r *register) all() []string {
 func (r *register) Snapshot() (raft.FSMSnapshot, error) { return written(r.all()), nil }
 
 func (r *register) Restore(rc io.ReadCloser) error {
-	defer rc.Close() //nolint:errcheck // it was only read
+	defer rc.Close() //nolint:errcheck // read-only
 	return r.read(rc)
 }
 

@@ -19,6 +19,6 @@ func TestRemovedLeader(t *testing.T) {
 			l.Fatal("the entry was refused")
 		}
 		time.Sleep(10 * time.Second)
-		return n.CommitIndex() < removal.Index // it leads until that is committed
+		return n.CommitIndex() < removal.Index // it remains the leader until that is committed
 	})
 }

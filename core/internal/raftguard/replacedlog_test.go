@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deposed leader has entries that no other node has, and is sent a snapshot that replaces them.
-// It would send them to others when it leads again.
+// A deposed leader has entries that no other node has, and is sent a snapshot that replaces them. It
+// would send them to others if it became the leader again.
 func TestSnapshotReplacesLog(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		store := raft.NewInmemStore()
@@ -41,7 +41,7 @@ func (s contiguous) StoreLogs(logs []*raft.Log) error {
 
 // hashicorp/raft drops the log of such a store, but assumes that it still has the entries after the
 // snapshot.
-func TestEntriesBehindSnapshotThatReplacedLog(t *testing.T) {
+func TestEntriesAfterSnapshotThatReplacedLog(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		l.start("node", setup{store: contiguous{raft.NewInmemStore()}}, "node", "a")
 		a := l.peer("a")
@@ -65,7 +65,7 @@ func (c *counted) Create(v raft.SnapshotVersion, index, term uint64, members raf
 }
 
 // A node that was sent a snapshot has no log, and there are no writes.
-func TestSnapshotOfNothingNew(t *testing.T) {
+func TestSnapshotWithoutNewEntries(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		snapshots := &counted{SnapshotStore: raft.NewInmemSnapshotStore()}
 		l.start("node", setup{

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowWire is a transport on a slow link, without pipelines. Like most, it gives up on a request
-// after a fixed time.
+// slowWire is a transport on a slow link, without pipelines. Like most, it times out a request after a
+// fixed duration.
 type slowWire struct {
 	*raft.InmemTransport
 	to             raft.ServerID

@@ -99,7 +99,7 @@ func TestRetainedLogIsBounded(t *testing.T) {
 	}
 }
 
-// The entries from before the node's start have no marks, and count all the same.
+// Entries from before the node's start have no marks, but still count.
 func TestEstimatedLogBytes(t *testing.T) {
 	const size = 100_000
 	r := &Raft{Log: raft.NewInmemStore()}

@@ -26,7 +26,7 @@ func (u unanswered) Close() error {
 	return u.InmemTransport.Close()
 }
 
-// Another node is paused, and this one is to stop.
+// This node shuts down while another is paused.
 func TestShutdownWhileAnotherIsPaused(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		wire := unanswered{closed: make(chan struct{}), once: new(sync.Once)}
@@ -34,7 +34,7 @@ func TestShutdownWhileAnotherIsPaused(t *testing.T) {
 			wire.InmemTransport = t
 			return wire
 		}}, "node", "a")
-		time.Sleep(5 * time.Second) // it asks
+		time.Sleep(5 * time.Second) // let it request votes
 		stopped := make(chan error, 1)
 		go func() { stopped <- n.stop() }()
 		select {

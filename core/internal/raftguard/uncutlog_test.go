@@ -12,8 +12,8 @@ func TestDropCovered(t *testing.T) {
 		name              string
 		snapshots         []uint64
 		first, last, kept uint64
-		term              uint64 // of the log's entries; that of the snapshots is 0
-		begins            uint64 // the log, if not where it did
+		term              uint64 // of the log's entries; the snapshots have term 0
+		begins            uint64 // the log's new first index, if it changed
 	}{
 		{name: "nothing"},
 		{name: "log alone", first: 1, last: 9, kept: 9},
@@ -44,7 +44,7 @@ func TestDropCovered(t *testing.T) {
 	}
 }
 
-// snapshotAt is a store that has a snapshot of what was applied up to index.
+// snapshotAt returns a store with a snapshot up to index.
 func snapshotAt(t *testing.T, index, term uint64, data string) *raft.InmemSnapshotStore {
 	t.Helper()
 	snapshots := raft.NewInmemSnapshotStore()
@@ -62,8 +62,8 @@ func snapshotAt(t *testing.T, index, term uint64, data string) *raft.InmemSnapsh
 	return snapshots
 }
 
-// A node was killed after it had installed a snapshot, and before it had cut its log.
-func TestLogThatWasNotCut(t *testing.T) {
+// A node was killed after it had installed a snapshot, and before it had truncated its log.
+func TestLogNotTruncatedAfterSnapshot(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		store := contiguous{raft.NewInmemStore()}
 		if err := store.StoreLogs(entries(1, 1, "a", "b", "c")); err != nil {

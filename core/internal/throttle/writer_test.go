@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// slow takes its time for each write.
+// slow is a writer with slow writes.
 type slow time.Duration
 
 func (s slow) Write(b []byte) (int, error) {
@@ -21,7 +21,7 @@ func TestWriterRestsTwiceAsLongAsItWorks(t *testing.T) {
 		began := time.Now()
 		w := NewWriter(slow(time.Millisecond))
 		for range 100 {
-			time.Sleep(time.Millisecond) // to make the next piece
+			time.Sleep(time.Millisecond) // the time to produce the next piece
 			if n, err := w.Write([]byte("piece")); n != 5 || err != nil {
 				t.Fatalf("got %d, %v", n, err)
 			}

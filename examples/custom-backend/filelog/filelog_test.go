@@ -18,8 +18,8 @@ func TestStore(t *testing.T) {
 	logstoretest.RunWith(t, filelog.Open, logstoretest.Options{Strict: true})
 }
 
-// fill stores entry 1, then entry 2, and returns the file with both, and how
-// long it was with one.
+// fill stores entry 1 and then entry 2. It returns the file's contents, and its length after the first
+// entry.
 func fill(t *testing.T) (content []byte, one int) {
 	t.Helper()
 	dir := t.TempDir()

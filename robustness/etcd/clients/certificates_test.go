@@ -10,8 +10,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 )
 
-// certificates are those of a cluster: files of an authority, and of the one certificate that all its
-// nodes show.
+// certificates are a cluster's files: a CA, and one certificate that all nodes share.
 type certificates struct{ ca, cert, key string }
 
 func newCertificates(t *testing.T) *certificates {
@@ -32,7 +31,7 @@ func newCertificates(t *testing.T) *certificates {
 	return c
 }
 
-// flags tell a node about them. Clients need no certificate.
+// flags returns the flags that configure a node with them. Clients need no certificate.
 func (c *certificates) flags() []string {
 	if c == nil {
 		return nil

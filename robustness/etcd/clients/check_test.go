@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestCheck has etcdctl measure a cluster. What it makes of the figures depends on the machine.
+// TestCheck runs etcdctl's performance check. Its verdict depends on the machine.
 func TestCheck(t *testing.T) {
 	if os.Getenv(etcdEnv) == "" {
 		t.Skip("it takes more than a minute: make etcd-suites runs it")
@@ -18,7 +18,7 @@ func TestCheck(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3)
 	for what, want := range map[string]string{"perf": "Throughput ", "datascale": "Approximate system memory used"} {
-		// The exit code says whether the figures are good.
+		// The exit code reports whether the results are good enough.
 		out, _ := exec.Command(filepath.Join(programs, "etcdctl"), "--endpoints", strings.Join(c.endpoints(), ","), "check", what).CombinedOutput()
 		if !strings.Contains(string(out), want) {
 			t.Errorf("check %s does not end: %s", what, out[max(0, len(out)-500):])

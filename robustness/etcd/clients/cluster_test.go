@@ -18,13 +18,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// patience bounds every wait. Nothing comes near it unless it hangs.
+// patience bounds every wait. Only a hang comes near it.
 const patience = 2 * time.Minute
 
-// cluster is one of keyval or of etcd, started with the same flags.
+// cluster is a keyval or etcd cluster. Both are started with the same flags.
 type cluster struct {
 	nodes []*member
-	ca    string // the file with the authority of its certificates; empty for plain text
+	ca    string // the CA file; empty for plain text
 	*clientv3.Client
 }
 
@@ -38,24 +38,24 @@ type member struct {
 // keyval is the program under test.
 func keyval() string { return filepath.Join(programs, "etcd") }
 
-// start starts a cluster of keyval, and returns when all its nodes answer.
+// start starts a keyval cluster, and returns when all its nodes respond.
 func start(t *testing.T, nodes int) *cluster {
 	t.Helper()
 	return startProgram(t, keyval(), nodes, nil)
 }
 
-// startOn starts a cluster of keyval whose logs are in the log store of a name.
+// startOn starts a keyval cluster with the named log store.
 func startOn(t *testing.T, store string, nodes int) *cluster {
 	t.Helper()
 	return startProgram(t, filepath.Join(programs, "keyval"), nodes, nil, "-log-store="+store, "etcd")
 }
 
-// startProgram starts a cluster of keyval or etcd. With certificates, it encrypts all that it sends.
-// The last arguments stand before etcd's flags.
+// startProgram starts a keyval or etcd cluster. With certificates, it encrypts all traffic. The last
+// arguments precede etcd's flags.
 func startProgram(t *testing.T, program string, nodes int, with *certificates, before ...string) *cluster {
 	t.Helper()
 	c := configure(t, program, nodes, with, before...)
-	c.start(t, "--election-timeout", "3000") // a busy machine loses no leader
+	c.start(t, "--election-timeout", "3000") // avoids elections on a busy machine
 	return c
 }
 
@@ -79,7 +79,7 @@ func configure(t *testing.T, program string, nodes int, with *certificates, befo
 	return c
 }
 
-// start starts all nodes with more of etcd's flags, and returns when they answer.
+// start starts all nodes with additional etcd flags, and returns when they respond.
 func (c *cluster) start(t *testing.T, flags ...string) {
 	t.Helper()
 	for _, m := range c.nodes {
@@ -100,7 +100,7 @@ func (m *member) run(t *testing.T) {
 	t.Cleanup(p.Kill)
 }
 
-// newClient returns a client of all nodes, which the end of the test closes.
+// newClient returns a client of all nodes, which is closed when the test ends.
 func (c *cluster) newClient(t *testing.T) *clientv3.Client {
 	t.Helper()
 	cfg := clientv3.Config{Endpoints: c.endpoints(), Logger: zap.NewNop()}
@@ -126,7 +126,7 @@ func (c *cluster) endpoints() []string {
 	return all
 }
 
-// awaitAll waits until every node that runs knows the leader.
+// awaitAll waits until every running node knows the leader.
 func (c *cluster) awaitAll(t *testing.T) {
 	t.Helper()
 	await(t, "all nodes know the leader", func(ctx context.Context) error {
@@ -142,7 +142,7 @@ func (c *cluster) awaitAll(t *testing.T) {
 	})
 }
 
-// put writes a key, and tries again while the cluster has no leader or too much to do.
+// put writes a key, and retries while the cluster has no leader or is overloaded.
 func (c *cluster) put(t *testing.T, key, value string, options ...clientv3.OpOption) {
 	t.Helper()
 	await(t, "write "+key, func(ctx context.Context) error {
@@ -151,7 +151,7 @@ func (c *cluster) put(t *testing.T, key, value string, options ...clientv3.OpOpt
 	})
 }
 
-// leader returns the node that leads.
+// leader returns the current leader.
 func (c *cluster) leader(t *testing.T) (leader *member) {
 	t.Helper()
 	await(t, "a node leads", func(ctx context.Context) error {
@@ -166,7 +166,7 @@ func (c *cluster) leader(t *testing.T) (leader *member) {
 	return leader
 }
 
-// await waits until something holds.
+// await waits until a condition is true.
 func await(t *testing.T, what string, holds func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

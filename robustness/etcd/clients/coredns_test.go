@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// TestCoreDNS has a CoreDNS answer from keys that are in keyval.
+// TestCoreDNS checks that CoreDNS answers queries from keys that are stored in keyval.
 func TestCoreDNS(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3)
@@ -53,7 +53,7 @@ func TestCoreDNS(t *testing.T) {
 	}
 }
 
-// serveDNS starts a CoreDNS for the zone keyval.test with a plugin, and returns its address.
+// serveDNS starts CoreDNS for the zone keyval.test with a plugin, and returns its address.
 func serveDNS(t *testing.T, plugin string) string {
 	t.Helper()
 	addrs, err := fleet.FreeAddrs(1)
@@ -80,7 +80,7 @@ func serveDNS(t *testing.T, plugin string) string {
 	return addrs[0]
 }
 
-// ask sends a question until it is answered: a datagram may be lost.
+// ask repeats a query until it is answered, because a datagram may be lost.
 func ask(t *testing.T, addr, name string, kind uint16) (answer []dns.RR) {
 	t.Helper()
 	await(t, "CoreDNS answers for "+name, func(ctx context.Context) error {

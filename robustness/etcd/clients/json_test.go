@@ -16,10 +16,11 @@ import (
 	"time"
 )
 
-// object is what JSON has in braces.
+// object is a JSON object.
 type object = map[string]any
 
-// post asks as Patroni and APISIX do, at a path below /v3, and returns the status and the answer.
+// post sends a request to a path below /v3, as Patroni and APISIX do, and returns the status and the
+// response.
 func (m *member) post(t *testing.T, path string, body object) (int, object) {
 	t.Helper()
 	text, err := json.Marshal(body)
@@ -30,7 +31,7 @@ func (m *member) post(t *testing.T, path string, body object) (int, object) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Body.Close() //nolint:errcheck // it was only read
+	defer r.Body.Close() //nolint:errcheck // read-only
 	var answer object
 	if err := json.NewDecoder(r.Body).Decode(&answer); err != nil {
 		t.Fatalf("%s: %v", path, err)
@@ -38,8 +39,8 @@ func (m *member) post(t *testing.T, path string, body object) (int, object) {
 	return r.StatusCode, answer
 }
 
-// want is post with an answer that is no error. It repeats a request that was not carried out since the
-// cluster had no leader or too much to do.
+// want is like post, but requires success. It retries a request that was not carried out because the
+// cluster had no leader or was overloaded.
 func (m *member) want(t *testing.T, path string, body object) object {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
@@ -54,7 +55,8 @@ func (m *member) want(t *testing.T, path string, body object) object {
 	}
 }
 
-// TestPatroni has one PostgreSQL after the other lead, with the requests that Patroni makes.
+// TestPatroni replays the requests that Patroni sends when leadership passes from one PostgreSQL server
+// to another.
 func TestPatroni(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3)
@@ -86,7 +88,7 @@ func TestPatroni(t *testing.T) {
 	if first, second := lead(leases[0]), lead(leases[1]); first != true || second != nil {
 		t.Errorf("the first leads: %v; the second, too: %v", first, second)
 	}
-	// The leader makes sure of its key, or else takes it while it is free.
+	// The leader confirms that it owns its key, or takes the key if it is free.
 	put := []any{object{"request_put": object{"key": leader, "value": "cGcx", "lease": leases[0]}}}
 	kept := n.want(t, "/kv/txn", object{
 		"compare": []any{object{"target": "LEASE", "lease": leases[1], "key": leader}},
@@ -111,8 +113,8 @@ func TestPatroni(t *testing.T) {
 	}
 }
 
-// TestAPISIX has a gateway follow its configuration. Its client for Lua reads chunks of HTTP, and takes
-// each for one message.
+// TestAPISIX replays how that gateway watches its configuration. Its Lua client treats each HTTP chunk
+// as one message.
 func TestAPISIX(t *testing.T) {
 	t.Parallel()
 	n := start(t, 1).nodes[0]

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// need skips a test without a program that it runs; CI must have it.
+// need skips the test if a program is missing, except in CI.
 func need(t *testing.T, program, from string) string {
 	t.Helper()
 	found, err := exec.LookPath(program)
@@ -25,7 +25,7 @@ func need(t *testing.T, program, from string) string {
 	return ""
 }
 
-// do runs a program, which prints what went wrong.
+// do runs a program that prints any failures.
 func do(t *testing.T, dir, program string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -37,7 +37,7 @@ func do(t *testing.T, dir, program string, args ...string) {
 	}
 }
 
-// TestPython runs Debian's python3-etcd3, for which Debian's own Python is needed.
+// TestPython runs Debian's python3-etcd3, which needs Debian's own Python.
 func TestPython(t *testing.T) {
 	t.Parallel()
 	python := need(t, "/usr/bin/python3", "Debian's python3-etcd3")
@@ -52,7 +52,7 @@ func TestPython(t *testing.T) {
 	do(t, "python", python, "session.py", host, port)
 }
 
-// TestNodeJS runs the package etcd3 of npm, which it installs.
+// TestNodeJS installs and runs the npm package etcd3.
 func TestNodeJS(t *testing.T) {
 	t.Parallel()
 	node, npm := need(t, "node", "Node.js"), need(t, "npm", "npm, which comes with Node.js")

@@ -84,7 +84,7 @@ func goOnWhileLeadersAreKilled(t *testing.T, c *cluster) {
 	w.check(told)
 }
 
-// check sees that what was acknowledged is there, and that watchers were told each change of it once.
+// check verifies that all acknowledged writes are present, and that watchers received each change once.
 func (w *workload) check(told map[string]map[string]int64) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
@@ -95,7 +95,7 @@ func (w *workload) check(told map[string]map[string]int64) {
 	}
 	there := map[string]int64{}
 	for _, kv := range all.Kvs {
-		there[string(kv.Key)] = kv.Version // nothing was deleted: so often was it written
+		there[string(kv.Key)] = kv.Version // nothing was deleted, so this counts the writes
 	}
 	for _, key := range w.written {
 		if there[key] == 0 {
@@ -110,7 +110,7 @@ func (w *workload) check(told map[string]map[string]int64) {
 		}
 	}
 	n, err := read(ctx, w.Client, counter)
-	if least := w.counted.Load(); err != nil || n < least || n > least+1 { // the last answer may not have come
+	if least := w.counted.Load(); err != nil || n < least || n > least+1 { // the last response may have been lost
 		w.t.Errorf("the counter is at %d after %d additions: %v", n, least, err)
 	}
 }

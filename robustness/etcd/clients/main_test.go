@@ -11,8 +11,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// programs is a directory with etcdctl and with keyval, which is also called etcd there: so it takes
-// the flags of etcd. TestMain makes it.
+// programs is a directory with etcdctl and keyval, created by TestMain. keyval is also linked there as
+// etcd, so that it accepts etcd's flags.
 var programs string
 
 func TestMain(m *testing.M) {
@@ -28,7 +28,7 @@ func buildAndRun(m *testing.M) (code int, err error) {
 	if programs, err = os.MkdirTemp("", "keyval-clients-"); err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(programs) //nolint:errcheck // it is the system's temporary directory
+	defer os.RemoveAll(programs) //nolint:errcheck // best effort
 	if err := fleet.Build(filepath.Join(programs, "etcdctl"), ".", "go.etcd.io/etcd/etcdctl/v3"); err != nil {
 		return 0, err
 	}

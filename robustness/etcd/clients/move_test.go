@@ -17,7 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// keyval runs a command of the program, whose cluster is the one given.
+// keyval runs a keyval command against the given cluster.
 func (c *cluster) keyval(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, "keyval"), args...)
@@ -29,7 +29,7 @@ func (c *cluster) keyval(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// contents are all keys, at one revision.
+// contents returns all keys at one revision.
 func (c *cluster) contents(t *testing.T) (kvs []*mvccpb.KeyValue, revision int64) {
 	t.Helper()
 	r, err := c.Get(t.Context(), "", clientv3.WithPrefix())
@@ -39,7 +39,7 @@ func (c *cluster) contents(t *testing.T) (kvs []*mvccpb.KeyValue, revision int64
 	return r.Kvs, r.Header.Revision
 }
 
-// startEtcd starts a real etcd where KEYVAL_TEST_ETCD names it, and else keyval with its API.
+// startEtcd starts a real etcd if KEYVAL_TEST_ETCD names one, and otherwise keyval.
 func startEtcd(t *testing.T) *cluster {
 	t.Helper()
 	return startProgram(t, cmp.Or(os.Getenv(etcdEnv), keyval()), 1, nil)
@@ -47,7 +47,7 @@ func startEtcd(t *testing.T) *cluster {
 
 // After a migration, clients see the same keys, revisions and leases, and revisions keep
 // increasing.
-func TestMove(t *testing.T) {
+func TestMigrationFromEtcd(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	ctx := t.Context()
@@ -69,12 +69,12 @@ func TestMove(t *testing.T) {
 	if !strings.Contains(said, "imported 1001 keys and 1 lease") || !strings.Contains(said, "equal") {
 		t.Errorf("the import says %s", said)
 	}
-	// What is written meanwhile comes with the next.
+	// Writes in the meantime are picked up by the next import.
 	etcd.put(t, "late", "x")
 	if said := c.keyval(t, "import", "-dry-run", from); !strings.HasPrefix(said, "would add 1 key, change 0, delete 0 and keep 1001") {
 		t.Errorf("what is new is said to be %s", said)
 	}
-	// The import goes on when its cluster loses the leader.
+	// The import continues when its cluster loses the leader.
 	leader := c.leader(t)
 	killed := make(chan struct{})
 	go func() {
@@ -97,18 +97,18 @@ func TestMove(t *testing.T) {
 	if l, err := c.TimeToLive(ctx, lease.ID, clientv3.WithAttachedKeys()); err != nil || l.GrantedTTL != 3600 || len(l.Keys) != 1 {
 		t.Errorf("the lease is %+v, %v", l, err)
 	}
-	// Who lists in pages names the revision of the first.
+	// A client that lists in pages passes the revision of the first page.
 	if r, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(revision), clientv3.WithCountOnly()); err != nil || r.Count != 1002 {
 		t.Errorf("at revision %d, it has %+v, %v", revision, r, err)
 	}
-	// Who watched etcd is told to read anew, and not left without what changed.
+	// A client that watched etcd is told to list again, instead of silently missing changes.
 	if w, ok := <-c.Watch(ctx, "key", clientv3.WithPrefix(), clientv3.WithRev(before+1)); !ok || w.CompactRevision == 0 {
 		t.Errorf("a watch goes on with %+v", w)
 	}
 	moveBack(t, c, got)
 }
 
-// moveBack has etcdctl fill an etcd with what the cluster has, while it is written to.
+// moveBack uses etcdctl to copy the cluster's keys to an etcd, while writes continue.
 func moveBack(t *testing.T, c *cluster, want []*mvccpb.KeyValue) {
 	t.Helper()
 	etcd := startEtcd(t)
@@ -118,7 +118,7 @@ func moveBack(t *testing.T, c *cluster, want []*mvccpb.KeyValue) {
 		t.Fatal(err)
 	}
 	defer mirror.Wait()         //nolint:errcheck // it was killed
-	defer mirror.Process.Kill() //nolint:errcheck // it may have ended
+	defer mirror.Process.Kill() //nolint:errcheck // it may have exited
 	has := func(n int) func(context.Context) error {
 		return func(context.Context) error {
 			if got, _ := etcd.contents(t); len(got) != n {
@@ -129,7 +129,7 @@ func moveBack(t *testing.T, c *cluster, want []*mvccpb.KeyValue) {
 	}
 	await(t, "etcd has all keys", has(len(want)))
 	await(t, "etcd has what is written meanwhile", func(ctx context.Context) error {
-		if _, err := c.Put(ctx, "last", "x"); err != nil { // again: the mirror may not watch yet
+		if _, err := c.Put(ctx, "last", "x"); err != nil { // retry, because the mirror may not be watching yet
 			return err
 		}
 		return has(len(want) + 1)(ctx)

@@ -177,7 +177,7 @@ func (d *database) crash(t *testing.T) {
 	}
 	for pids := d.processes(); len(pids) > 0; pids = d.processes() {
 		for _, pid := range pids {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

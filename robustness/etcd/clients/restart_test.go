@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// serializableReads count the keys of a name, each with another call.
+// serializableReads are the ways to count a key with a serializable read, one per call.
 var serializableReads = map[string]func(ctx context.Context, kv clientv3.KV, key string) (int, error){
 	"Range": func(ctx context.Context, kv clientv3.KV, key string) (int, error) {
 		answer, err := kv.Get(ctx, key, clientv3.WithSerializable())
@@ -41,7 +41,7 @@ var serializableReads = map[string]func(ctx context.Context, kv clientv3.KV, key
 	},
 }
 
-// restartAlone puts a key, kills all nodes, and starts the one that led. It returns a client of that
+// restartAlone puts a key, kills all nodes, and restarts the former leader. It returns a client of that
 // node, and a function that starts the others.
 func restartAlone(t *testing.T) (client *clientv3.Client, startOthers func()) {
 	t.Helper()
@@ -91,13 +91,13 @@ func TestSerializableReadAfterRestart(t *testing.T) {
 	}
 }
 
-// A watch from now on must not report what a restarted node replays from its log.
+// A watch from the current revision must not report what a restarted node replays from its log.
 func TestWatchAfterRestart(t *testing.T) {
 	t.Parallel()
 	client, startOthers := restartAlone(t)
 	created := make(chan clientv3.WatchChan, 1)
 	go func() { created <- client.Watch(t.Context(), "key") }()
-	time.Sleep(500 * time.Millisecond) // for a node that would create it at once
+	time.Sleep(500 * time.Millisecond) // time for a faulty node to create it early
 	startOthers()
 	changes := <-created
 	await(t, "a write with a quorum", func(ctx context.Context) error {

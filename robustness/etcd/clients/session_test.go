@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// A step of a session: a command, and what it prints.
+// A step is one command of a session, with its expected output.
 type step struct {
-	notes   string // what stands before it
+	notes   string // the comments before it
 	command string
 	etcd    string
-	why     string // keyval prints something else, for this reason
+	why     string // the reason why keyval's output differs
 	keyval  string
 }
 
-// readSession reads a file of testdata/etcdctl. Lines that begin with "# " are for readers, "$ "
-// stands before a command, and "! " before the reason for what keyval prints instead.
+// readSession reads a file in testdata/etcdctl. "# " starts a comment, "$ " a command, and "! " the
+// reason why keyval prints something else.
 func readSession(t *testing.T, file string) (all []*step) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -79,7 +79,7 @@ func line(text string) string {
 	return text + "\n"
 }
 
-// preamble has what the commands of a session may call.
+// preamble defines the functions that a session's commands may call.
 const preamble = `
 trap 'kill $(jobs -p) 2> /dev/null' EXIT
 
@@ -140,27 +140,27 @@ func (c *cluster) run(t *testing.T, all []*step) []string {
 	return said
 }
 
-// patient is a directory with an etcdctl that waits for a busy machine. By itself it gives up after 2
-// seconds where it has to log in, and after 5 seconds elsewhere.
+// patient returns a directory with an etcdctl wrapper that has longer timeouts, for busy machines. The
+// defaults are 2 seconds with a login, and 5 seconds without.
 func patient() string { return filepath.Join(programs, "patient") }
 
-// makePatient writes it before any test starts a process, which would for a moment have the file open
-// for writing, too, so that it could not be run.
+// makePatient writes the wrapper before any test starts a process. A forked process would briefly have
+// the file open for writing, which would prevent executing it.
 func makePatient() error {
 	script := fmt.Sprintf("#!/bin/sh\nexec %s --dial-timeout=1m --command-timeout=1m \"$@\"\n", filepath.Join(programs, "etcdctl"))
 	if err := os.Mkdir(patient(), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(patient(), "etcdctl"), []byte(script), 0o700) //nolint:gosec // it is run
+	return os.WriteFile(filepath.Join(patient(), "etcdctl"), []byte(script), 0o700) //nolint:gosec // it must be executable
 }
 
-// varying is what differs from run to run, and what stands for it.
+// varying lists the output that differs between runs, and its placeholders.
 var varying = []struct {
 	pattern *regexp.Regexp
 	instead string
 }{
-	{regexp.MustCompile(`(?m)^\{"level":.*\n?`), ""},     // what the client logs
-	{regexp.MustCompile(` +([0-9a-f]{10,15})\b`), " $1"}, // where etcdctl makes room for 16 digits
+	{regexp.MustCompile(`(?m)^\{"level":.*\n?`), ""},     // the client's log lines
+	{regexp.MustCompile(` +([0-9a-f]{10,15})\b`), " $1"}, // etcdctl pads IDs to 16 digits
 	{regexp.MustCompile(`\b[0-9a-f]{10,16}\b`), "ID"},
 	{regexp.MustCompile(`\b(lease |door/|mayor/)[0-9a-f]+\b`), "${1}ID"},
 	{regexp.MustCompile(`"(cluster_id|member_id|lease|id|ID|leader)":\d+`), `"$1":ID`},
@@ -170,7 +170,7 @@ var varying = []struct {
 	{regexp.MustCompile(`[0-9.]+(ns|µs|ms|s)\b`), "TIME"},
 }
 
-// comparable is text without what differs from run to run.
+// comparable returns text without the parts that differ between runs.
 func (c *cluster) comparable(text string) string {
 	for i, m := range c.nodes {
 		text = strings.ReplaceAll(text, m.client, fmt.Sprintf("NODE%d", i+1))
@@ -182,14 +182,14 @@ func (c *cluster) comparable(text string) string {
 	return text
 }
 
-// etcdEnv names a real etcd, on which the sessions are then run, too.
+// etcdEnv names a real etcd, against which the sessions are then also run.
 const etcdEnv = "KEYVAL_TEST_ETCD"
 
-// update says whether to write into the files what the commands print: with an etcd, and with keyval
-// where a reason for another answer stands there.
+// update rewrites the files with the commands' output: that of etcd, and that of keyval where the file
+// gives a reason for a difference.
 func update() bool { return os.Getenv("KEYVAL_TEST_UPDATE") != "" }
 
-// TestEtcdctl holds keyval to what etcdctl prints with an etcd.
+// TestEtcdctl checks that etcdctl prints the same with keyval as with etcd.
 func TestEtcdctl(t *testing.T) {
 	files, err := filepath.Glob("testdata/etcdctl/*.txt")
 	if err != nil || len(files) == 0 {

@@ -20,10 +20,10 @@ const (
 	last = written + "last"
 )
 
-// A watcher counts how often it is told that each key was written, from the first revision on.
+// A watcher counts the write events that it receives for each key, from the first revision on.
 type watcher func(w *workload) map[string]int64
 
-// watchers are the client of Go, which goes on at another node by itself, and etcdctl.
+// watchers are the Go client, which fails over to another node by itself, and etcdctl.
 var watchers = map[string]watcher{"clientv3": watch, "etcdctl": watchByEtcdctl}
 
 func watch(w *workload) map[string]int64 {
@@ -47,7 +47,7 @@ func watch(w *workload) map[string]int64 {
 	return told
 }
 
-// watchByEtcdctl starts etcdctl again when it ends, as it does when a node knows no leader for three
+// watchByEtcdctl restarts etcdctl when it exits, as it does when a node has no leader for three
 // seconds.
 func watchByEtcdctl(w *workload) map[string]int64 {
 	told, next := map[string]int64{}, int64(1)
@@ -95,7 +95,7 @@ func (w *workload) watchOnce(ctx context.Context, told map[string]int64, next in
 	return next
 }
 
-// etcdctl is a command that uses all nodes.
+// etcdctl returns a command with all nodes as endpoints.
 func (c *cluster) etcdctl(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(programs, "etcdctl"), args...)
 	cmd.Env = append(os.Environ(), "ETCDCTL_ENDPOINTS="+strings.Join(c.endpoints(), ","))

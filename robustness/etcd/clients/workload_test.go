@@ -16,25 +16,25 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// workload is what clients do again and again, whatever happens to the cluster. A call that fails may
-// have been carried out, and is made again.
+// workload is the work that clients repeat, whatever happens to the cluster. A failed call may have
+// taken effect, and is retried.
 type workload struct {
 	*cluster
 	t    *testing.T
-	stop context.Context //nolint:containedctx // it ends the workload, not a call
+	stop context.Context //nolint:containedctx // stops the workload, but not a call in flight
 
 	mu      sync.Mutex
 	written []string // keys whose writes were acknowledged
-	newest  int64    // revision that any answer has told
+	newest  int64    // highest revision in any response
 
-	locked, inOffice atomic.Int64 // how many hold the lock, or the office, at a time
+	locked, inOffice atomic.Int64 // current holders of the lock, and winners of the election
 	counted          atomic.Int64 // additions to the counter that the lock protects
 }
 
-// A part is one kind of work, which a client does until the end. It tells when it has succeeded.
+// A part is one kind of work, which a client repeats until the end. It reports each success.
 type part func(w *workload, client *clientv3.Client, worker int, succeeded func())
 
-// again makes a call until it succeeds, and says whether it did before the end.
+// again retries a call until it succeeds, and reports whether it did before the workload stopped.
 func (w *workload) again(call func(context.Context) error) bool {
 	for w.stop.Err() == nil {
 		ctx, cancel := context.WithTimeout(w.stop, 5*time.Second)
@@ -47,7 +47,7 @@ func (w *workload) again(call func(context.Context) error) bool {
 	return false
 }
 
-// session returns a new one, which no pause ends; nil at the end.
+// session returns a new session that outlasts any pause, or nil once the workload has stopped.
 func (w *workload) session(client *clientv3.Client) (s *concurrency.Session) {
 	w.again(func(context.Context) (err error) {
 		s, err = concurrency.NewSession(client, concurrency.WithTTL(600), concurrency.WithContext(w.stop))
@@ -56,14 +56,14 @@ func (w *workload) session(client *clientv3.Client) (s *concurrency.Session) {
 	return s
 }
 
-// seen returns the newest revision that was told before now.
+// seen returns the highest revision seen so far.
 func (w *workload) seen() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.newest
 }
 
-// acknowledged notes a write, whose revision must be newer than what was seen before the call.
+// acknowledged records a write, whose revision must be higher than any seen before the call.
 func (w *workload) acknowledged(key string, revision, seen int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,7 +91,7 @@ func write(w *workload, client *clientv3.Client, worker int, succeeded func()) {
 	}
 }
 
-// command has etcdctl write a key and read it.
+// command writes and reads a key with etcdctl.
 func command(w *workload, _ *clientv3.Client, worker int, succeeded func()) {
 	run := func(ctx context.Context, args ...string) (answer struct {
 		Header struct{ Revision int64 }
@@ -159,7 +159,7 @@ func lock(w *workload, client *clientv3.Client, worker int, succeeded func()) {
 	}
 }
 
-// read returns the number that a key has; 0 if it is not there.
+// read returns a key's value as a number, or 0 if the key is missing.
 func read(ctx context.Context, client *clientv3.Client, key string) (int64, error) {
 	r, err := client.Get(ctx, key)
 	if err != nil || len(r.Kvs) == 0 {
@@ -195,12 +195,12 @@ func elect(w *workload, client *clientv3.Client, worker int, succeeded func()) {
 	}
 }
 
-// transfer moves money between two accounts, which always have 100 together.
+// transfer moves money between two accounts, whose sum is always 100.
 func transfer(w *workload, client *clientv3.Client, worker int, succeeded func()) {
 	for w.again(func(ctx context.Context) error {
 		var sum int
 		_, err := concurrency.NewSTM(client, func(stm concurrency.STM) error {
-			a, _ := strconv.Atoi(stm.Get("account/a")) // nothing is 0
+			a, _ := strconv.Atoi(stm.Get("account/a")) // a missing account has 0
 			b, _ := strconv.Atoi(stm.Get("account/b"))
 			if sum = a + b; sum == 0 {
 				a = 100

@@ -22,13 +22,13 @@ import (
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 )
 
-// pods is where the objects are.
+// pods is the prefix of the objects.
 const pods = "/pods"
 
-// An apiServer has its own connections to all nodes, as each that runs in a cluster of Kubernetes.
+// An apiServer has its own connections to all nodes, like each API server of a Kubernetes cluster.
 type apiServer struct {
 	direct storage.Interface
-	cached storage.Interface // the same behind the watch cache, which is how requests come to it
+	cached storage.Interface // the same storage behind the watch cache, as requests see it
 }
 
 func startAPIServer(t *testing.T, endpoints []string) *apiServer {
@@ -65,16 +65,16 @@ func podNamed(namespace, name string) *example.Pod {
 
 func keyOf(pod runtime.Object) (string, error) { return storage.NamespaceKeyFunc(pods+"/", pod) }
 
-// path is the same for a pod that has a name.
+// path returns the key of the pod with the given name.
 func path(pod *example.Pod) string { return fmt.Sprintf("%s/%s/%s", pods, pod.Namespace, pod.Name) }
 
 // revisionOf returns the resourceVersion of an object or a list.
 func revisionOf(object interface{ GetResourceVersion() string }) uint64 {
-	revision, _ := strconv.ParseUint(object.GetResourceVersion(), 10, 64) // what is none is 0, which no object has
+	revision, _ := strconv.ParseUint(object.GetResourceVersion(), 10, 64) // an invalid version becomes 0, which no object has
 	return revision
 }
 
-// all selects every object, in pages of so many; 0 for one page.
+// all selects every object, with the given page size; 0 means one page.
 func all(page int64) storage.ListOptions {
 	return storage.ListOptions{Recursive: true, Predicate: storage.SelectionPredicate{
 		Label: labels.Everything(), Field: fields.Everything(), GetAttrs: storage.DefaultNamespaceScopedAttr, Limit: page,

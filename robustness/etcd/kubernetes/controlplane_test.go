@@ -64,7 +64,7 @@ func TestControlPlane(t *testing.T) {
 	}
 }
 
-// A store is a cluster of keyval that can lose nodes.
+// A store is a keyval cluster that can lose nodes.
 type store struct {
 	*fleet.Cluster
 	t       *testing.T

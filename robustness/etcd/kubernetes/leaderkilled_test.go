@@ -18,14 +18,14 @@ import (
 	featuregatetesting "k8s.io/component-base/featuregate/testing"
 )
 
-// patience bounds every wait. Nothing comes near it unless it hangs.
+// patience bounds every wait. Only a hang comes near it.
 const patience = 2 * time.Minute
 
-// TestLeaderKilled has two API servers store objects in three nodes while one leader after the other is
-// killed. KEYVAL_TEST_MATRIX=full does so over each log store, else it is one, and a short while.
+// TestLeaderKilled runs two API servers on three nodes while leaders are killed one after another.
+// KEYVAL_TEST_MATRIX=full tests each log store. Otherwise it tests one, briefly.
 //
-// Lists use RangeStream and run during the writes. The test is not parallel, since it reads the
-// metrics of the process.
+// Lists use RangeStream and run during the writes. The test is not parallel, because it reads the
+// process's metrics.
 func TestLeaderKilled(t *testing.T) {
 	stores, err := fleet.DurableLogStores(t.Context(), program)
 	if err != nil {
@@ -91,8 +91,8 @@ func storeWhileLeadersAreKilled(t *testing.T, store string, kills int) {
 	t.Logf("%d changes were acknowledged", len(w.acknowledged))
 }
 
-// start has clients of both API servers begin their work. The first function that it returns waits
-// until all kinds of work have gone on, the second until they have ended.
+// start starts the clients of both API servers. The first function that it returns waits until every
+// kind of work has made progress, and the second until all have finished.
 func (w *workload) start(servers []*apiServer) (goOn, finish func()) {
 	var working sync.WaitGroup
 	successes := map[string]*atomic.Int64{}
@@ -118,7 +118,7 @@ func (w *workload) start(servers []*apiServer) (goOn, finish func()) {
 	}, working.Wait
 }
 
-// judgeCounters sees that each addition counts once.
+// judgeCounters checks that each increment was applied exactly once.
 func (w *workload) judgeCounters(there map[string]*example.Pod) {
 	w.t.Helper()
 	for _, counter := range counters {

@@ -19,7 +19,7 @@ import (
 	"k8s.io/component-base/metrics/legacyregistry"
 )
 
-// list reads all pods, in pages of so many; 0 for one page.
+// list reads all pods with the given page size; 0 means one page.
 func (w *workload) list(ctx context.Context, s storage.Interface, page int64) (there map[string]*example.Pod, revision uint64, err error) {
 	there = map[string]*example.Pod{}
 	for opts := all(page); ; {
@@ -45,7 +45,7 @@ func (w *workload) list(ctx context.Context, s storage.Interface, page int64) (t
 	}
 }
 
-// listAll is list until it succeeds.
+// listAll retries list until it succeeds.
 func (w *workload) listAll(s storage.Interface, page int64) (there map[string]*example.Pod, revision uint64) {
 	w.again(func(ctx context.Context, _ bool) (err error) {
 		there, revision, err = w.list(ctx, s, page)
@@ -54,9 +54,9 @@ func (w *workload) listAll(s storage.Interface, page int64) (there map[string]*e
 	return there, revision
 }
 
-// list reads all pods, and sees that what was there before is.
+// list reads all pods, and checks that the earlier ones are still present.
 func list(w *workload, s storage.Interface, worker int, succeeded func()) {
-	for i := worker; w.goesOn(); i++ {
+	for i := worker; w.running(); i++ {
 		if !w.again(func(ctx context.Context, _ bool) error {
 			w.mu.Lock()
 			seen, created := w.newest, maps.Clone(w.created)
@@ -102,7 +102,7 @@ func watchList(w *workload, s storage.Interface, _ int, succeeded func()) {
 		}
 		return errors.New("the watch ended during its initial events")
 	}
-	for w.goesOn() && w.again(read) {
+	for w.running() && w.again(read) {
 		succeeded()
 	}
 }

@@ -20,7 +20,7 @@ var program string
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if !testing.Verbose() {
-		klog.LogToStderr(false) // Kubernetes tells of each lost connection
+		klog.LogToStderr(false) // Kubernetes logs every lost connection
 		klog.SetOutput(nil)
 	}
 	code, err := buildAndRun(m)
@@ -36,7 +36,7 @@ func buildAndRun(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
+	defer os.RemoveAll(dir) //nolint:errcheck // best effort
 	if program, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../apps/keyval", "."); err != nil {
 		return 0, err
 	}

@@ -15,13 +15,13 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 )
 
-// A stretch is what a client sees without a gap: all changes after a resourceVersion.
+// A stretch is a sequence that a client sees without a gap: all changes after a resourceVersion.
 type stretch struct {
 	after   uint64
 	changes []change
 }
 
-// newest is the resourceVersion from which a watch goes on.
+// newest returns the resourceVersion from which a watch resumes.
 func (s *stretch) newest() uint64 {
 	if len(s.changes) == 0 {
 		return s.after
@@ -32,8 +32,8 @@ func (s *stretch) newest() uint64 {
 // last is the final pod created. Watchers stop when they see it.
 var last = podNamed("created", "last")
 
-// follow watches all pods, and again from where it was when a watch ends. The cache gives up its
-// history when it loses its own watch; then a client lists, and a new stretch begins.
+// follow watches all pods, and resumes when a watch ends. The cache discards its history when it loses
+// its own watch. The client then lists, and a new stretch begins.
 func (w *workload) follow(s storage.Interface, after uint64, cached bool) []*stretch {
 	all := []*stretch{{after: after}}
 	w.again(func(context.Context, bool) error {
@@ -65,7 +65,7 @@ func (w *workload) follow(s storage.Interface, after uint64, cached bool) []*str
 	return all
 }
 
-// watch adds to a stretch what changes, and returns nil when it has seen the last pod.
+// watch appends changes to a stretch, and returns nil when it has seen the last pod.
 func (w *workload) watch(s storage.Interface, now *stretch) error {
 	opts := all(0)
 	opts.ResourceVersion = strconv.FormatUint(now.newest(), 10)
@@ -91,8 +91,8 @@ func (w *workload) watch(s storage.Interface, now *stretch) error {
 	return fmt.Errorf("the watch ended after %d", now.newest())
 }
 
-// judge sees that all who watched saw the same changes, in the same order, among them all that were
-// acknowledged, and that these lead from what was there at first to what is there in the end.
+// judge checks that all watchers saw the same changes in the same order, that these include all
+// acknowledged ones, and that they lead from the initial state to the final one.
 func (w *workload) judge(first, there map[string]*example.Pod, watched [][]*stretch) {
 	w.t.Helper()
 	all := watched[0][0].changes

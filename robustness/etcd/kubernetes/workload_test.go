@@ -17,34 +17,34 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 )
 
-// workload is what clients of an API server do again and again, whatever happens to the cluster.
+// workload is the work that an API server's clients repeat, whatever happens to the cluster.
 type workload struct {
 	t    *testing.T
-	stop context.Context //nolint:containedctx // it ends the workload between two operations, not a call
+	stop context.Context //nolint:containedctx // stops the workload between operations, not a call in flight
 
 	mu           sync.Mutex
 	acknowledged []change
 	newest       uint64           // highest resourceVersion seen by any client
-	created      map[string]bool  // paths of pods that stay
+	created      map[string]bool  // paths of pods that are never deleted
 	counted      map[string]int64 // additions to each counter
 	lists        []snapshot
 }
 
-// A change is one of a pod, as a watch tells it.
+// A change is a watch event for a pod.
 type change struct {
 	revision uint64
 	kind     watch.EventType
 	path     string
 }
 
-// A part is one kind of work, which a client does until the end. It tells when it has succeeded.
+// A part is one kind of work, which a client repeats until the end. It reports each success.
 type part func(w *workload, s storage.Interface, worker int, succeeded func())
 
-// pause is between two operations of a client, so that lists stay short.
+// pause separates a client's operations, so that lists stay short.
 const pause = 5 * time.Millisecond
 
-// goesOn says whether there is more to do.
-func (w *workload) goesOn() bool {
+// running reports whether the workload should continue.
+func (w *workload) running() bool {
 	select {
 	case <-w.stop.Done():
 		return false
@@ -53,8 +53,8 @@ func (w *workload) goesOn() bool {
 	}
 }
 
-// again makes a call until it succeeds. The call is told whether one before it failed, which may
-// have been carried out all the same.
+// again retries a call until it succeeds. It tells the call whether an earlier attempt failed, which
+// may still have taken effect.
 func (w *workload) again(call func(ctx context.Context, repeated bool) error) bool {
 	began := time.Now()
 	for repeated := false; ; repeated = true {
@@ -72,15 +72,14 @@ func (w *workload) again(call func(ctx context.Context, repeated bool) error) bo
 	}
 }
 
-// seen returns the newest resourceVersion that was told before now.
+// seen returns the highest resourceVersion seen so far.
 func (w *workload) seen() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.newest
 }
 
-// read notes the resourceVersion of an answer, which must not be older than what was seen before the
-// call.
+// read records a response's resourceVersion, which must not be lower than any seen before the call.
 func (w *workload) read(what string, revision, seen uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +89,7 @@ func (w *workload) read(what string, revision, seen uint64) {
 	w.newest = max(w.newest, revision)
 }
 
-// changed notes that a write was acknowledged.
+// changed records an acknowledged write.
 func (w *workload) changed(kind watch.EventType, pod *example.Pod, seen uint64) {
 	revision := revisionOf(pod)
 	w.read(path(pod), revision, seen+1)
@@ -99,7 +98,7 @@ func (w *workload) changed(kind watch.EventType, pod *example.Pod, seen uint64) 
 	w.acknowledged = append(w.acknowledged, change{revision, kind, path(pod)})
 }
 
-// create stores a pod, which is not there yet, and returns it as it is stored; nil at the end.
+// create stores a new pod and returns it as stored, or nil once the workload has stopped.
 func (w *workload) create(s storage.Interface, pod *example.Pod, seconds uint64) *example.Pod {
 	out := new(example.Pod)
 	if !w.again(func(ctx context.Context, repeated bool) error {
@@ -120,9 +119,9 @@ func (w *workload) create(s storage.Interface, pod *example.Pod, seconds uint64)
 	return out
 }
 
-// create has pods come and stay, some with a lease.
+// create creates pods that are never deleted, some with a lease.
 func create(w *workload, s storage.Interface, worker int, succeeded func()) {
-	for i := 0; w.goesOn(); i++ {
+	for i := 0; w.running(); i++ {
 		pod := podNamed("created", fmt.Sprintf("%d-%d", worker, i))
 		if w.create(s, pod, uint64(i%2)*3600) == nil {
 			return
@@ -134,9 +133,9 @@ func create(w *workload, s storage.Interface, worker int, succeeded func()) {
 	}
 }
 
-// remove has pods come and go.
+// remove creates and deletes pods.
 func remove(w *workload, s storage.Interface, worker int, succeeded func()) {
-	for i := 0; w.goesOn(); i++ {
+	for i := 0; w.running(); i++ {
 		pod := w.create(s, podNamed("removed", fmt.Sprintf("%d-%d", worker, i)), 0)
 		if pod == nil {
 			return
@@ -171,14 +170,14 @@ func remove(w *workload, s storage.Interface, worker int, succeeded func()) {
 	}
 }
 
-// counters are pods with a number that clients raise at the same time.
+// counters are pods with a number that clients increment concurrently.
 var counters = []*example.Pod{podNamed("counters", "a"), podNamed("counters", "b")}
 
-// count raises the counters. Each client notes in them which of its additions was the last, and so
-// knows whether one was carried out whose answer it has not seen.
+// count increments the counters. Each client also stores the number of its last increment in them, and
+// so can tell whether an unanswered one took effect.
 func count(w *workload, s storage.Interface, worker int, succeeded func()) {
 	by := strconv.Itoa(worker)
-	for i := 1; w.goesOn(); i++ {
+	for i := 1; w.running(); i++ {
 		counter, addition := path(counters[i%len(counters)]), strconv.Itoa(i)
 		if !w.again(func(ctx context.Context, repeated bool) error {
 			seen, there, out := w.seen(), false, new(example.Pod)
@@ -209,6 +208,6 @@ func count(w *workload, s storage.Interface, worker int, succeeded func()) {
 }
 
 func sumOf(counter *example.Pod) int64 {
-	sum, _ := strconv.ParseInt(counter.Annotations["sum"], 10, 64) // nothing is 0
+	sum, _ := strconv.ParseInt(counter.Annotations["sum"], 10, 64) // a missing annotation is 0
 	return sum
 }

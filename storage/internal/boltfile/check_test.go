@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Whichever bit at the head of a page is flipped, where it has the lengths and places of
-// its entries: where Check finds nothing, all of the file can be read.
-func TestWhatPassesCanBeRead(t *testing.T) {
+// The test flips each bit at the start of a page, where the lengths and offsets of its entries are.
+// Whenever Check finds nothing, the whole file must be readable.
+func TestFileThatPassesCheckIsReadable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	write(t, path)
 	whole, err := os.ReadFile(path)
@@ -70,14 +70,14 @@ func write(t *testing.T, path string) {
 	}
 }
 
-// readAll copies every key and value, and returns an error where one is not there.
+// readAll copies every key and value, and returns an error if one cannot be read.
 func readAll(path string) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 	if err != nil {
 		return err
 	}
-	defer db.Close() //nolint:errcheck // it was only read
+	defer db.Close() //nolint:errcheck // read-only
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)

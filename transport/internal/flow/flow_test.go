@@ -15,7 +15,7 @@ type server struct {
 	free time.Time
 
 	burst   time.Duration // work that an idle server does at once, like a token bucket
-	longest time.Duration // that an item has taken
+	longest time.Duration // the longest time that an item has taken
 }
 
 // serve returns when an item that arrives at the given time is done.
@@ -123,7 +123,7 @@ func TestMetersBehindAShaper(t *testing.T) {
 	}
 }
 
-// When a path gets longer, the extra delay is not taken for a queue forever.
+// When a route gets longer, the extra delay is not mistaken for a queue forever.
 func TestMeterAfterRouteChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate = 10_000_000

@@ -50,7 +50,7 @@ func TestForPeerFollowsTheSettings(t *testing.T) {
 	if got := ForPeer(c, "node0:12000"); got.RootCAs != now || got.ServerName != "all" {
 		t.Errorf("got %+v, want the settings of the moment", got)
 	}
-	latest = &tls.Config{ClientCAs: now} // for accepting alone
+	latest = &tls.Config{ClientCAs: now} // only for accepting
 	if got := ForPeer(c, "node0:12000"); got.RootCAs != then {
 		t.Errorf("got %+v, want the settings that are for dialing", got)
 	}

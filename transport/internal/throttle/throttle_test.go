@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestWarningsRepeatOnceAWhile(t *testing.T) {
+func TestWarningsAreRateLimited(t *testing.T) {
 	var log bytes.Buffer
 	now := time.Unix(0, 0)
 	w := New(slog.New(slog.NewTextHandler(&log, nil)))

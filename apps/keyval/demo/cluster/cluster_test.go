@@ -30,7 +30,7 @@ func bubble(t *testing.T, s Setup, f func(t *testing.T, c lab)) {
 	})
 }
 
-// until waits for something to show in the picture.
+// until waits until the picture meets a condition.
 func (l lab) until(what string, shows func(p *recording.Picture) bool) {
 	l.t.Helper()
 	for range 10_000 {
@@ -45,7 +45,7 @@ func (l lab) until(what string, shows func(p *recording.Picture) bool) {
 	l.t.FailNow()
 }
 
-// leader waits for one that all running nodes follow, and returns it.
+// leader waits for a leader that all running nodes follow, and returns it.
 func (l lab) leader() (id string) {
 	l.t.Helper()
 	l.until("all follow one leader", func(p *recording.Picture) bool {

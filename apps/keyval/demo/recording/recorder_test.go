@@ -27,7 +27,7 @@ func decode(t *testing.T, e Event) (kind string, at float64, data any) {
 	return head.Kind, head.At, reflect.ValueOf(to).Elem().Interface()
 }
 
-// asText compares pictures without regard to what is nil and what is empty.
+// asText formats pictures for comparison, ignoring the difference between nil and empty.
 func asText(p Picture) string { return fmt.Sprintf("%+v", p) }
 
 func play(r *Recorder, turn int) {
@@ -40,7 +40,7 @@ func play(r *Recorder, turn int) {
 }
 
 // A late reader, which starts at the oldest retained event, must see what the others see.
-func TestLateComersSeeTheSame(t *testing.T) {
+func TestLateReadersSeeTheSamePicture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New()
 		r.Add(Setup{Nodes: []string{"n1", "n2"}})
@@ -77,7 +77,7 @@ func TestLateComersSeeTheSame(t *testing.T) {
 	})
 }
 
-func TestAfterTellsOfMore(t *testing.T) {
+func TestAfterSignalsNewEvents(t *testing.T) {
 	r := New()
 	events, more := r.After(0)
 	if len(events) != 0 {

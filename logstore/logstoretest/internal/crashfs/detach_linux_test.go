@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A process that must end leaves no file system behind, though a file is open.
+// A process that must exit leaves no mount behind, even with a file open.
 func TestDetach(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mounted")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -30,5 +30,5 @@ func TestDetach(t *testing.T) {
 	if mounts, err := os.ReadFile("/proc/self/mounts"); err != nil || strings.Contains(string(mounts), dir) {
 		t.Errorf("%s is still mounted, error %v", dir, err)
 	}
-	_ = open.Close() // the file system ends with it
+	_ = open.Close() // closing it releases the file system
 }

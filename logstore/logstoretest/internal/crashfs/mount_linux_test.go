@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
-// mount serves what attach gives it, and returns where.
+// mount mounts a file system that serves the attached disk, and returns its path.
 func mount(t *testing.T) (attach func(*crashfs.Disk) string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -47,7 +47,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// put writes data at off, and syncs it or not.
+// put writes data at off, and optionally syncs it.
 func put(t *testing.T, path, data string, off int64, synced bool) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
@@ -67,7 +67,7 @@ func syncDir(t *testing.T, path string) {
 	must(t, d.Sync(), d.Close())
 }
 
-// listing is every file below dir with what is in it.
+// listing returns every file below dir with its contents.
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
@@ -83,8 +83,8 @@ func listing(t *testing.T, dir string) string {
 	return strings.Join(all, " ")
 }
 
-// What each case leaves on the disk, and what of it survives.
-func TestWhatSurvives(t *testing.T) {
+// Each case lists its writes, and what survives a power loss.
+func TestDataSurvivingPowerLoss(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		do   func(t *testing.T, dir string)
@@ -230,8 +230,7 @@ func TestTornWrite(t *testing.T) {
 	}
 }
 
-// Of two sectors that were not synced each survives or not, whatever the other
-// does; what was synced always does.
+// Each of two unsynced sectors survives or not, independently. Synced data always survives.
 func TestAnyPartMaySurvive(t *testing.T) {
 	attach := mount(t)
 	disk := crashfs.NewDisk()
@@ -256,9 +255,8 @@ func TestAnyPartMaySurvive(t *testing.T) {
 	}
 }
 
-// A sync that fails loses what it should have written; the next one succeeds
-// and does not bring it back.
-func TestFailedSyncLoses(t *testing.T) {
+// A failed sync loses its data. The next sync succeeds and does not bring it back.
+func TestFailedSyncLosesData(t *testing.T) {
 	attach := mount(t)
 	disk := crashfs.NewDisk()
 	dir := attach(disk)
@@ -336,7 +334,7 @@ func TestFlipChangesOneBit(t *testing.T) {
 	}
 }
 
-// The locks that the stores take.
+// The file system supports the locks that stores take.
 func TestLocks(t *testing.T) {
 	attach := mount(t)
 	dir := attach(crashfs.NewDisk())

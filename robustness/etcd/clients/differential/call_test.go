@@ -37,7 +37,7 @@ func callOf(method string, request proto.Message) call {
 
 func (c call) name() string { return strings.TrimPrefix(string(c.method.FullName()), "etcdserverpb.") }
 
-// path is where the JSON gateway has the method; empty if it does not.
+// path returns the method's path in the JSON gateway, or "" if it has none.
 func (c call) path() string {
 	rule, _ := proto.GetExtension(c.method.Options(), annotations.E_Http).(*annotations.HttpRule)
 	return rule.GetPost()
@@ -51,13 +51,13 @@ func (c call) newAnswer() proto.Message {
 	return t.New().Interface()
 }
 
-// answer is what a node returned: a message or an error. Those of a stream are merged into one.
+// answer is a node's response or error. The messages of a stream are merged into one.
 type answer struct {
 	proto.Message
 	err error
 }
 
-// revision is that in the header of the answer; 0 if there is none.
+// revision returns the revision in the answer's header, or 0 if there is none.
 func (a answer) revision() int64 {
 	if m, ok := a.Message.(interface{ GetHeader() *pb.ResponseHeader }); ok && a.err == nil {
 		return m.GetHeader().GetRevision()
@@ -68,7 +68,7 @@ func (a answer) revision() int64 {
 // sender says how a call is sent.
 type sender struct {
 	json  bool
-	token string // of a user; may be empty
+	token string // a user's token; may be empty
 }
 
 // do calls a method of the node.
@@ -98,7 +98,7 @@ func (n *node) doGRPC(ctx context.Context, c call) (proto.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := stream.SendMsg(c.request); err != nil && !errors.Is(err, io.EOF) { // RecvMsg has the reason
+	if err := stream.SendMsg(c.request); err != nil && !errors.Is(err, io.EOF) { // RecvMsg reports the error
 		return nil, err
 	}
 	if err := stream.CloseSend(); err != nil {
@@ -116,7 +116,7 @@ func (n *node) doGRPC(ctx context.Context, c call) (proto.Message, error) {
 	}
 }
 
-// isRefusal says whether an error is about the request, and not about the state of the cluster.
+// isRefusal reports whether an error is about the request, and not about the state of the cluster.
 func isRefusal(err error) bool {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:

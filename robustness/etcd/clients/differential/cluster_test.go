@@ -21,17 +21,17 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// patience bounds every wait. Nothing comes near it unless it hangs.
+// patience bounds every wait. Only a hang comes near it.
 const patience = 2 * time.Minute
 
-// node is an etcd, or a node of keyval.
+// node is an etcd or keyval node.
 type node struct {
 	name, addr string
 	program    string
 	args       []string
 	log        string
 	trust      *tls.Config // nil for plain text
-	token      string      // of root, if the cluster is secured
+	token      string      // root's token, if the cluster is secured
 	restarted  bool
 	*fleet.Process
 
@@ -39,10 +39,10 @@ type node struct {
 	web  *http.Client
 }
 
-// progress has quiet watches told the revision often.
+// progress makes idle watches receive frequent progress notifications.
 const progress = "--watch-progress-notify-interval=200ms"
 
-// startEtcd starts a single etcd. One that does not sync its files answers the same, sooner.
+// startEtcd starts a single etcd. Without fsync it gives the same responses, faster.
 func startEtcd(t *testing.T, program string) *node {
 	t.Helper()
 	return startAll(t, program, 1, nil, nil, "--unsafe-no-fsync", progress)[0]
@@ -76,8 +76,8 @@ func startKeyval(t *testing.T, secured bool) []*node {
 		"--peer-cert-file", cert, "--peer-key-file", key, "--peer-trusted-ca-file", ca, "--peer-client-cert-auth")
 }
 
-// startAll starts the nodes of a cluster, and returns when all of them answer. The arguments before
-// stand before etcd's flags.
+// startAll starts the nodes of a cluster, and returns when all respond. The arguments in before precede
+// etcd's flags.
 func startAll(t *testing.T, program string, n int, trust *tls.Config, before []string, flags ...string) (all []*node) {
 	t.Helper()
 	members, err := fleet.EtcdMembers(t.TempDir(), n, trust != nil)
@@ -95,7 +95,7 @@ func startAll(t *testing.T, program string, n int, trust *tls.Config, before []s
 	return all
 }
 
-// run starts the node, also again, with connections of its own.
+// run starts or restarts the node, with new connections.
 func (n *node) run(t *testing.T) {
 	t.Helper()
 	p, err := fleet.Start(n.log, n.program, n.args...)
@@ -127,13 +127,13 @@ func (n *node) disconnect() {
 	n.web.CloseIdleConnections()
 }
 
-// stop ends the node as a crash would.
+// stop kills the node.
 func (n *node) stop() {
 	n.Kill()
 	n.disconnect()
 }
 
-// catchUp waits until the node has what any other had answered before.
+// catchUp waits until the node has every write that any node has acknowledged.
 func (n *node) catchUp(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// same says whether two answers to a request are the same, but for what differs between any two clusters.
+// same reports whether two answers to a request are equal, except for what differs between any two
+// clusters.
 func same(c call, want, got answer) bool {
 	if want.err != nil || got.err != nil {
 		a, b := status.Convert(want.err), status.Convert(got.err)
@@ -27,8 +28,8 @@ func same(c call, want, got answer) bool {
 	return proto.Equal(a, b)
 }
 
-// normalize removes from an answer what differs between any two clusters: who answered, how many seconds
-// a lease has left, and orders that the request left open.
+// normalize removes the parts of an answer that differ between any two clusters: the responding member,
+// a lease's remaining seconds, and any order that the request leaves unspecified.
 func normalize(request, answer proto.Message) {
 	eachMessage(answer.ProtoReflect(), func(m protoreflect.Message) {
 		if h, ok := m.Interface().(*pb.ResponseHeader); ok {
@@ -68,8 +69,8 @@ func normalizeTxn(request *pb.TxnRequest, answer *pb.TxnResponse) {
 	}
 }
 
-// normalizeRange puts keys that are equal to the order of the request in their own order. Where a limit
-// leaves out some of them, which ones is open.
+// normalizeRange sorts keys that tie in the request's order by key. If a limit cuts off some of them,
+// which ones is unspecified.
 func normalizeRange(request *pb.RangeRequest, answer *pb.RangeResponse) {
 	rank := rankOf(request.SortTarget)
 	if rank == nil {
@@ -91,7 +92,7 @@ func normalizeRange(request *pb.RangeRequest, answer *pb.RangeResponse) {
 	}
 }
 
-// rankOf compares keys by what a request sorts them by; nil if that is the key.
+// rankOf returns a comparison by the request's sort target, or nil if the target is the key.
 func rankOf(target pb.RangeRequest_SortTarget) func(a, b *mvccpb.KeyValue) int {
 	switch target {
 	case pb.RangeRequest_VERSION:

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// sent is a request of the past.
+// sent is a request that was sent earlier.
 type sent struct {
 	number int
-	to     string // the node of keyval
+	to     string // the keyval node
 	call
 	answer
 	changed bool // anything
@@ -28,10 +28,10 @@ func (s *sent) String() string {
 	return fmt.Sprintf("#%d %s to %s, revision %d: %.400s", s.number, s.name(), s.to, s.revision(), short(s.request))
 }
 
-// history is what was sent so far.
+// history is the requests sent so far.
 type history []*sent
 
-// about returns the last requests that changed what another is about, the oldest first.
+// about returns the latest requests that changed the subject of another request, oldest first.
 func (h history) about(c call, most int) string {
 	subject := subjectOf(c.request)
 	var found []string
@@ -49,7 +49,7 @@ func (h history) about(c call, most int) string {
 
 // subject is what a request is about.
 type subject struct {
-	ranges [][2]string // the first key, and the one behind the last; empty for all that follow
+	ranges [][2]string // start and exclusive end; an empty end means no bound
 	leases []int64
 	names  []string // of users and roles
 }
@@ -106,10 +106,10 @@ func (s *subject) overlaps(other subject) bool {
 
 var (
 	longText = regexp.MustCompile(`"[^" ]{60,}"`)
-	spaces   = regexp.MustCompile(` +`) // prototext varies them
+	spaces   = regexp.MustCompile(` +`) // prototext randomizes whitespace
 )
 
-// short is a message on one line, without long values.
+// short formats a message on one line, without long values.
 func short(m proto.Message) string {
 	text, err := prototext.MarshalOptions{}.Marshal(m)
 	if err != nil {
@@ -120,7 +120,7 @@ func short(m proto.Message) string {
 	}), " ")
 }
 
-// difference shows how the texts of two answers go on from where they differ.
+// difference shows the texts of two answers from the point at which they differ.
 func difference(want, got answer) (string, string) {
 	a, b := textOf(want), textOf(got)
 	at := 0

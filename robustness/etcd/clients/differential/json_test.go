@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// doJSON calls a method as programs without gRPC do.
+// doJSON calls a method through the JSON gateway.
 func (n *node) doJSON(ctx context.Context, c call, token string) (proto.Message, error) {
 	all := c.newAnswer()
 	err := n.eachJSON(ctx, c, token, func(part proto.Message) bool {
@@ -27,7 +27,7 @@ func (n *node) doJSON(ctx context.Context, c call, token string) (proto.Message,
 	return all, err
 }
 
-// eachJSON visits the messages that a call returns, until a visit is false.
+// eachJSON visits the messages that a call returns, until visit returns false.
 func (n *node) eachJSON(ctx context.Context, c call, token string, visit func(proto.Message) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -35,7 +35,7 @@ func (n *node) eachJSON(ctx context.Context, c call, token string, visit func(pr
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	defer a.Body.Close() //nolint:errcheck // it was only read
+	defer a.Body.Close() //nolint:errcheck // read-only
 	for from := json.NewDecoder(a.Body); ; {
 		var text json.RawMessage
 		if err := from.Decode(&text); errors.Is(err, io.EOF) {
@@ -86,7 +86,7 @@ func (n *node) post(ctx context.Context, c call, token string) (*http.Response, 
 	return n.web.Do(r)
 }
 
-// jsonError is an error that JSON describes, with the status of HTTP behind its text.
+// jsonError returns the error that a JSON body describes, with the HTTP status appended.
 func jsonError(httpStatus int, text []byte) error {
 	var why struct {
 		Code    codes.Code

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// knownDifference is one between etcd and keyval.
+// knownDifference is a known difference between etcd and keyval.
 type knownDifference struct {
 	what string
-	docs string // the section of docs/etcd.md that has it; empty for faults of etcd, and for mere words
-	// before says that a request is not sent, since the states would differ behind it.
+	docs string // the section of docs/etcd.md that describes it; empty for etcd's bugs and for differences in wording
+	// before reports that a request must not be sent, because the states would differ afterwards.
 	before func(r *run, c call, by client) bool
-	// after says that keyval may answer a request otherwise.
+	// after reports that keyval may answer a request differently.
 	after func(c call, want, got answer) bool
 }
 
@@ -109,7 +109,7 @@ var knownDifferences = []knownDifference{
 	},
 }
 
-// TestKnownDifferencesAreDocumented finds the sections that the table names.
+// TestKnownDifferencesAreDocumented checks that the sections named in the table exist.
 func TestKnownDifferencesAreDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../../../docs/etcd.md")
 	if err != nil {
@@ -122,12 +122,12 @@ func TestKnownDifferencesAreDocumented(t *testing.T) {
 	}
 }
 
-// isNotLoggedIn says whether a client has to log in first.
+// isNotLoggedIn reports whether a client has to log in first.
 func isNotLoggedIn(err error) bool {
 	return err != nil && strings.HasPrefix(status.Convert(err).Message(), rpctypes.ErrorDesc(rpctypes.ErrGRPCUserEmpty))
 }
 
-// severalMistakes says whether more than one thing can be wrong with a request that was refused.
+// severalMistakes reports whether a refused request may be invalid in more than one way.
 func severalMistakes(c call, got answer) bool {
 	if isNotLoggedIn(got.err) {
 		return true
@@ -151,7 +151,7 @@ func withoutLeases(a answer) answer {
 	return a
 }
 
-// anyMessage says whether a request has a message of a type for which something holds.
+// anyMessage reports whether a request contains a message of a given type that meets a condition.
 func anyMessage[M any](c call, holds func(M) bool) (found bool) {
 	eachMessage(c.request.ProtoReflect(), func(m protoreflect.Message) {
 		if one, is := m.Interface().(M); is && holds(one) {

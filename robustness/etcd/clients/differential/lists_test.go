@@ -19,15 +19,15 @@ const (
 	objects = 1000
 	readers = 2
 	writers = 4
-	// lists is how many each reader makes.
+	// lists is the number of lists that each reader makes.
 	lists = 40
-	// followed is how many changes it then watches at least.
+	// followed is the minimum number of changes that it then watches.
 	followed = 20
 )
 
-// checkLists has clients list objects while others change them, as the API server of Kubernetes does. A list
-// has all that was written up to the revision that it reports, and a watch from the next revision on has all
-// that follows. An etcd has to pass, too: else the test would be wrong.
+// checkLists lists objects while other clients change them, as the Kubernetes API server does. A list
+// must contain all writes up to its revision, and a watch from the next revision all later ones. etcd
+// must pass too, which validates the test.
 func checkLists(t *testing.T, etcd string, seed uint64) {
 	t.Run("etcd", func(t *testing.T) { listWhileOthersWrite(t, seed, []*node{startEtcd(t, etcd)}) })
 	t.Run("keyval", func(t *testing.T) { listWhileOthersWrite(t, seed, startKeyval(t, false)) })
@@ -76,19 +76,19 @@ func listWhileOthersWrite(t *testing.T, seed uint64, nodes []*node) {
 // pods are the objects of a cluster.
 type pods struct {
 	t     *testing.T
-	ctx   context.Context //nolint:containedctx // it bounds the test
+	ctx   context.Context //nolint:containedctx // bounds the test
 	nodes []*node
 
 	mu      sync.Mutex
-	written []change // that were acknowledged
+	written []change // acknowledged changes
 }
 
-// The range that has all objects.
+// The range of all objects.
 var podsFrom, podsTo = []byte("/registry/pods/"), []byte("/registry/pods0")
 
 func pod(i int) []byte { return fmt.Appendf(nil, "%s%04d", podsFrom, i) }
 
-// change is what a watch tells of a key.
+// change is a watch event for one key.
 type change struct {
 	revision int64
 	key      string
@@ -131,7 +131,7 @@ func (p *pods) change(r *random) {
 	}
 }
 
-// write sends a change to a node, and notes the keys that it puts.
+// write sends a change to a node, and records the keys that it puts.
 func (p *pods) write(r *random, c call, puts ...[]byte) int64 {
 	a := oneOf(r, p.nodes).do(p.ctx, c, sender{})
 	if a.err != nil { // it may have been carried out
@@ -145,10 +145,10 @@ func (p *pods) write(r *random, c call, puts ...[]byte) int64 {
 	return a.revision()
 }
 
-// listing is what a client learns that lists all objects and then watches them.
+// listing is what a client sees when it lists all objects and then watches them.
 type listing struct {
 	how      string
-	revision int64            // that it reports
+	revision int64            // reported by the list
 	objects  map[string]int64 // the revision of each
 	next     []change         // from the next revision on
 }
@@ -189,7 +189,7 @@ func (p *pods) list(r *random) *listing {
 	return l
 }
 
-// watch returns the changes from a revision on, until there are enough.
+// watch returns the changes from a revision on, until it has enough.
 func (p *pods) watch(at *node, from int64, enough func([]change) bool) (changes []change) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
@@ -217,7 +217,7 @@ func (p *pods) watch(at *node, from int64, enough func([]change) bool) (changes 
 	return changes
 }
 
-// check compares lists, and writes that were acknowledged, with all changes that there were.
+// check compares the lists and the acknowledged writes with the complete sequence of changes.
 func check(t *testing.T, all []change, found []*listing, written []change) {
 	t.Helper()
 	happened := map[change]bool{}
@@ -248,8 +248,8 @@ func check(t *testing.T, all []change, found []*listing, written []change) {
 	}
 }
 
-// differs says how a list differs from the objects that there were at its revision, or the watch behind it from
-// the changes that followed.
+// differs describes how a list differs from the objects at its revision, or its watch from the later
+// changes.
 func (l *listing) differs(state map[string]int64, next []change) string {
 	var wrong []string
 	for i := range objects {

@@ -43,7 +43,7 @@ func buildAndRun(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
+	defer os.RemoveAll(dir) //nolint:errcheck // best effort
 	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../../apps/keyval", "."); err != nil {
 		return 0, err
 	}

@@ -12,16 +12,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// random makes requests. Those of a seed are the same whenever the servers answer the same.
+// random generates requests. A seed produces the same requests as long as the servers' answers are the
+// same.
 type random struct {
 	*rand.Rand
 	revision  int64 // the newest
 	compacted int64 // the oldest that can be read; 0 before the first compaction
 	leases    []int64
-	ends      map[string][]byte // of the ranges in permissions, by their roles and keys
+	ends      map[string][]byte // range ends of permissions, by role and key
 }
 
-// newRandom returns the source of one part of a run.
+// newRandom returns the generator for one part of a run.
 func newRandom(seed, part uint64) *random {
 	return &random{
 		Rand: rand.New(rand.NewPCG(seed, part)), revision: 1,
@@ -29,13 +30,13 @@ func newRandom(seed, part uint64) *random {
 	}
 }
 
-// oneIn is true once in n times.
+// oneIn returns true with probability 1/n.
 func (r *random) oneIn(n int) bool { return r.IntN(n) == 0 }
 
-// oneOf returns any of some values.
+// oneOf returns a random one of the values.
 func oneOf[T any](r *random, values []T) T { return values[r.IntN(len(values))] }
 
-// Few, so that requests are about the same ones. Some are the first or the last of their kind.
+// There are few keys, so that requests overlap. Some are boundary values.
 var keys = []string{"a", "b", "c", "ab", "abc", "b\x00", "\x00", "\x00a", "\xff", "\xff\xff", "d", "e/1", "e/2", "e/3"}
 
 func (r *random) key() []byte {
@@ -67,7 +68,7 @@ func (r *random) rangeEnd(key []byte) []byte {
 	return []byte(oneOf(r, keys)) // may be before the key
 }
 
-// value is short, but for a few.
+// value returns a value that is usually short.
 func (r *random) value() []byte {
 	switch {
 	case r.oneIn(12):
@@ -78,12 +79,12 @@ func (r *random) value() []byte {
 	return []byte(strconv.Itoa(r.IntN(5)))
 }
 
-// longValue is one of which a message has room for a few.
+// longValue returns a value so long that only a few fit into a message.
 func (r *random) longValue() []byte {
 	return bytes.Repeat([]byte{byte('a' + r.IntN(26))}, 200_000+r.IntN(200_000))
 }
 
-// readRevision is one to read at: mostly the newest.
+// readRevision returns a revision to read at, usually the newest.
 func (r *random) readRevision() int64 {
 	switch r.IntN(10) {
 	case 0:
@@ -96,7 +97,7 @@ func (r *random) readRevision() int64 {
 	return 0
 }
 
-// recent is one of the newest n revisions.
+// recent returns one of the newest n revisions.
 func (r *random) recent(n int) int64 { return max(0, r.revision-int64(r.IntN(n))) }
 
 func (r *random) lease() int64 {
@@ -129,7 +130,8 @@ func (r *random) rangeRequest() *pb.RangeRequest {
 	return q
 }
 
-// streamed is mostly what RangeStream can do: it knows no orders and no bounds.
+// streamed usually returns a request that RangeStream supports: one without sort orders or revision
+// bounds.
 func (r *random) streamed() *pb.RangeRequest {
 	q := r.rangeRequest()
 	if !r.oneIn(4) {
@@ -173,7 +175,7 @@ func (r *random) compare() *pb.Compare {
 		c.RangeEnd = r.rangeEnd(c.Key)
 	}
 	if r.oneIn(15) {
-		return c // with nothing
+		return c // without a value to compare with
 	}
 	target := c.Target
 	if r.oneIn(15) {
@@ -198,7 +200,7 @@ func (r *random) compare() *pb.Compare {
 	return c
 }
 
-// txn returns a transaction, with others in it down to the third level.
+// txn returns a transaction, nested up to three levels deep.
 func (r *random) txn(level int) *pb.TxnRequest {
 	t := &pb.TxnRequest{}
 	for range r.IntN(3) {
@@ -245,7 +247,7 @@ func (r *random) data() call {
 	return callOf("KV.Txn", r.txn(1))
 }
 
-// leasing returns a request for leases. None of them ends by itself while the test runs.
+// leasing returns a request for leases. No lease expires while the test runs.
 func (r *random) leasing() call {
 	id := oneOf(r, []int64{r.lease(), r.lease(), r.lease(), 0})
 	switch n := r.IntN(10); {
@@ -261,7 +263,7 @@ func (r *random) leasing() call {
 	return callOf("Lease.LeaseLeases", &pb.LeaseLeasesRequest{})
 }
 
-// The first names are taken most often.
+// The first names are chosen most often.
 var (
 	userNames = []string{"u1", "u2", "system:u3", "root", "x y", "ä", ""}
 	roleNames = []string{"r1", "r2", "system:r3", "x y", "ä", ""}
@@ -275,7 +277,7 @@ func (r *random) access() call {
 	switch r.IntN(12) {
 	case 0:
 		add := &pb.AuthUserAddRequest{Name: user, Options: &authpb.UserAddOptions{NoPassword: true}}
-		if r.oneIn(4) { // to hash a password takes long
+		if r.oneIn(4) { // hashing a password is slow
 			add.Password, add.Options = oneOf(r, []string{"x", ""}), nil
 		}
 		return callOf("Auth.UserAdd", add)
@@ -304,8 +306,8 @@ func (r *random) access() call {
 	return callOf("Auth.RoleRevokePermission", &pb.AuthRoleRevokePermissionRequest{Role: role, Key: p.Key, RangeEnd: p.RangeEnd})
 }
 
-// grant returns a permission for a role. It has the same range again for the same key: an etcd mixes up those that
-// differ only in their ends, and keeps some twice.
+// grant returns a permission for a role. It reuses the same range for the same key, because etcd
+// confuses permissions that differ only in their ends, and stores some twice.
 func (r *random) grant(role string) *pb.AuthRoleGrantPermissionRequest {
 	p := &authpb.Permission{Key: r.key(), PermType: authpb.Permission_Type(r.IntN(3))}
 	at := role + "/" + string(p.Key)

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// compareRequests sends requests for keys, leases, users and roles to all nodes of a cluster, over gRPC and
-// JSON, while watches follow and one node after the other is killed and started again.
+// compareRequests sends requests for keys, leases, users and roles to all nodes of a cluster, over gRPC
+// and JSON. Meanwhile watches run, and the nodes are killed and restarted in turn.
 func compareRequests(t *testing.T, etcd string, seed uint64) {
 	all := startKeyval(t, false)
 	r := newRun(t, seed, 0, startEtcd(t, etcd), all)
@@ -64,7 +64,7 @@ func compareLarge(t *testing.T, etcd string, seed uint64) {
 	}
 	send("KV.DeleteRange", &pb.DeleteRangeRequest{Key: from, RangeEnd: to, PrevKv: true})
 
-	// Comparisons count together, so that 1,000 keys are enough.
+	// The keys of all comparisons add up, so 1,000 keys are enough.
 	for i := range 10 {
 		var puts []*pb.RequestOp
 		for j := range 100 {
@@ -77,7 +77,7 @@ func compareLarge(t *testing.T, etcd string, seed uint64) {
 	r.compareState(client{})
 }
 
-// next sends any request, or changes what is watched.
+// next sends a random request, or changes the watches.
 func (r *run) next() {
 	r.t.Helper()
 	to, json := oneOf(r.random, r.keyval), r.oneIn(6)
@@ -107,7 +107,7 @@ func (r *run) next() {
 // compact compacts the history, mostly up to a recent revision.
 func (r *run) compact(to *node, json bool) {
 	r.t.Helper()
-	r.drain() // a watch that is behind would be told less
+	r.drain() // a lagging watch would miss events
 	q := &pb.CompactionRequest{Revision: r.recent(40), Physical: r.oneIn(2)}
 	if r.oneIn(5) {
 		q.Revision = r.revision + 1
@@ -117,7 +117,7 @@ func (r *run) compact(to *node, json bool) {
 	}
 }
 
-// stop kills a node, and goes on with the others.
+// stop kills a node, and continues with the others.
 func (r *run) stop(n *node) {
 	r.t.Helper()
 	r.closeWatches(n)
@@ -125,14 +125,14 @@ func (r *run) stop(n *node) {
 	others := r.keyval[:0:0]
 	for _, other := range r.keyval {
 		if other != n {
-			other.catchUp(r.t) // one of them leads
+			other.catchUp(r.t) // waits for a leader
 			others = append(others, other)
 		}
 	}
 	r.keyval = others
 }
 
-// restart starts the node that was killed, if there is one. Its watches begin with old revisions.
+// restart restarts the killed node, if any. Its watches begin at old revisions.
 func (r *run) restart(all []*node) {
 	r.t.Helper()
 	for _, n := range all {
@@ -148,7 +148,7 @@ func (r *run) restart(all []*node) {
 	r.keyval = append(r.keyval[:0:0], all...)
 }
 
-// checkExpiry has a lease end by itself, and compares what that leaves.
+// checkExpiry lets a lease expire, and compares the resulting states.
 func (r *run) checkExpiry() {
 	r.t.Helper()
 	const id = 12345

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// compareRights gives users random permissions, and then has them send requests to all nodes of a secured
-// cluster.
+// compareRights gives users random permissions, and then sends requests as those users to all nodes of
+// a secured cluster.
 func compareRights(t *testing.T, etcd string, seed uint64) {
 	r := newRun(t, seed, 1, startEtcd(t, etcd), startKeyval(t, true))
 	defer r.report()
-	r.leases = nil // those of keyval belong to who made them
+	r.leases = nil // in keyval, leases belong to their creators
 	users := r.secure()
 	root := users[1]
 	for _, n := range r.keyval {
@@ -37,8 +37,8 @@ func compareRights(t *testing.T, etcd string, seed uint64) {
 	r.compareState(root)
 }
 
-// secure adds users and roles with permissions, and enables authentication. It returns clients: one that
-// is not logged in, one that is root, and others.
+// secure adds users and roles with permissions, and enables authentication. It returns an anonymous
+// client, root, and other users.
 func (r *run) secure() []client {
 	r.t.Helper()
 	const password = "the password of all"
@@ -75,7 +75,7 @@ func (r *run) token(n *node, logIn call) string {
 	return a.Message.(*pb.AuthenticateResponse).Token
 }
 
-// changeRights grants a role a permission, or takes one from it.
+// changeRights grants a permission to a role, or revokes one.
 func (r *run) changeRights(by client) {
 	r.t.Helper()
 	to := oneOf(r.random, r.keyval)

@@ -14,16 +14,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// run sends one request after the other to an etcd and to keyval.
+// run sends a sequence of requests to both etcd and keyval.
 type run struct {
 	*random
 	t       *testing.T
 	seed    uint64
 	etcd    *node
-	keyval  []*node // those that are up
+	keyval  []*node // the running nodes
 	history history
 	watches []*watching
-	allowed map[string]int // how often keyval answered otherwise for a known reason
+	allowed map[string]int // how often keyval differed for each known reason
 	began   time.Time
 }
 
@@ -34,13 +34,13 @@ func newRun(t *testing.T, seed, part uint64, etcd *node, keyval []*node) *run {
 	}
 }
 
-// errNotSent is the answer to a request that leaves different states, as is known.
+// errNotSent is the answer to a request that is known to leave different states.
 var errNotSent = errors.New("not sent")
 
 // client is the sender of a request: anonymous, or a user with a token for each server.
 type client struct{ name, etcd, keyval string }
 
-// nobody is a client of secured clusters that is not logged in.
+// nobody is an anonymous client of a secured cluster.
 var nobody = client{name: "nobody"}
 
 // send sends a request to etcd and to a node of keyval, and compares the answers.
@@ -77,7 +77,7 @@ func (r *run) send(to *node, c call, json bool, by client) (want answer) {
 	return want
 }
 
-// changing are the methods that change something without a new revision.
+// changing are the methods that change state without a new revision.
 var changing = []string{
 	"Lease.LeaseGrant", "Lease.LeaseRevoke", "Auth.UserAdd", "Auth.UserDelete", "Auth.UserGrantRole", "Auth.UserRevokeRole",
 	"Auth.RoleAdd", "Auth.RoleDelete", "Auth.RoleGrantPermission", "Auth.RoleRevokePermission",
@@ -90,7 +90,7 @@ func as(by client) string {
 	return " as " + by.name
 }
 
-// accepts says whether keyval answers as etcd, or otherwise for a known reason.
+// accepts reports whether keyval's answer matches etcd's, or differs for a known reason.
 func (r *run) accepts(c call, want, got answer) bool {
 	if same(c, want, got) {
 		return true
@@ -102,13 +102,13 @@ func (r *run) accepts(c call, want, got answer) bool {
 	return d != nil
 }
 
-// again says how to repeat the run.
+// again returns the command that repeats the run.
 func (r *run) again() string {
 	return "run it again: " + etcdEnv + "=ETCD go test -tags long -run '" + r.t.Name() + "' ./differential -seed " + strconv.FormatUint(r.seed, 10)
 }
 
-// sendAgain sends a request to keyval until the cluster has a leader that answers. A change that was
-// carried out but not answered is not repeated. Repeated says that the answer may differ for this.
+// sendAgain retries a request to keyval until a leader answers. A change that took effect without a
+// response is not repeated. repeated reports that the answer may differ because of a retry.
 func (r *run) sendAgain(to *node, c call, as sender, want answer) (got answer, repeated bool) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 	defer cancel()
@@ -128,7 +128,7 @@ func (r *run) sendAgain(to *node, c call, as sender, want answer) (got answer, r
 	}
 }
 
-// mayReadOld says whether a node may answer a request with an older state, as an etcd may.
+// mayReadOld reports whether a node may answer a request from a stale state, as etcd may.
 func mayReadOld(c call) bool {
 	return anyMessage(c, func(q *pb.RangeRequest) bool { return q.Serializable }) ||
 		anyMessage(c, func(t *pb.TxnRequest) bool { return len(t.Success)+len(t.Failure) == 0 })

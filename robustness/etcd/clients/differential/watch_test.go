@@ -13,20 +13,20 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// watchStream collects what the watches of a stream are told.
+// watchStream collects the responses to the watches of a stream.
 type watchStream struct {
 	pb.Watch_WatchClient
 	leave func()
 
 	mu       sync.Mutex
 	changed  chan struct{}      // closed with each response
-	told     map[int64][]string // by the ids of the watches
-	last     map[int64]int64    // the revision of the newest event of each
-	parts    map[int64]bool     // whose last response was a fragment
-	created  int                // responses to requests for a watch
-	newest   int64              // the id in the last of them; -1 if there is no watch
+	told     map[int64][]string // by watch ID
+	last     map[int64]int64    // the revision of each watch's newest event
+	parts    map[int64]bool     // watches whose last response was a fragment
+	created  int                // responses to create requests
+	newest   int64              // the ID in the last of those; -1 if no watch was created
 	canceled int                // watches that have ended
-	ended    map[int64]bool     // by their ids, until there is a new one
+	ended    map[int64]bool     // by ID, until the ID is reused
 	progress int64              // the revision that all watches have reached
 	err      error
 }
@@ -59,7 +59,7 @@ func (n *node) watch(t *testing.T, token string) *watchStream {
 	return s
 }
 
-// take notes a response. A line that begins with ! says that it breaks a rule of etcd's API.
+// take records a response. A line that begins with ! reports a violation of etcd's API.
 func (s *watchStream) take(r *pb.WatchResponse, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +78,7 @@ func (s *watchStream) take(r *pb.WatchResponse, err error) {
 	case r.Canceled:
 		s.canceled++
 		s.ended[id] = true
-		tell("canceled, compacted: %d %q", r.CompactRevision, r.CancelReason) // etcd tells of no revision after a compaction
+		tell("canceled, compacted: %d %q", r.CompactRevision, r.CancelReason) // etcd reports no revision after a compaction
 	case len(r.Events) == 0:
 		for watch, last := range s.last {
 			if last > revision && (id == -1 || id == watch) {
@@ -107,7 +107,7 @@ func (s *watchStream) take(r *pb.WatchResponse, err error) {
 	}
 }
 
-// await waits until something holds for what was received, and returns false if that takes too long.
+// await waits until the received responses meet a condition, and returns false on a timeout.
 func (s *watchStream) await(d time.Duration, holds func() bool) bool {
 	for late := time.After(d); ; {
 		s.mu.Lock()
@@ -124,7 +124,7 @@ func (s *watchStream) await(d time.Duration, holds func() bool) bool {
 	}
 }
 
-// takeTold returns what the watches were told since the last call.
+// takeTold returns what the watches have received since the last call.
 func (s *watchStream) takeTold() map[int64][]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,12 +14,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// watching is a stream of watches at etcd, and one at keyval that is asked for the same.
+// watching is a pair of watch streams, at etcd and at keyval, that get the same requests.
 type watching struct {
 	at           *node
 	etcd, keyval *watchStream
-	going        map[int64]*pb.WatchCreateRequest // by their ids
-	begin        int64                            // the latest revision that one of them begins with
+	going        map[int64]*pb.WatchCreateRequest // active watches by ID
+	begin        int64                            // the highest start revision among them
 }
 
 func (w *watching) both() []*watchStream { return []*watchStream{w.etcd, w.keyval} }
@@ -50,7 +50,7 @@ func (r *run) beginWatch(w *watching, q *pb.WatchCreateRequest) {
 	r.t.Helper()
 	w.at.catchUp(r.t)
 	if w.at.restarted && q.StartRevision == r.compacted && r.compacted > 0 {
-		q.PrevKv = false // after it has loaded a snapshot, a node sends what etcd has compacted
+		q.PrevKv = false // after loading a snapshot, a node sends versions that etcd has compacted
 	}
 	r.history = append(r.history, &sent{len(r.history), w.at.name, callOf("Watch.Watch", q), answer{}, false})
 	r.askWatches(w, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: q}}, func(s *watchStream) int { return s.created })
@@ -69,8 +69,8 @@ func (r *run) beginWatch(w *watching, q *pb.WatchCreateRequest) {
 	w.begin = max(w.begin, q.StartRevision)
 }
 
-// forget has etcd give up the id of a watch that it has canceled, and which it would else never tell the
-// progress of. A node of keyval gives it up by itself, and does not answer.
+// forget makes etcd release the ID of a watch that it has canceled, because it would otherwise never
+// report progress. keyval releases the ID by itself, and does not respond.
 func (r *run) forget(w *watching, id int64) {
 	r.t.Helper()
 	cancel := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}
@@ -86,7 +86,7 @@ func (r *run) forget(w *watching, id int64) {
 	w.etcd.told[id] = w.etcd.told[id][:told]
 }
 
-// endWatch cancels a watch that has been told all.
+// endWatch cancels a watch that has received all its events.
 func (r *run) endWatch(w *watching, id int64) {
 	r.t.Helper()
 	r.drain()
@@ -94,7 +94,7 @@ func (r *run) endWatch(w *watching, id int64) {
 	r.askWatches(w, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}, func(s *watchStream) int { return s.canceled })
 }
 
-// askWatches sends a request to both, and waits until each has counted an answer.
+// askWatches sends a request to both streams, and waits until each has counted a response.
 func (r *run) askWatches(w *watching, q *pb.WatchRequest, count func(*watchStream) int) {
 	r.t.Helper()
 	for _, s := range w.both() {
@@ -124,15 +124,15 @@ func (r *run) unanswered(w *watching, s *watchStream, q proto.Message) {
 	r.t.Fatalf("%s does not answer a stream of watches: %v\nrequest: %s\n%s", at, s.failure(), short(q), r.again())
 }
 
-// drain waits until all watches were told all, and compares what they were told.
+// drain waits until all watches have received all events, and compares them.
 func (r *run) drain() {
 	r.t.Helper()
 	begin := int64(0)
 	for _, w := range r.watches {
 		begin = max(begin, w.begin)
 	}
-	// A write makes the progress differ from any that was told before. There is none before the revision that a
-	// watch begins with.
+	// A write makes the progress differ from any reported before. No progress is reported before a
+	// watch's start revision.
 	for first := true; first || r.revision < begin; first = false {
 		r.send(oneOf(r.random, r.keyval), callOf("KV.Put", &pb.PutRequest{Key: []byte("a")}), false, client{})
 	}
@@ -145,7 +145,7 @@ func (r *run) drain() {
 	}
 }
 
-// awaitProgress waits until the watches of a stream were told all.
+// awaitProgress waits until the watches of a stream have received all events.
 func (r *run) awaitProgress(w *watching, s *watchStream) {
 	r.t.Helper()
 	ask := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
@@ -160,7 +160,7 @@ func (r *run) awaitProgress(w *watching, s *watchStream) {
 	r.unanswered(w, s, ask)
 }
 
-// compareWatches compares what the watches of a stream were told since the last time.
+// compareWatches compares what the watches of both streams have received since the last call.
 func (r *run) compareWatches(w *watching) {
 	r.t.Helper()
 	want, got := w.etcd.takeTold(), w.keyval.takeTold()
@@ -185,7 +185,7 @@ func (r *run) compareWatches(w *watching) {
 	}
 }
 
-// next are some lines from one on.
+// next returns a few lines from the given one on.
 func next(lines []string, from int) string {
 	if from == len(lines) {
 		return "nothing more"
@@ -219,7 +219,8 @@ func (r *random) newWatch() *pb.WatchCreateRequest {
 	return w
 }
 
-// watchLongValues has a watch catch up with more than one message has room for. The last revision alone has more.
+// watchLongValues makes a watch catch up on more data than fits into one message. The last revision
+// alone exceeds that size.
 func (r *run) watchLongValues() {
 	r.t.Helper()
 	q := &pb.WatchCreateRequest{Key: []byte("long/"), RangeEnd: []byte("long0"), StartRevision: r.revision + 1, PrevKv: true, Fragment: true}
@@ -230,12 +231,12 @@ func (r *run) watchLongValues() {
 	r.send(oneOf(r.random, r.keyval), callOf("KV.DeleteRange", &pb.DeleteRangeRequest{Key: q.Key, RangeEnd: q.RangeEnd}), false, client{})
 }
 
-// watchByJSON compares what a watch tells by JSON of the last changes.
+// watchByJSON compares the latest changes as a JSON watch reports them.
 func (r *run) watchByJSON(at *node) {
 	r.t.Helper()
 	q := &pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: max(2, r.compacted, r.recent(50)), PrevKv: r.oneIn(2)}
 	if q.StartRevision > r.revision {
-		return // it would be told nothing
+		return // it would receive nothing
 	}
 	at.catchUp(r.t)
 	c := callOf("Watch.Watch", &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: q}})
@@ -259,7 +260,7 @@ func (r *run) watchByJSON(at *node) {
 	}
 }
 
-// watchAs compares whether a user may have a watch.
+// watchAs compares whether a user may create a watch.
 func (r *run) watchAs(by client, at *node) {
 	r.t.Helper()
 	q := r.newWatch()
