@@ -11,9 +11,9 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// guarded returns a state with root (user 1), and anna (2) and ben (3), who may read and write the
+// withUsers returns a state with root (user 1), and anna (2) and ben (3), who may read and write the
 // keys that begin with a.
-func guarded(t testing.TB) *State {
+func withUsers(t testing.TB) *State {
 	t.Helper()
 	s := New()
 	for _, c := range []*pb.Command{
@@ -31,8 +31,8 @@ func guarded(t testing.TB) *State {
 
 // Permissions are checked when a command is applied, since they may have been revoked after it was
 // proposed.
-func TestRightsWhenApplied(t *testing.T) {
-	s := guarded(t)
+func TestPermissionsAreCheckedWhenApplied(t *testing.T) {
+	s := withUsers(t)
 	put := command.Write(command.Put([]byte("a"), []byte("1")))
 	if r := applyNewest(s, command.As(put, 2)); r.Err != nil {
 		t.Fatal(r.Err)
@@ -60,8 +60,8 @@ func TestRightsWhenApplied(t *testing.T) {
 }
 
 // Ids can be guessed, so a user cannot use what another user created.
-func TestOwners(t *testing.T) {
-	s := guarded(t)
+func TestUsersCannotUseOthersResources(t *testing.T) {
+	s := withUsers(t)
 	lease := applyNewest(s, command.As(command.GrantLease(time.Minute), 2)).ID
 	session := applyNewest(s, command.As(command.OpenSession(), 2)).ID
 	anybodys := applyNewest(s, command.GrantLease(time.Minute)).ID
@@ -109,7 +109,7 @@ func TestOwners(t *testing.T) {
 // are.
 func TestLeaseWithKeysOfOthers(t *testing.T) {
 	for _, keys := range []int{1, 3 * bulkKeys} {
-		s := guarded(t)
+		s := withUsers(t)
 		lease := applyNewest(s, command.As(command.GrantLease(time.Minute), 2)).ID
 		for i := range keys {
 			applyNewest(s, command.As(command.Write(command.PutLeased(fmt.Append([]byte("a"), i), nil, lease)), 2))

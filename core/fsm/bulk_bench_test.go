@@ -15,10 +15,10 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// BenchmarkDeleteBesideOthers deletes more and more keys, as a range or with their lease. It
-// reports how long that took, and the longest concurrent read and write until the sweep finished.
-// As a baseline for a busy machine, it also reports the longest read while another goroutine takes
-// the lock for a tenth of a millisecond at a time.
+// BenchmarkDeleteBesideOthers deletes increasing numbers of keys, as a range or with their lease. It
+// reports how long that took, and the longest concurrent read and write until the sweep finished. As a
+// baseline for a busy machine, it also reports the longest read while another goroutine takes the lock
+// for a tenth of a millisecond at a time.
 func BenchmarkDeleteBesideOthers(b *testing.B) {
 	for _, keys := range []int{10_000, 100_000, benchKeys} {
 		b.Run(fmt.Sprintf("range/keys=%d", keys), func(b *testing.B) {
@@ -81,7 +81,7 @@ func benchDelete(b *testing.B, keys int, lease uint64, deletion *pb.Command) {
 	}
 }
 
-// longestRead is the longest read of a key while work goes on.
+// longestRead returns the duration of the slowest read of a key while work runs.
 func longestRead(s *State, work func()) (longest time.Duration) {
 	var done atomic.Bool
 	var reader sync.WaitGroup

@@ -12,7 +12,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// applied is a state after commands that must succeed.
+// applied returns a state after commands that must succeed.
 func applied(t testing.TB, commands ...*pb.Command) *State {
 	t.Helper()
 	s := New()
@@ -104,21 +104,20 @@ func TestRemoveMember(t *testing.T) {
 			}
 		})
 	}
-	// An incarnation that another has replaced can still be kept out.
+	// An incarnation that another has replaced can still be banned.
 	s := applied(t, command.SetMember(member("node0", 10, 1)), command.RemoveMember("node0", 9, true))
 	if _, stays := s.Member("node0"); !stays || !s.Removed(9) || s.Removed(10) {
 		t.Errorf("member stays: %v; removed: 9 %v, 10 %v", stays, s.Removed(9), s.Removed(10))
 	}
-	// The incarnation of a node that has none is not a tombstone for all such.
+	// An unset incarnation does not become a tombstone for all nodes without one.
 	s = applied(t, command.SetMember(member("node0", 0, 1)), command.RemoveMember("node0", 0, true))
 	if s.Removed(0) || len(s.cluster.removed) != 0 {
 		t.Error("incarnation 0 has a tombstone")
 	}
 }
 
-// A cluster that goes on with one member keeps the keys, and lets no other
-// directory back in.
-func TestRefound(t *testing.T) {
+// A cluster that is recovered from one member keeps the keys, and admits none of the old directories.
+func TestForceNewCluster(t *testing.T) {
 	reader := member("node0", 10, 1)
 	reader.Nonvoting, reader.Drained = true, true
 	s := applied(t, command.InitCluster("c1"), command.Write(command.Put([]byte("a"), []byte("1"))),
@@ -255,7 +254,7 @@ const (
 	required = pb.Encryption_ENCRYPTION_REQUIRED
 )
 
-// atChange is the record of a member that has carried out a change.
+// atChange returns the record of a member that has carried out a change.
 func atChange(id string, incarnation, change uint64) *pb.Command {
 	m := member(id, incarnation, 3)
 	m.EncryptionChange = change
@@ -322,7 +321,7 @@ func TestEncryptionStepsAreNotSkipped(t *testing.T) {
 	}
 }
 
-func TestClusterThatWasFoundedEncrypted(t *testing.T) {
+func TestClusterBootstrappedWithEncryption(t *testing.T) {
 	s := New()
 	for _, c := range []*pb.Command{atChange("node0", 1, 0), atChange("node1", 2, 0), command.EncryptionStep(required, "a")} {
 		if r := applyNewest(s, c); r.Err != nil {

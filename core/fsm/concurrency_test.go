@@ -16,7 +16,7 @@ import (
 
 // Readers, watchers and snapshots run concurrently with a writer that keeps two keys equal at every
 // revision, while the history is compacted.
-func TestReadersBesideAWriter(t *testing.T) {
+func TestReadersDuringWrites(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(200)}))
 	s.bulkFrom = 2
 	stop := make(chan struct{})
@@ -129,7 +129,7 @@ func checkPage(s *State) error {
 	return nil
 }
 
-// checkKept lists a revision for as long as it takes the history to lose it.
+// checkKept lists a revision until the history has dropped it.
 func checkKept(s *State) error {
 	revision, err := s.Keep(0)
 	if err != nil {

@@ -38,7 +38,7 @@ var mutations = rapid.Custom(func(t *rapid.T) *pb.Mutation {
 	return command.PutLeased(keys.Draw(t, "key"), rapid.SliceOfN(rapid.Byte(), 0, 4).Draw(t, "value"), leaseIDs.Draw(t, "lease"))
 })
 
-// ranges begin and end at keys or beside them. Some are empty, some are all.
+// ranges begin and end at or between keys. Some are empty, and some cover all keys.
 var ranges = rapid.Custom(func(t *rapid.T) Range {
 	bounds := rapid.SampledFrom(append([]string{"", "", "a\x00", "user"}, alphabet...))
 	if rapid.Bool().Draw(t, "is a prefix") {
@@ -123,7 +123,7 @@ func transactions(t *rapid.T, depth int) *pb.Txn {
 
 var memberIDs = rapid.SampledFrom([]string{"", "node0", "node1", "node2"})
 
-// settingChanges are small, so that the bounds are met.
+// settingChanges are small, so that the limits are reached.
 var settingChanges = rapid.Custom(func(t *rapid.T) *pb.Settings {
 	draw := func(name string, least, most uint64) *uint64 {
 		return proto.Uint64(rapid.Uint64Range(least, most).Draw(t, name))
@@ -143,7 +143,7 @@ var settingChanges = rapid.Custom(func(t *rapid.T) *pb.Settings {
 	return &pb.Settings{MaxSessions: draw("sessions", 1, 3)}
 })
 
-// commands have an identity now and then.
+// commands sometimes have an identity.
 var commands = rapid.Custom(func(t *rapid.T) *pb.Command {
 	c := bareCommands.Draw(t, "bare")
 	fingerprint := rapid.SampledFrom([]uint64{0, 0, 0, 1}).Draw(t, "fingerprint")

@@ -16,7 +16,7 @@ func TestFilesOfEarlierReleases(t *testing.T) {
 	replay(t, "testdata/version8", Summary{Index: 600, Term: 1, Revision: 490, Keys: 6, Checksum: 0xf41b46b5c596bc16})
 }
 
-// replay checks that the files in dir lead to the state that their release came to.
+// replay checks that the files in dir lead to the same state as in their release.
 func replay(t *testing.T, dir string, want Summary) {
 	t.Helper()
 	log, err := os.ReadFile(dir + "/log")
@@ -27,7 +27,7 @@ func replay(t *testing.T, dir string, want Summary) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer snapshot.Close() //nolint:errcheck // it is only read
+	defer snapshot.Close() //nolint:errcheck // read-only
 	middle, err := Restore(snapshot)
 	if err != nil {
 		t.Fatal(err)

@@ -32,8 +32,8 @@ func TestLargeDeletionIsDroppedGradually(t *testing.T) {
 	}
 }
 
-// churnUntilDropped writes and deletes until only two deleted keys are remembered, which
-// must be so after fewer than n entries, and returns how many it took.
+// churnUntilDropped writes and deletes until only two deleted keys are remembered, which must take
+// fewer than n entries. It returns how many it took.
 func churnUntilDropped(t *testing.T, s *State, snapshot *Snapshot, n int) (entries int) {
 	remembered := func() int { return int(s.space.entries.used) - s.space.entries.vacant - int(s.keys) }
 	for replica := s; remembered() > 2; entries++ {
@@ -79,7 +79,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	if _, _, err := s.GetAt(key, 101); !errors.Is(err, ErrFutureRevision) {
 		t.Errorf("at revision 101 the error is %v", err)
 	}
-	// Few large versions count like many small ones.
+	// A few large versions count as much as many small ones.
 	applyAll(t, s, command.Write(command.Put(key, make([]byte, 3000))), command.Write(command.Put(key, make([]byte, 3000))))
 	if _, _, err := s.Events(Range{}, Position{Revision: 100}, 0); err != nil {
 		t.Errorf("after revision 100 the events are gone: %v", err)
@@ -122,7 +122,7 @@ func TestOldVersionsAreFoundInFewSteps(t *testing.T) {
 	}
 }
 
-// Count takes a long history in chunks, and a transaction counts a narrow range by its keys.
+// Count reads a long history in chunks, and a transaction counts a narrow range by its keys.
 func TestCountAtOldRevision(t *testing.T) {
 	s := New()
 	put := func(prefix string, n int) {

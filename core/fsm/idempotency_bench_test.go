@@ -8,8 +8,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// BenchmarkSession is one write of a session that has as many under way as a busy Go
-// client, beside one without a session. They come 64 in an entry, about in their order.
+// BenchmarkSession measures a write in a session with as many in flight as a busy Go client has, and
+// one without a session. They arrive 64 per entry, roughly in order.
 func BenchmarkSession(b *testing.B) {
 	const together, underWay = 64, 1000
 	for _, name := range []string{"none", "one"} {

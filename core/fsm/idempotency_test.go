@@ -162,8 +162,8 @@ func putOnce(key string) *pb.Command {
 	return command.WithKey(command.Write(command.Put([]byte("key"), []byte(key))), []byte(key), 0)
 }
 
-// What may have been applied and forgotten is not applied again, and what certainly was
-// not is applied, however many others write.
+// A request that may have been applied and forgotten is not applied again. One that certainly was not
+// is applied, however many other clients write.
 func TestForgottenRequestsAreRefused(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{IdempotencyRequests: proto.Uint64(3)}))
 	if r := applyNewest(s, command.SentAfter(putOnce("first"), 0)); r.Err != nil || r.Answered != 1 {
@@ -187,7 +187,7 @@ func TestForgottenRequestsAreRefused(t *testing.T) {
 	}
 }
 
-// A cluster that is upgraded does not know what it forgot before.
+// An upgraded cluster does not know what it forgot before the upgrade.
 func TestForgottenBeforeTheUpgrade(t *testing.T) {
 	s := New()
 	if r := applyNewest(s, command.SentAfter(putOnce("new cluster"), 0)); r.Err != nil {

@@ -48,7 +48,7 @@ func checkInside(t rapid.TB, s *State) {
 	checkLog(t, s)
 }
 
-// checkBulk returns the entries of a bulk, which must be as they were.
+// checkBulk returns the entries of a bulk, which must be unchanged.
 func checkBulk(t rapid.TB, s *State, b *bulk) (slots map[slot]bool) {
 	t.Helper()
 	slots = map[slot]bool{}
@@ -121,7 +121,7 @@ func (s *State) remembered(at slot) bool {
 	}) || slices.ContainsFunc(s.kept.ended, func(slots []slot) bool { return slices.Contains(slots, at) })
 }
 
-// checkLog goes back from each key's newest change to its first.
+// checkLog walks back from each key's newest change to its first.
 func checkLog(t rapid.TB, s *State) {
 	t.Helper()
 	h := &s.history

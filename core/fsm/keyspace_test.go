@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// keyspaceModel follows a keyspace with a sorted list.
+// keyspaceModel mirrors a keyspace in a sorted list.
 type keyspaceModel struct {
 	*keyspace
 	keys []string

@@ -9,7 +9,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// BenchmarkLeases grants a lease and ends the oldest, beside more and more others.
+// BenchmarkLeases grants a lease and revokes the oldest, with increasing numbers of other leases.
 func BenchmarkLeases(b *testing.B) {
 	for _, leases := range []int{1000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("leases=%d", leases), func(b *testing.B) {

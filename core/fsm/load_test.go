@@ -9,7 +9,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// Decoding ahead gives the same state, and the error of the first damage, as decoding in turn.
+// Decoding in parallel yields the same state, and the same first error, as decoding sequentially.
 func TestRestoreInParallel(t *testing.T) {
 	s, random := New(), rand.NewChaCha8([32]byte{})
 	value := make([]byte, 2000)

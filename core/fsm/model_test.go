@@ -317,7 +317,7 @@ func isPut(mu *pb.Mutation) bool {
 	return put
 }
 
-// admits checks the leases, and that what grows the state fits into its quota.
+// admits checks the leases, and that any growth of the state fits into its quota.
 func (m *model) admits(branch []*pb.Operation) error {
 	size, growth := m.size(), 0
 	after := map[string]int{}
@@ -388,7 +388,7 @@ func (m *model) delete(key string, revision uint64) {
 	m.changed(key, old, true, revision)
 }
 
-// keysIn lists those of a range in their order.
+// keysIn lists the keys of a range in order.
 func keysIn(keys map[string]KeyValue, r Range) []string {
 	var in []string
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -435,7 +435,7 @@ func holdsOf(kv KeyValue, exists bool, c *pb.Compare) bool {
 	}[c.GetRelation()]
 }
 
-// modelOthers is the leases and what was answered.
+// modelOthers holds the leases and the remembered answers.
 type modelOthers struct {
 	lastID   uint64
 	leases   map[uint64]Lease
@@ -521,7 +521,7 @@ func (m *model) closeSession(id uint64) {
 	m.answers = slices.DeleteFunc(slices.Clone(m.answers), func(a modelAnswer) bool { return a.command.GetSessionId() == id })
 }
 
-// idlest is the session that was not used for longest, the oldest of several.
+// idlest returns the least recently used session, or the oldest of several.
 func (m *model) idlest() uint64 {
 	return slices.MinFunc(slices.Sorted(maps.Keys(m.sessions)), func(a, b uint64) int { return cmp.Compare(m.sessions[a].used, m.sessions[b].used) })
 }
@@ -652,7 +652,7 @@ func (m *model) othersDiffer(s *State) error {
 	return nil
 }
 
-// modelPast is the keys at each revision, and what led from one to the next.
+// modelPast holds the keys at each revision, and the changes between revisions.
 type modelPast struct {
 	oldest   uint64
 	lossless uint32 // the newest compaction while there was nothing to forget
@@ -754,7 +754,7 @@ func (m *model) changed(key string, old KeyValue, existed bool, revision uint64)
 	m.changes = append(m.changes, c)
 }
 
-// at is the keys at a revision, and that revision.
+// at returns the keys at a revision, and that revision.
 func (m *model) at(revision uint64) (map[string]KeyValue, uint64, error) {
 	switch {
 	case revision == 0:

@@ -13,8 +13,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// BenchmarkKeep updates a million keys while revisions are kept that the history has lost,
-// as listings under way need them.
+// BenchmarkKeep updates a million keys while listings in progress keep revisions that the history has
+// dropped.
 func BenchmarkKeep(b *testing.B) {
 	for _, listings := range []int{0, 1, maxKeptCompacted} {
 		b.Run(fmt.Sprintf("listings=%d", listings), func(b *testing.B) {

@@ -11,8 +11,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// listedWhole reports whether a revision can be listed, and checks that it is what it was: key has
-// the revision for its value.
+// listedWhole reports whether a revision can be listed, and checks its contents: the value of key must
+// be the revision.
 func (s *State) listedWhole(t *testing.T, revision uint64) bool {
 	t.Helper()
 	page, err := s.List(Query{Revision: revision})
@@ -25,8 +25,8 @@ func (s *State) listedWhole(t *testing.T, revision uint64) bool {
 	return true
 }
 
-// A revision is kept with one version of each key, however often it is written, and the
-// oldest goes when all take too much.
+// A kept revision has one version of each key, however often that is written. The oldest is evicted
+// when they use too much memory.
 func TestKeptRevisionsAreBounded(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1)}))
 	write := func(n int) {
@@ -98,8 +98,8 @@ func TestActiveListingsAreKept(t *testing.T) {
 	}
 }
 
-// What a deletion in bulk leaves in memory counts.
-func TestKeptRevisionsGoWithALargeDeletion(t *testing.T) {
+// The memory that a bulk deletion leaves behind counts too.
+func TestLargeDeletionEvictsKeptRevisions(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1)}))
 	s.bulkFrom, s.kept.maxBytes = 1, 5000
 	for i := range 100 {
@@ -134,7 +134,7 @@ func TestTooManyKeptRevisions(t *testing.T) {
 		t.Errorf("%d revisions are kept, from %d on", got, s.kept.all[0].revision)
 	}
 	shortHistory(t, s)
-	if got := len(s.kept.all); got != maxKeptCompacted+2 { // two are in it
+	if got := len(s.kept.all); got != maxKeptCompacted+2 { // two are still in the history
 		t.Errorf("%d revisions are kept behind the history", got)
 	}
 }

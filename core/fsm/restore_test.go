@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
-// Most changes are caught by the block's checksum, the rest by what the fields
-// must be; none is harmless, and none gives a state.
+// Most changes are caught by the block's checksum, and the rest by validation of the fields. None is
+// harmless, and none yields a state.
 func TestRestoreDetectsDamage(t *testing.T) {
 	good := snapshotOf(t, smallState(t))
 	for at := range good {
@@ -40,8 +40,7 @@ func checkRefused(t *testing.T, b []byte, what string) {
 	}
 }
 
-// checkImpossible checks that a snapshot is refused for what it says, and not only
-// for its checksum.
+// checkImpossible checks that a snapshot is refused for its contents, and not only for its checksum.
 func checkImpossible(t *testing.T, b []byte, what string) {
 	t.Helper()
 	checkRefused(t, b, what)
@@ -64,7 +63,7 @@ func TestRestoreNamesTheBlock(t *testing.T) {
 	}
 }
 
-// craft writes blocks that have right checksums and wrong contents.
+// craft writes blocks with valid checksums and invalid contents.
 func craft(t testing.TB, header *snapshotpb.Header, keys, changes *snapshotpb.Keys, others *snapshotpb.Others, trailer *snapshotpb.Trailer) []byte {
 	t.Helper()
 	var b bytes.Buffer

@@ -31,7 +31,7 @@ func TestNewerSettings(t *testing.T) {
 
 func valueLimit(n uint64) *pb.Settings { return &pb.Settings{MaxValueBytes: &n} }
 
-// A setting that was set explicitly holds against other defaults, also if it was set to its default.
+// An explicit setting overrides new defaults, even if it was set to its old default.
 func TestExplicitSettings(t *testing.T) {
 	const initial, raised = 1 << 20, 3 << 19
 	for _, test := range []struct {

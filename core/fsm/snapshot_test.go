@@ -50,7 +50,7 @@ func snapshotOf(t testing.TB, s *State) []byte {
 	return b.Bytes()
 }
 
-func TestRestoreGivesBackTheState(t *testing.T) {
+func TestSnapshotRoundTrip(t *testing.T) {
 	for name, s := range map[string]*State{"new": New(), "small": smallState(t), "large values": largeState(t)} {
 		t.Run(name, func(t *testing.T) {
 			first := snapshotOf(t, s)
@@ -76,13 +76,13 @@ func largeState(t testing.TB) *State {
 		applyAll(t, s, command.Write(command.Put(fmt.Appendf(nil, "key%d", i), bytes.Repeat([]byte{byte(i)}, 1000))))
 	}
 	incompressible := make([]byte, 3<<20)
-	rand.NewChaCha8([32]byte{}).Read(incompressible) //nolint:errcheck // it cannot fail
+	rand.NewChaCha8([32]byte{}).Read(incompressible) //nolint:errcheck // never fails
 	applyAll(t, s, command.Write(command.Put([]byte("key5x"), incompressible)), command.Write(command.Put([]byte("last"), nil)))
 	shortHistory(t, s)
 	return s
 }
 
-// Equal states give equal bytes, however each came to be.
+// Equal states produce equal bytes, however each was reached.
 func TestSnapshotsOfEqualStatesAreEqual(t *testing.T) {
 	one, other := New(), New()
 	pinned := other.Snapshot()
@@ -174,7 +174,7 @@ func checkDropped(t *testing.T, s *State) {
 	}
 }
 
-// Pins of several revisions, released in every kind of order.
+// Pins of several revisions are released in various orders.
 func TestReleaseDropsVersions(t *testing.T) {
 	random := rand.New(rand.NewPCG(7, 8))
 	for range 20 {
@@ -236,13 +236,13 @@ func TestWriteToPassesTheWritersError(t *testing.T) {
 	}
 }
 
-// blocks are those of a snapshot, as they are written.
+// blocks collects the blocks of a snapshot as they are written.
 type blocks struct {
 	all   map[string]int
 	bytes int
 }
 
-// Write implements io.Writer. A block comes whole.
+// Write implements io.Writer. Each call has one whole block.
 func (b *blocks) Write(p []byte) (int, error) {
 	if !bytes.HasPrefix(p, []byte(snapshotMagic)) && len(p) != blockHeader+int(binary.LittleEndian.Uint32(p[1:])) {
 		return 0, fmt.Errorf("%d bytes are no block", len(p))

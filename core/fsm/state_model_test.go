@@ -16,15 +16,15 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// replicas is the machine under test: two states that apply the same entries, of
-// which one has readers, deletes in bulk, and is replaced by its own snapshot now and then.
+// replicas is the machine under test: two states that apply the same entries. One of them has readers,
+// deletes in bulk, and is sometimes replaced by its own snapshot.
 type replicas struct {
 	model *model
 	quiet *State
 	busy  *State
 	pins  []pinnedModel
 
-	version uint32          // of the entries to come
+	version uint32          // of future entries
 	kept    map[uint64]bool // revisions that can be listed
 }
 
@@ -116,7 +116,7 @@ func (r *replicas) anyPin(t *rapid.T) int {
 	return rapid.IntRange(0, len(r.pins)-1).Draw(t, "pin")
 }
 
-// write checks that a pin, however old, still holds the state of its moment.
+// write checks that a pin, however old, still has the state from when it was taken.
 func (r *replicas) write(t *rapid.T) {
 	p := r.pins[r.anyPin(t)]
 	restored := writeAndRestore(t, p.Snapshot)
@@ -329,7 +329,7 @@ func (r *replicas) watch(t *rapid.T) {
 	}
 }
 
-// restored is a state that was made of s's snapshot.
+// restored returns a state that was restored from a snapshot of s.
 func restored(t rapid.TB, s *State) *State {
 	t.Helper()
 	sn := s.Snapshot()

@@ -141,7 +141,7 @@ func benchBatchOf() [][]byte {
 	return keys
 }
 
-// benchKey writes the i-th key: distinct, and in no order.
+// benchKey writes the i-th key. The keys are distinct and unordered.
 func benchKey(key []byte, i int) {
 	const digits = "0123456789abcdef"
 	h := uint64(i) * 0x9e3779b97f4a7c15 // odd, so a permutation
@@ -300,7 +300,7 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// BenchmarkPage reads 1,000 keys in the middle of more and more.
+// BenchmarkPage reads 1,000 keys from the middle of states of increasing size.
 func BenchmarkPage(b *testing.B) {
 	for _, keys := range []int{10_000, 100_000, benchKeys} {
 		b.Run(fmt.Sprintf("keys=%d", keys), func(b *testing.B) {
@@ -333,7 +333,7 @@ func BenchmarkApplyBesideSnapshots(b *testing.B) {
 				writer.Go(func() {
 					for !done.Load() {
 						sn := s.state.Snapshot()
-						sn.WriteTo(io.Discard) //nolint:errcheck // it cannot fail
+						sn.WriteTo(io.Discard) //nolint:errcheck // never fails
 						sn.Release()
 					}
 				})

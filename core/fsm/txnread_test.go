@@ -12,7 +12,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// full is a state with many keys, whose values have a size.
+// full returns a state with many keys, whose values have the given size.
 func full(t *testing.T, keys, size int) *State {
 	t.Helper()
 	var puts []*pb.Mutation
@@ -86,7 +86,7 @@ func TestComparisonsOfRangesAreBounded(t *testing.T) {
 	}
 }
 
-// A scan of the past looks at all that has changed since, while all others wait.
+// A scan of an old revision visits everything that has changed since, while all other requests wait.
 func TestScansOfThePastAreBounded(t *testing.T) {
 	s := full(t, 1, 0)
 	back := func(scans int) *pb.Command {
@@ -127,8 +127,8 @@ func TestLongAnswersAreForgotten(t *testing.T) {
 	}
 }
 
-// A put keeps what the earlier steps left in the key.
-func TestKeeping(t *testing.T) {
+// A put can keep the value or lease that earlier steps left in the key.
+func TestPutKeepsValueOrLease(t *testing.T) {
 	keep := func(key string, lease uint64) *pb.Operation {
 		return command.Do(&pb.Mutation{Key: []byte(key), Action: &pb.Mutation_Put{Put: []byte{}}, Lease: lease, KeepValue: true, Previous: true})
 	}

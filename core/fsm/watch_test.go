@@ -11,8 +11,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// A transaction may write a key and then delete its range: what it deleted is its own write.
-func TestPreviousOfWhatTheSameRevisionWrote(t *testing.T) {
+// A transaction may write a key and then delete its range. The deleted version is then its own write.
+func TestPreviousVersionWithinOneRevision(t *testing.T) {
 	for name, bulkFrom := range map[string]int{"in bulk": 1, "one by one": 10} {
 		t.Run(name, func(t *testing.T) {
 			s := New()

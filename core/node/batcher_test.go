@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// fakeLog takes entries as raft does, one at a time.
+// fakeLog accepts entries one at a time, as raft does.
 type fakeLog struct {
 	mu      sync.Mutex
 	state   *fsm.State
@@ -117,7 +117,7 @@ func TestBatcherBatchesWaitingProposals(t *testing.T) {
 	})
 }
 
-func TestBatcherGivesEachItsEntry(t *testing.T) {
+func TestBatcherReportsEachProposalsEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), round: 50 * time.Millisecond}
 		b := newBatcher(log.apply, 1, oldest(), new(atomic.Int32))
@@ -141,7 +141,7 @@ func TestBatcherGivesEachItsEntry(t *testing.T) {
 	})
 }
 
-// Proposals come one after the other, ten in a millisecond.
+// Proposals arrive in sequence, ten per millisecond.
 func TestBatcherGathersWhileEntryInFlight(t *testing.T) {
 	const proposals, every = 1000, time.Millisecond / 10
 	for _, test := range []struct {
@@ -189,7 +189,7 @@ func TestBatcherBoundsAnEntry(t *testing.T) {
 				}
 			})
 		}
-		wg.Go(func() { // larger than an entry should be: it goes alone
+		wg.Go(func() { // larger than an entry should be, so it is sent alone
 			if _, err := b.propose(t.Context(), put("large", 2*maxEntryBytes)); err != nil {
 				t.Error(err)
 			}
@@ -262,7 +262,7 @@ func TestBatcherPassesErrorsToEveryProposal(t *testing.T) {
 	})
 }
 
-func TestBatcherThatClosesAnswersAll(t *testing.T) {
+func TestBatcherAnswersAllOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), delay: time.Second}
 		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -283,7 +283,7 @@ func TestBatcherThatClosesAnswersAll(t *testing.T) {
 	})
 }
 
-func TestBatcherSaysWhetherAProposalWasSent(t *testing.T) {
+func TestBatcherReportsWhetherProposalWasSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), delay: time.Hour} // a disk that hangs
 		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -292,7 +292,7 @@ func TestBatcherSaysWhetherAProposalWasSent(t *testing.T) {
 		var mu sync.Mutex
 		var wg sync.WaitGroup
 		busy, unknown := 0, 0
-		for range maxCommandsWaiting + 3*maxEntryCommands { // more than may wait
+		for range maxCommandsWaiting + 3*maxEntryCommands { // more than the queue holds
 			wg.Go(func() {
 				_, err := b.propose(ctx, put("k", 1))
 				mu.Lock()
@@ -326,7 +326,7 @@ func (f hungFuture) Error() error {
 	return raft.ErrRaftShutdown
 }
 
-func TestBatcherThatIsAbandonedAnswersAll(t *testing.T) {
+func TestAbandonedBatcherAnswersAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		defer close(end) // the bubble waits for the leaked goroutine

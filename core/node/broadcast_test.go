@@ -59,7 +59,7 @@ func (l lateEntries) AppendEntries(id raft.ServerID, target raft.ServerAddress, 
 	return l.slowLink.AppendEntries(id, target, args, resp)
 }
 
-// A follower that is told of a commit before it has the entry learns of it soon after.
+// A follower that gets a commit index before it has the entry learns of the commit again soon after.
 func TestCommitBroadcastIsRetried(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return lateEntries{slowLink{l}} }

@@ -105,7 +105,7 @@ func (c thinCluster) miss(rate int64) {
 
 func randomValue(size int) string {
 	value := make([]byte, size)
-	_, _ = rand.Read(value) // which never fails
+	_, _ = rand.Read(value) // never fails
 	return string(value)
 }
 
@@ -262,7 +262,8 @@ func TestFailingSnapshotsBackOff(t *testing.T) {
 	})
 }
 
-// Attempts to make a member lead that is far behind stop writes for one election timeout at most.
+// Attempts to transfer leadership to a member that is far behind stop writes for at most one election
+// timeout.
 func TestTransferToMemberThatIsBehind(t *testing.T) {
 	for name, fallBehind := range map[string]func(thinCluster){
 		"snapshot": func(c thinCluster) { c.miss(10 << 10) },
@@ -324,7 +325,8 @@ func TestUselessSnapshotIsAborted(t *testing.T) {
 	}
 }
 
-// A member that receives a snapshot is no part of a majority that could write without the leader.
+// A member that is receiving a snapshot does not count toward a majority that could write without the
+// leader.
 func TestSlowLeaderStaysForMemberThatIsBehind(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		c := newThinCluster(net, func(*Config) {})

@@ -31,7 +31,7 @@ type network struct {
 	wrap  func(raft.LoopbackTransport) raft.Transport
 }
 
-// testNode is a node and what outlives its process: its "disk".
+// testNode is a node and the state that survives its restarts.
 type testNode struct {
 	*Node
 	cfg   Config
@@ -61,7 +61,7 @@ func (net *network) config(id string) Config {
 	}
 }
 
-// start opens a node and connects it with all that are up.
+// start opens a node and connects it to all running nodes.
 func (net *network) start(cfg Config) *testNode {
 	net.t.Helper()
 	n, err := net.tryStart(cfg)
@@ -128,7 +128,7 @@ func (net *network) stop() {
 	}
 }
 
-// found starts a cluster of n0 alone.
+// found bootstraps a cluster with n0 as its only member.
 func (net *network) found() *testNode {
 	net.t.Helper()
 	cfg := net.config("n0")

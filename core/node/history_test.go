@@ -35,8 +35,8 @@ func TestHoldEndsWithoutCompactions(t *testing.T) {
 	})
 }
 
-// Kubernetes gets its history before its first compaction, but the keys that it leaves behind do
-// not hold it for ever.
+// Kubernetes gets a hold on the history before its first compaction, but the keys that it leaves behind
+// do not keep the hold forever.
 func TestKubernetesAnnouncesItsCompactions(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.foundIdle(0)
@@ -117,7 +117,8 @@ func TestFirstWriteHasATime(t *testing.T) {
 	})
 }
 
-// The leader of a quiet cluster turns back a history that an earlier leader's clock has left ahead.
+// The leader of an idle cluster corrects a history whose time an earlier leader's clock has left in the
+// future.
 func TestHistoryFollowsTheLeadersClock(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(1)

@@ -15,7 +15,7 @@ import (
 
 // These tests change the membership while something else is still in progress.
 
-// slowStore takes its time over each write.
+// slowStore delays each write.
 type slowStore struct {
 	Store
 	delay time.Duration
@@ -56,7 +56,7 @@ func (net *network) freshLeader(nodes ...*testNode) *testNode {
 }
 
 // A new leader must not assume that what it has not applied yet never happened.
-func TestWipedNodeAsksALeaderThatWasJustElected(t *testing.T) {
+func TestWipedNodeJoinsAtNewLeader(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		net.put(net.leader(), "k", "v")
@@ -75,7 +75,7 @@ func TestWipedNodeAsksALeaderThatWasJustElected(t *testing.T) {
 	})
 }
 
-func TestRemovedNodeAsksALeaderThatWasJustElected(t *testing.T) {
+func TestRemovedNodeJoinsAtNewLeader(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		if err := net.leader().Remove(t.Context(), "n2", false); err != nil {
@@ -92,8 +92,8 @@ func TestRemovedNodeAsksALeaderThatWasJustElected(t *testing.T) {
 	})
 }
 
-// A removal whose client gives up does not cost the quorum.
-func TestRemovalWhoseRequestEnds(t *testing.T) {
+// A removal whose client disconnects does not cost the quorum.
+func TestCanceledRemovalKeepsQuorum(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		leader := net.leader()
@@ -112,8 +112,8 @@ func TestRemovalWhoseRequestEnds(t *testing.T) {
 	})
 }
 
-// A node that asks with a wrong address and again with the right one is made a
-// voter at the right one.
+// A node that requests a join with a wrong address, and again with the right one, becomes a voter at
+// the right one.
 func TestAddressIsCorrectedDuringAJoin(t *testing.T) {
 	for _, incarnation := range []uint64{2, 99} { // the same directory, or another
 		t.Run(fmt.Sprint(incarnation), func(t *testing.T) {
@@ -150,8 +150,8 @@ func TestRemovalWhileAPromotionIsDue(t *testing.T) {
 		if _, err := leader.Join(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
-		// Another change holds the membership until n3 has caught up, so that its
-		// promotion and its removal both wait for their turn.
+		// Another change holds the membership lock until n3 has caught up, so that its promotion and
+		// its removal both wait.
 		leader.lockMembership(t.Context())
 		net.start(cfg)
 		removed := make(chan error, 1)
@@ -168,9 +168,9 @@ func TestRemovalWhileAPromotionIsDue(t *testing.T) {
 	})
 }
 
-// A node that asks for the id of a silent member gets it eventually, even if each request ends
-// before the silence is long enough.
-func TestWipedNodeAsksAgainAndAgain(t *testing.T) {
+// A node that requests the ID of a silent member gets it eventually, even if each request ends before
+// the silence is long enough.
+func TestWipedNodeIsAdmittedAfterRetries(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		leader := net.leader()
@@ -220,7 +220,7 @@ func TestMembershipLockAcquiredTooLate(t *testing.T) {
 }
 
 // A readmitted node is not removed for the silence of its predecessor.
-func TestReadmittedNodeHasTimeOfItsOwn(t *testing.T) {
+func TestReadmittedNodeGetsNewSilenceTimer(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		leader := net.found()
 		cfg := net.config("n1")

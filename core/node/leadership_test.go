@@ -43,7 +43,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
+func TestSoleVoterIsElectedImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
 		cfg.Bootstrap = true
@@ -125,9 +125,9 @@ func TestTimeoutLeavesTheOutcomeUnknown(t *testing.T) {
 	})
 }
 
-// The state that was committed before a restart is visible on the new leader
-// once it leads, without any write.
-func TestRestartedClusterShowsWhatWasCommitted(t *testing.T) {
+// State that was committed before a restart is visible on the new leader once it is elected, without
+// any write.
+func TestRestartedClusterServesCommittedState(t *testing.T) {
 	bubble(t, func(_ *testing.T, net *network) {
 		nodes := net.cluster(3)
 		net.put(net.leader(), "k", "v")

@@ -22,7 +22,7 @@ func (net *network) apply(n *testNode, c *pb.Command) fsm.Result {
 	return result
 }
 
-// grant makes a lease with a key.
+// grant creates a lease with a key.
 func (net *network) grant(n *testNode, ttl time.Duration) (id uint64) {
 	net.t.Helper()
 	id = net.apply(n, command.GrantLease(ttl)).ID
@@ -37,9 +37,8 @@ func (net *network) lasts(since time.Time) time.Duration {
 	return time.Since(since)
 }
 
-// A lease lasts its time to live after the grant and each renewal, and not much
-// longer.
-func TestLeaseLastsItsTime(t *testing.T) {
+// A lease lasts for its TTL after the grant and after each renewal, and not much longer.
+func TestLeaseLastsForItsTTL(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 3 * time.Second
 		nodes := net.cluster(3)
@@ -68,7 +67,7 @@ func TestLeaseLastsItsTime(t *testing.T) {
 }
 
 // A new leader does not know when a lease was renewed, and gives it its full TTL.
-func TestNewLeaderStartsLeasesAnew(t *testing.T) {
+func TestNewLeaderRestartsLeaseTimers(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 10 * time.Second
 		net.cluster(3)
@@ -159,7 +158,7 @@ func TestRenewalsWithoutLog(t *testing.T) {
 }
 
 // A lease that was renewed just before its leader was lost lasts its full TTL.
-func TestRenewalOutlivesLeader(t *testing.T) {
+func TestRenewalSurvivesLeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 5 * time.Second
 		net.cluster(3)
@@ -175,7 +174,7 @@ func TestRenewalOutlivesLeader(t *testing.T) {
 	})
 }
 
-// A leader that is cut off renews nothing: others may have revoked the lease.
+// A partitioned leader renews nothing, because the others may have revoked the lease.
 func TestNoRenewalWithoutQuorum(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -233,7 +232,7 @@ func TestUnsettledLeases(t *testing.T) {
 }
 
 // A lease that reuses the id of one that ended in the same entry gets its own timer.
-func TestGrantedAgain(t *testing.T) {
+func TestReusedLeaseIDGetsNewTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const id = 7
 		var c countdowns
@@ -296,7 +295,7 @@ func TestLeaseIDsGrowWhileTheClockIsSetBack(t *testing.T) {
 
 // Leases expire on time, however many there are and however slow the disk is: they share syncs, and
 // a busy leader does not count as paused.
-func TestManyLeasesEndInTime(t *testing.T) {
+func TestManyLeasesExpireOnTime(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const (
 			ttl       = 3 * time.Second

@@ -207,7 +207,7 @@ func TestPromotionThatOneVoterMissedDoesNotWedgeTheCluster(t *testing.T) {
 		if _, err := leader.Join(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
-		// Before the leader's lease ends, so that it goes on without n1.
+		// Before the leader's lease ends, so that it continues without n1.
 		net.isolate(nodes[1])
 		promoted := net.start(cfg)
 		nodes[1].trans.DisconnectAll()
@@ -242,7 +242,7 @@ func TestRemove(t *testing.T) {
 		nodes := net.cluster(3)
 		refused(t, net.leader().Remove(t.Context(), "nobody", false), RefusedNotMember)
 
-		// n2 is dead: without n1, one of two would be left.
+		// n2 is dead, so without n1 only one of two voters would be left.
 		net.kill(nodes[2])
 		refused(t, net.leader().Remove(t.Context(), "n1", false), RefusedQuorum)
 		if err := net.leader().Remove(t.Context(), "n2", false); err != nil {
@@ -312,7 +312,7 @@ func isReady(n *testNode) bool {
 	return true
 }
 
-func TestNonvoterServesAndNeverVotesByItself(t *testing.T) {
+func TestNonvoterServesAndIsNeverAutoPromoted(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.found()
 		n := net.joinNonvoter("n1")
@@ -346,7 +346,7 @@ func TestNonvoterServesAndNeverVotesByItself(t *testing.T) {
 	})
 }
 
-func TestVoterStartedAsNonvoterStaysOne(t *testing.T) {
+func TestVoterIgnoresNonvoterFlagOnRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		net.kill(nodes[2])
@@ -404,7 +404,7 @@ func TestPromoteAndDemote(t *testing.T) {
 		net.wantRoles("[n0:leader n1:nonvoter n2:voter n3:voter]")
 		net.await("its record", nodes[1].Recorded)
 
-		// The leader hands over first, and names the next.
+		// The leader first transfers leadership, and names its successor.
 		var next *NotLeaderError
 		if err := nodes[0].SetVoting(t.Context(), "n0", false); !errors.As(err, &next) {
 			t.Fatalf("the leader was to lose its vote: %v", err)
@@ -436,7 +436,7 @@ func TestPromoteAndDemote(t *testing.T) {
 	})
 }
 
-func TestTheLastVoterStaysOne(t *testing.T) {
+func TestLastVoterCannotBeDemoted(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.found()
 		n := net.joinNonvoter("n1")
@@ -449,7 +449,7 @@ func TestTheLastVoterStaysOne(t *testing.T) {
 }
 
 // A leader that failed between the two steps of a change leaves it to the next.
-func TestBegunDemotionIsFinished(t *testing.T) {
+func TestInterruptedDemotionIsFinished(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		for _, n := range []*testNode{nodes[1], nodes[0]} { // including the leader's own
@@ -515,7 +515,7 @@ func silentAt(n *testNode) string {
 }
 
 // The leader reports a member that stays silent and logs it once, but does not remove it.
-func TestSilentMemberIsNamed(t *testing.T) {
+func TestSilentMemberIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var log bytes.Buffer
 		cfg := net.config("n0")
@@ -612,7 +612,7 @@ func TestRemovalOfSilentMembersKeepsAMajority(t *testing.T) {
 			net.isolate(net.nodes[fmt.Sprint("raft-n", i)])
 			time.Sleep(time.Minute)
 		}
-		// One of two is no majority, so the last to go could not be removed.
+		// One of two is not a majority, so the last silent member could not be removed.
 		if got := len(leader.servers()); got != 2 {
 			t.Errorf("%d members are left, want 2", got)
 		}
@@ -623,7 +623,7 @@ func TestRemovalOfSilentMembersKeepsAMajority(t *testing.T) {
 
 // A restarted node that hears from no leader has applied nothing, but still knows which peers to
 // ask.
-func TestRestartedNodeKnowsWhereItsPeersAre(t *testing.T) {
+func TestRestartedNodeKnowsPeerAddresses(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		net.leader()

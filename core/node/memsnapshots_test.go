@@ -19,7 +19,7 @@ func newSink(t *testing.T, s *MemorySnapshots, index uint64, data string) raft.S
 	return sink
 }
 
-// wantNewest checks what is listed, and what it holds; "" is nothing.
+// wantNewest checks the listed snapshot and its contents; "" means none.
 func wantNewest(t *testing.T, s *MemorySnapshots, want string) {
 	t.Helper()
 	metas, err := s.List()

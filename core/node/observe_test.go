@@ -25,7 +25,7 @@ func TestOnCommitIsCalled(t *testing.T) {
 			b.noteQuorum()
 			time.Sleep(3 * time.Microsecond) // for this node's own disk
 			b.noteCommitted()
-			time.Sleep(time.Microsecond) // the state takes its time
+			time.Sleep(time.Microsecond) // applying takes time
 			b.applied(index, data, results, err)
 		}
 		defer closeBatcher(t, b)
@@ -76,7 +76,7 @@ func TestOnProposalIsCalled(t *testing.T) {
 		defer cancel()
 		_, err := b.propose(short, put("b", 1))
 		got := <-told
-		if !errors.Is(err, ErrUnknownOutcome) || got.Err != err || got.Sent.IsZero() || !got.Committed.IsZero() { //nolint:errorlint // the same one
+		if !errors.Is(err, ErrUnknownOutcome) || got.Err != err || got.Sent.IsZero() || !got.Committed.IsZero() { //nolint:errorlint // the identical error
 			t.Errorf("for %v it told of %+v", err, got)
 		}
 		time.Sleep(time.Second) // until it is applied

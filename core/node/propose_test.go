@@ -129,7 +129,7 @@ func TestNoOverload(t *testing.T) {
 }
 
 // A brief pause of the machine makes answers few and late, which says nothing about its capacity.
-func TestFewWritesAreNoOverload(t *testing.T) {
+func TestBriefPauseIsNotOverload(t *testing.T) {
 	b, now := &batcher{backlog: 0.5}, time.Now()
 	for range 3 {
 		now = now.Add(300 * time.Millisecond)

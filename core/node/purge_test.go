@@ -159,7 +159,7 @@ func spaceFor(free *atomic.Uint64) func(uint64) error {
 func (net *network) putRandom(key string, times int) {
 	value := make([]byte, 1<<20)
 	for range times {
-		_, _ = rand.Read(value) // which never fails
+		_, _ = rand.Read(value) // never fails
 		net.put(net.leader(), key, string(value))
 	}
 }

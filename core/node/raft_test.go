@@ -15,7 +15,7 @@ import (
 // These tests cover behavior of hashicorp/raft that keyval relies on.
 
 // Duplicated or delayed entries do not truncate later ones.
-func TestLateEntriesCutNothing(t *testing.T) {
+func TestLateEntriesDoNotTruncateLog(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.cluster(3)[1]
 		time.Sleep(time.Second)
@@ -45,7 +45,7 @@ func TestLateEntriesCutNothing(t *testing.T) {
 	})
 }
 
-// slowFollower is a store that takes its time while its node follows.
+// slowFollower is a store that is slow while its node is a follower.
 type slowFollower struct {
 	Store
 	node *atomic.Pointer[testNode]
@@ -126,8 +126,8 @@ func TestUncommittedMembershipIsUndone(t *testing.T) {
 	})
 }
 
-// A member that has come to a later term by itself takes part again: the leader learns
-// of the term, and the others may elect one for it.
+// A member that has reached a later term on its own rejoins: the leader learns of the term, and the
+// others may elect a leader for it.
 func TestMemberOfALaterTermReturns(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -234,9 +234,9 @@ func (s heldStore) StoreLogs(logs []*raft.Log) error {
 	return s.Store.StoreLogs(logs)
 }
 
-// A write is acknowledged once the leader's disk has it, though the follower had it
-// long before, and neither of them shows it sooner.
-func TestLeaderStoresMeanwhile(t *testing.T) {
+// A write is acknowledged only once the leader's disk has it, even if the follower had it long before.
+// Neither shows it sooner.
+func TestWriteWaitsForLeadersDisk(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
 		disk := heldStore{cfg.Store, make(chan struct{}, 1)}
@@ -271,7 +271,7 @@ func TestLeaderStoresMeanwhile(t *testing.T) {
 	})
 }
 
-// fullDisk is a store that cannot save a term any more once it is full.
+// fullDisk is a store that cannot save a term once it is full.
 type fullDisk struct {
 	Store
 	full *atomic.Bool
@@ -288,7 +288,7 @@ func (s fullDisk) SetUint64(key []byte, value uint64) error {
 
 // hashicorp/raft panics if it cannot save a term. A node instead reports why it must stop, and can
 // still be closed.
-func TestTermThatCannotBeSaved(t *testing.T) {
+func TestFailureToSaveTermStopsNode(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg, full := net.config("n0"), new(atomic.Bool)
 		cfg.Store, cfg.Bootstrap = fullDisk{cfg.Store, full}, true

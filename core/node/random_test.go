@@ -115,7 +115,7 @@ func (l *life) end(t *testing.T) {
 	for _, m := range l.members {
 		l.net.awaitKey(l.net.nodes[m], "last", "v")
 	}
-	time.Sleep(5 * time.Second) // until a leader has no more to say
+	time.Sleep(5 * time.Second) // until the leader has nothing more to send
 	want := l.net.nodes[l.members[0]].Status()
 	for _, m := range l.members {
 		n := l.net.nodes[m]

@@ -63,10 +63,9 @@ func (w *readWitness) add(what string, revision uint64, linearizable, write bool
 	}
 }
 
-// Whatever happens to the network and to leadership, a read shows all writes that
-// were acknowledged before it began, and a linearizable one never less than
-// another did before.
-func TestReadsShowWhatWasAcknowledged(t *testing.T) {
+// Whatever happens to the network and to leadership, a read shows all writes that were acknowledged
+// before it began. A linearizable read also shows everything that an earlier one did.
+func TestReadsShowAcknowledgedWrites(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, net *network) {
@@ -195,7 +194,7 @@ func TestDeposedLeaderServesNothingNew(t *testing.T) {
 type valve struct {
 	raft.LoopbackTransport
 	closed    *atomic.Bool
-	handedOff func() // called when a node was told to lead
+	handedOff func() // called when a node gets a leadership transfer request
 }
 
 func (v valve) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -394,7 +393,7 @@ func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 		{"n2", 8, 3, quorumAck{3, at(1)}},
 		{"n3", 5, 3, quorumAck{3, at(5)}},
 		{"n1", 4, 3, quorumAck{3, at(5)}},
-		{"n0", 9, 3, quorumAck{3, at(5)}}, // itself counts once
+		{"n0", 9, 3, quorumAck{3, at(5)}}, // the leader counts only once
 		{"n4", 20, 4, quorumAck{3, at(5)}},
 		{"n4", 30, 3, quorumAck{3, at(5)}}, // the other term has begun
 		{"n3", 21, 4, quorumAck{4, at(20)}},
@@ -443,7 +442,7 @@ func TestReadIndexForAFollower(t *testing.T) {
 	})
 }
 
-// Of five voters the leader and one follower are no quorum.
+// With five voters, the leader and one follower are not a quorum.
 func TestReadIndexNeedsAQuorum(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(5)
@@ -460,7 +459,7 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 	})
 }
 
-// slowLink takes its time over each request that has entries.
+// slowLink delays each request that has entries.
 type slowLink struct{ raft.LoopbackTransport }
 
 func (s slowLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {

@@ -13,7 +13,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Members that can all read the newest version write it, and then take no older one.
+// Once all members can read the newest version, they write it, and admit no member that is older.
 func TestClusterUsesTheNewestVersionOfAll(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -44,7 +44,7 @@ func TestClusterUsesTheNewestVersionOfAll(t *testing.T) {
 	})
 }
 
-// A setting that a new cluster is given at once counts as explicit.
+// A setting that a new cluster is given at startup counts as explicit.
 func TestFirstSettingIsExplicit(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(1)
@@ -82,7 +82,7 @@ func (s slowSink) Write(b []byte) (int, error) {
 }
 
 // A closing node does not wait for a large snapshot to finish.
-func TestCloseGivesUpASnapshot(t *testing.T) {
+func TestCloseAbortsSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
 		cfg.Bootstrap, cfg.Snapshots = true, slowSnapshots{cfg.Snapshots}

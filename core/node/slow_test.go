@@ -20,7 +20,7 @@ import (
 )
 
 // lateLink is a transport with notices, whose pipelines to n1 deliver everything late. Heartbeats
-// pass on time, as they do beside a connection that is congested.
+// arrive on time, as they do alongside a congested connection.
 type lateLink struct {
 	raft.LoopbackTransport
 	delay *atomic.Int64
@@ -225,8 +225,8 @@ func (l heartbeatLink) AppendEntries(id raft.ServerID, target raft.ServerAddress
 	}
 }
 
-// AppendEntriesPipeline offers none: that of raft.InmemTransport waits under a mutex, which stops
-// virtual time.
+// AppendEntriesPipeline is unsupported, because raft.InmemTransport's pipeline waits under a mutex,
+// which stops virtual time.
 func (heartbeatLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -254,7 +254,7 @@ func (net *network) clusterOnDisks(size int, with ...func(*Config)) (nodes []*te
 	return nodes
 }
 
-// repeat calls do at the given interval, each time with that much time, until stop is called.
+// repeat calls do at the given interval, with that interval as its timeout, until stop is called.
 func (net *network) repeat(interval time.Duration, do func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(net.t.Context())
 	var running sync.WaitGroup
@@ -281,7 +281,7 @@ func (net *network) keepWritingTo(n *testNode) (stop func()) {
 
 // A lease that is renewed on time outlives slow disks, and expires within its TTL once the renewals
 // have stopped and the disks have recovered.
-func TestLeaseOutlivesSlowDisks(t *testing.T) {
+func TestLeaseSurvivesSlowDisks(t *testing.T) {
 	for _, logged := range []bool{false, true} {
 		t.Run(fmt.Sprint("logged=", logged), func(t *testing.T) {
 			bubble(t, func(t *testing.T, net *network) {

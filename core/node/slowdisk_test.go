@@ -27,7 +27,7 @@ func (net *network) awaitWrite(nodes ...*testNode) (leader *testNode, took time.
 	return leader, time.Since(began)
 }
 
-// A leader whose disk hangs makes way for another, and follows it once the disk returns.
+// A leader whose disk hangs steps down, and follows its successor once the disk recovers.
 func TestHungLeaderYields(t *testing.T) {
 	for name, hang := range map[string]func(net *network, nodes []*testNode){
 		"in a command": func(net *network, nodes []*testNode) {
@@ -84,8 +84,8 @@ func (net *network) writeEverywhere(nodes []*testNode) (stop func()) {
 	})
 }
 
-// A leader whose disk is much slower than the others gives way once, says why, and is avoided until
-// it has recovered.
+// A leader whose disk is much slower than the others steps down once, reports why, and is not elected
+// again until it has recovered.
 func TestSlowLeaderYields(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var events atomic.Int32

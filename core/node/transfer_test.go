@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// The present leader's request counts, also one of an older release, which names no term.
+// The current leader's request is honored, even from an older release, which names no term.
 func TestLeaderHandsOver(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -79,7 +79,7 @@ func TestWritesWaitForTheSuccessor(t *testing.T) {
 
 // A leader transfers leadership to a live voter. hashicorp/raft picks the first that has all
 // entries, which may have died since.
-func TestHandOverToALivingVoter(t *testing.T) {
+func TestHandOverChoosesLiveVoter(t *testing.T) {
 	for range 5 {
 		bubble(t, func(t *testing.T, net *network) {
 			nodes := net.cluster(5)
@@ -290,7 +290,7 @@ func TestDrainedNodeIsNotElectedAfterARestartOfAll(t *testing.T) {
 }
 
 // Only the drained node has the last write, so no other node can be elected.
-func TestDrainedNodeWithTheNewestLogLeadsForAMoment(t *testing.T) {
+func TestDrainedNodeWithNewestLogLeadsBriefly(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		if err := net.leader().SetDrained(t.Context(), "n1", true); err != nil {
@@ -315,7 +315,7 @@ func TestDrainedNodeWithTheNewestLogLeadsForAMoment(t *testing.T) {
 	})
 }
 
-// All that are not drained are dead.
+// All nodes that are not drained are dead.
 func TestDrainedNodesElectOneOfThem(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(5)

@@ -59,8 +59,8 @@ func TestReach(t *testing.T) {
 	})
 }
 
-// A member that was away gets its entries at once, however long Raft would have paused by then.
-func TestReturningMemberCatchesUpAtOnce(t *testing.T) {
+// A returning member gets its entries immediately, however long Raft's backoff has become.
+func TestReturningMemberCatchesUpImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes, leader := net.cluster(3), net.leader()
 		away := nodes[(slices.Index(nodes, leader)+1)%3]
