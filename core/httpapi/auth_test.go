@@ -20,11 +20,13 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 func basic(name, password string) string {
@@ -131,8 +133,8 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		}
 		watch := httptest.NewRequest(http.MethodGet, "/watch", nil)
 		watch.SetBasicAuth("anna", "right")
-		open := h.newStreamAuth(watch)
-		if _, err := open.sender(); err != nil || try("right").Code != http.StatusOK {
+		open := h.CallerOf(watch)
+		if _, err := open.User(t.Context()); err != nil || try("right").Code != http.StatusOK {
 			t.Fatalf("the correct password is refused: %v", err)
 		}
 		var guessing sync.WaitGroup
@@ -146,9 +148,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		if w.Header().Get("Retry-After") == "" {
 			t.Error("it does not say when to come back")
 		}
-		if _, err := open.verify(); err != nil {
-			t.Errorf("an open watch ends with %v", err)
-		}
+		open.AfterRevoked(access.NeedsUser.Check, func(why error) { t.Errorf("an open watch ends with %v", why) })()
 		time.Sleep(4 * time.Second)
 		if w := try("right"); w.Code != http.StatusOK {
 			t.Errorf("after Retry-After the correct password gets %d %s", w.Code, w.Body)
@@ -476,12 +476,12 @@ func TestEachMethodHasARequirement(t *testing.T) {
 	methods := 0
 	for path, res := range h.routes.named() {
 		for _, verb := range []string{"GET", "PUT", "POST", "PATCH", "DELETE"} {
-			serve, needs := res.method(verb)
+			serve, policy := res.method(verb)
 			if serve != nil {
 				methods++
 			}
-			if (serve != nil) != (needs != 0) {
-				t.Errorf("%s %s: it has a handler: %v; it is in the table of permissions: %v", verb, path, serve != nil, needs != 0)
+			if (serve != nil) != (policy != (service.Policy{})) {
+				t.Errorf("%s %s: it has a handler: %v; it is in the table of permissions: %v", verb, path, serve != nil, policy != (service.Policy{}))
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
@@ -44,14 +43,14 @@ func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInf
 	defer to.armDeadline()
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
-	defer h.admittedAuth(w, r).guard(meeting(access.NeedsBackup), revoke)()
+	defer w.streamCaller().AfterRevoked(nil, revoke)()
 	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}
 	now := h.opts.Now()
 	h.lastBackup.Store(&now)
 	if h.opts.OnBackup != nil {
-		h.opts.OnBackup(h.auditUser(w, r), revision)
+		h.opts.OnBackup(w.caller.Name(""), revision)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 // With a program token, it ends in every case.
 func TestCallerOutlastsLogin(t *testing.T) {
 	const login, program = commandpb.Token_KIND_LOGIN, commandpb.Token_KIND_PROGRAM
+	errTokenRevoked, errPasswordChanged := errors.New("the token was revoked"), errors.New("the user's password was changed")
 	type step func(*testing.T, *guarded)
 	expire := func(*testing.T, *guarded) { time.Sleep(2 * time.Minute) }
 	revoke := func(t *testing.T, g *guarded) { g.change(t, command.RevokeTokens(g.token)) }
@@ -59,15 +61,15 @@ func TestCallerOutlastsLogin(t *testing.T) {
 			guardedBubble(t, false, func(t *testing.T, g *guarded) {
 				caller := g.handler.CallerOf(&http.Request{Header: headerOf(g.useToken(t, c.kind))})
 				ctx, end := context.WithCancelCause(t.Context())
-				defer caller.Guard(func(*access.User) error { return nil }, end)()
+				defer caller.AfterRevoked(func(*access.User) error { return nil }, end)()
 				for _, step := range c.steps {
 					step(t, g)
 					time.Sleep(time.Second)
 				}
-				if got := context.Cause(ctx); !errors.Is(got, c.want) {
+				if got := context.Cause(ctx); fmt.Sprint(got) != fmt.Sprint(c.want) {
 					t.Errorf("the call ended with %v, want %v", got, c.want)
 				}
-				if _, got := caller.User(t.Context()); !errors.Is(got, c.want) {
+				if _, got := caller.User(t.Context()); fmt.Sprint(got) != fmt.Sprint(c.want) {
 					t.Errorf("its user: got %v, want %v", got, c.want)
 				}
 			})

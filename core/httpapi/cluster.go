@@ -120,10 +120,10 @@ const leaderViewTimeout = time.Second
 // falls back to this node's view.
 func (h *Handler) getCluster(w *response, r *http.Request, _ string) error {
 	leader, known := h.node.Leader()
-	if known && leader.ID != h.node.ID() && leader.HTTPAddr != "" && !forwarded(r) {
+	if known && leader.ID != h.node.ID() && leader.HTTPAddr != "" {
 		ctx, cancel := w.withTimeout(r, leaderViewTimeout)
 		defer cancel()
-		result, err := h.forwardOperation(ctx, w, r, leader, &mux.Operation{})
+		result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI()})
 		if err == nil && result.Status == http.StatusOK {
 			h.relayResponse(w, leader, result)
 			return nil
@@ -173,11 +173,11 @@ func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) 
 	return proposal{
 		timeout: h.opts.JoinTimeout,
 		run: func(ctx context.Context) error {
-			h.joining.RLock()
-			defer h.joining.RUnlock()
-			if err := h.checkJoinable(); err != nil {
+			done, err := h.service.MayJoin()
+			if err != nil {
 				return err
 			}
+			defer done()
 			result, err := h.node.Join(ctx, request)
 			if err != nil {
 				return err

@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // Problem codes. They are stable, because programs depend on them. A join or removal that the
@@ -254,6 +255,8 @@ func asFailure(err error) *failure {
 		return f
 	case errors.Is(err, node.ErrNoLeader):
 		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon. If this persists, too few members are up or reachable", err)
+	case errors.Is(err, node.ErrNotCaughtUp), errors.Is(err, node.ErrTooStale):
+		return asFailure(readFailure(err))
 	case errors.Is(err, node.ErrBusy):
 		return unavailable(codeBusy, "%v; nothing was changed, try again", err)
 	case errors.Is(err, node.ErrClosed):
@@ -407,16 +410,6 @@ func challengesTo(r *http.Request) []string {
 	return challenges
 }
 
-var errNoCredentials = unauthorized("this node cannot check passwords and tokens")
-
-func unauthorized(detail string) *failure {
-	return &failure{status: http.StatusUnauthorized, code: codeUnauthorized, detail: detail + "; " + howToLogIn}
-}
-
-func forbidden(format string, a ...any) *failure {
-	return &failure{status: http.StatusForbidden, code: codeForbidden, detail: fmt.Sprintf(format, a...)}
-}
-
 // accessProblems maps access errors to their status and code.
 var accessProblems = []struct {
 	err    error
@@ -440,16 +433,30 @@ var accessProblems = []struct {
 	{access.ErrTooMany, http.StatusConflict, codeTooMany},
 }
 
+var serviceProblems = map[service.Reason]failure{
+	service.MisplacedCredentials: {status: http.StatusBadRequest, code: codeUnsupportedHeader},
+	service.NoAPI:                {status: http.StatusBadRequest, code: codeNotFound},
+	service.Forbidden:            {status: http.StatusForbidden, code: codeForbidden},
+	service.NotSecured:           {status: http.StatusConflict, code: codeNotSecured},
+	service.NoRoot:               {status: http.StatusConflict, code: codeNoRoot},
+	service.Busy:                 {status: http.StatusServiceUnavailable, code: codeBusy, retry: true},
+}
+
 // accessFailure converts an access control error to a failure. It returns nil for other errors.
 func accessFailure(err error) *failure {
 	var slow *credentials.SlowDownError
+	var refused *service.Error
 	switch {
+	case errors.As(err, &refused) && refused.Reason != service.BadCredentials:
+		f := serviceProblems[refused.Reason]
+		f.detail = refused.Detail
+		return &f
 	case errors.As(err, &slow):
 		return &failure{status: http.StatusTooManyRequests, code: codeTooManyAttempts, detail: err.Error(), after: slow.After}
-	case errors.Is(err, credentials.ErrWrong), errors.Is(err, credentials.ErrEnded), errors.Is(err, credentials.ErrJoinOnly):
-		return unauthorized(err.Error())
+	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrWrong), errors.Is(err, credentials.ErrEnded), errors.Is(err, credentials.ErrJoinOnly):
+		return &failure{status: http.StatusUnauthorized, code: codeUnauthorized, detail: err.Error() + "; " + howToLogIn}
 	case errors.As(err, new(*access.DeniedError)):
-		return forbidden("%v", err)
+		return &failure{status: http.StatusForbidden, code: codeForbidden, detail: err.Error()}
 	case errors.Is(err, command.ErrTooNew):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeUpgradeFirst, retry: true,

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // Forward specifies what a follower does with a write.
@@ -45,7 +45,7 @@ func ParseForward(s string) (Forward, error) {
 }
 
 // refer returns the error that points the client to the leader.
-func (h *Handler) refer(w *response, r *http.Request, leader node.Peer, mode Forward) error {
+func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 	f := &failure{
 		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,
 		detail: fmt.Sprintf("node %s is not the leader, %s is; nothing was changed", h.node.ID(), leader.ID),
@@ -58,7 +58,7 @@ func (h *Handler) refer(w *response, r *http.Request, leader node.Peer, mode For
 	switch {
 	case forwarded(r):
 		return f
-	case mode == Reject:
+	case h.opts.Forward == Reject:
 		f.status, f.retry = http.StatusMisdirectedRequest, false
 		f.detail = fmt.Sprintf("node %s is not the leader; nothing was changed: send the request to %s at %s", h.node.ID(), leader.ID, leader.HTTPAddr)
 		if r.TLS != nil && leader.HTTPAddr != "" { // the address alone does not tell the scheme
@@ -94,12 +94,12 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 			passed[name] = given
 		}
 	}
-	result, err := h.forwardOperation(ctx, w, r, leader, &mux.Operation{Fields: mux.FieldsOf(passed), Body: c.body})
+	result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: mux.FieldsOf(passed), Body: c.body})
 	if err != nil {
 		return err
 	}
 	if c.syncRules && result.Status < http.StatusBadRequest {
-		h.rulesSync.await(ctx)
+		h.service.SyncRules(ctx)
 	}
 	if c.relayed != nil && result.Status == http.StatusOK {
 		c.relayed(result.Body)
@@ -108,48 +108,19 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	return nil
 }
 
-// forwardOperation sends r to the leader as o, naming the user on whose behalf it does so.
-func (h *Handler) forwardOperation(ctx context.Context, w *response, r *http.Request, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
-	o.Method, o.Target = r.Method, r.URL.RequestURI()
+// forward sends o to the leader on behalf of a caller.
+func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node.Peer, o *mux.Operation) (result *mux.Result, err error) {
 	fields := o.Fields
-	for {
-		version := h.rules().Changes()
-		onBehalfOf, err := h.onBehalfOf(w, r)
-		if err != nil {
-			return nil, err
-		}
+	err = from.Forward(ctx, func(onBehalfOf string) (unauthenticated bool, err error) {
 		o.Fields = fields
-		if onBehalfOf != "" { // first, where package opstream looks for it
+		if onBehalfOf != "" { // first, where operations.User looks for it
 			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, onBehalfOf), fields...)
 		}
-		result, err := h.sendToLeader(ctx, leader, o)
+		result, err = h.sendToLeader(ctx, leader, o)
 		h.forwards.record(err)
-		if err != nil || result.Status != http.StatusUnauthorized || onBehalfOf != "" || !h.refreshRules(ctx, version) {
-			return result, err
-		}
-		// Access control was just enabled and nothing was changed, so retry with the user.
-	}
-}
-
-// onBehalfOf returns the value of [api.HeaderUser] for forwarding r. It is empty for an anonymous
-// client.
-func (h *Handler) onBehalfOf(w *response, r *http.Request) (string, error) {
-	if !h.rules().Enforced() {
-		if h.isPeer(r) && !forwarded(r) { // the leader may already enforce access
-			return "0", nil
-		}
-		return "", nil
-	}
-	s, err := h.senderOf(w, r)
-	switch {
-	case err != nil:
-		return "", err
-	case s.node:
-		return "0", nil
-	case s.user == nil:
-		return "", nil
-	}
-	return strconv.FormatUint(s.user.ID(), 10), nil
+		return err == nil && result.Status == http.StatusUnauthorized, err
+	})
+	return result, err
 }
 
 // relayResponse sends the leader's response to the client.

@@ -19,11 +19,11 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -207,12 +207,12 @@ type Handler struct {
 	optional optional
 	opts     Options
 	start    time.Time
+	service  *service.Service
 	leader   *leaderlink.Link
 	streams  *opstream.Server
 	watches  *watch.Hub
 	chunks   *watch.Chunks // as Server-Sent Events
 	memory   memory
-	limiter  ratelimit.Limiter
 	routes   routes
 	origin   *http.CrossOriginProtection
 	nodeID   []string // as a header value, shared by all responses
@@ -223,13 +223,6 @@ type Handler struct {
 	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full
 
 	revisions *keptRevisions
-
-	joining    sync.RWMutex // read-locked during a join: see MayEnforce
-	tokenCache *tokenCache
-	guards     *guards
-	logins     atomic.Pointer[logins] // see wasEvicted
-	rulesSync  *rulesSync
-	background *background
 
 	clusterID     string
 	clusterHeader []string // the same as a header value
@@ -245,23 +238,39 @@ func New(n Node, o Options) *Handler {
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.start = h.opts.Now()
-	h.tokenCache, h.guards = newTokenCache(), newGuards(h)
-	h.background = newBackground()
-	h.rulesSync = &rulesSync{background: h.background, barrier: h.leader.ReadBarrier}
-	if h.opts.Credentials != nil {
-		h.opts.Credentials.Used = (&tokenUses{background: h.background, record: h.recordUses}).add
-	}
+	h.service = h.newService()
 	h.watches = watch.NewHub(n, h.opts.MaxWatches)
 	h.chunks = h.watches.NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
-		Node: n, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
+		Node: batchNode{n, h.service}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
 		MaxBody: h.maxBody, Memory: h.memory.free,
 	})
 	h.revisions = newKeptRevisions(h.optional.revisions)
 	h.routes = h.newRoutes()
 	return h
 }
+
+func (h *Handler) newService() *service.Service {
+	o := &h.opts
+	c := service.Config{
+		Node: h.node, Rules: h.optional.rules, Freshness: h.optional.freshness, Link: link{h.leader, h},
+		Credentials: o.Credentials, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
+		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
+		Audit:   o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
+	}
+	if o.Trace != nil {
+		c.TraceWait = o.Trace.Wait
+	}
+	s := service.New(c)
+	if o.Call != nil || o.Command != nil {
+		s.Register(service.Calls{Call: o.Call, Command: o.Command})
+	}
+	return s
+}
+
+// Service returns the node's service, which all APIs share.
+func (h *Handler) Service() *service.Service { return h.service }
 
 // rules returns the current access rules.
 func (h *Handler) rules() *access.Rules { return h.optional.rules.Access() }
@@ -284,7 +293,7 @@ func (h *Handler) Close() {
 	h.streams.End()
 	h.watches.Close()
 	h.revisions.close()
-	h.background.close()
+	h.service.Close()
 	h.leader.Close()
 }
 
@@ -315,53 +324,53 @@ func (h *Handler) recoverPanic(w *response, r *http.Request) {
 type response struct {
 	http.ResponseWriter
 	started  bool
-	status   int                // valid once started
-	code     string             // problem code, if the request failed
-	body     []byte             // request body, if it is needed for the audit log
-	readOnly bool               // it changes nothing despite its method, so the audit log and lost writes leave it out
-	route    string             // empty if no route matched
-	needs    access.Requirement // of the route, once the request is admitted
-	probe    *probe             // checks whether the client is still connected; may be nil
-	held     int64              // bytes reserved from the handler's memory
-	sender   *sender            // nil until the client is identified
+	status   int             // valid once started
+	code     string          // problem code, if the request failed
+	body     []byte          // request body, if it is needed for the audit log
+	readOnly bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
+	route    string          // empty if no route matched
+	probe    *probe          // checks whether the client is still connected; may be nil
+	held     int64           // bytes reserved from the handler's memory
+	stream   *service.Caller // of the stream that carries the request; nil if there is none
+	proof    proof
+	caller   service.Caller // refers to proof, so it must not outlive the request
 	place    ratelimit.Place
 	traceEnd func(TraceEnd) // ends the trace; nil if the request is not traced
 }
 
 var responsePool = sync.Pool{New: func() any { return new(response) }}
 
-func newResponse(w http.ResponseWriter) *response {
-	a := responsePool.Get().(*response)
-	a.ResponseWriter = w
-	return a
+// newResponse returns the response to r. Stream is the caller of the stream that carries r, or nil.
+func (h *Handler) newResponse(rw http.ResponseWriter, r *http.Request, stream *service.Caller) *response {
+	w := responsePool.Get().(*response)
+	w.ResponseWriter, w.stream, w.proof = rw, stream, proof{h, r}
+	w.caller = h.service.NewRequest(r.Context(), w.proof.origin(), stream)
+	return w
 }
 
-func (a *response) release() {
-	*a = response{}
-	responsePool.Put(a)
+func (w *response) release() {
+	*w = response{}
+	responsePool.Put(w)
 }
 
-// isStreamResult reports whether a is the result of an operation on a stream.
-func (a *response) isStreamResult() bool {
-	_, is := a.ResponseWriter.(*recorder)
-	return is
-}
+// isStreamResult reports whether w is the result of an operation on a stream.
+func (w *response) isStreamResult() bool { return w.stream != nil }
 
-func (a *response) WriteHeader(status int) {
-	a.started, a.status = true, status
-	if a.probe != nil {
-		a.probe.end()
+func (w *response) WriteHeader(status int) {
+	w.started, w.status = true, status
+	if w.probe != nil {
+		w.probe.end()
 	}
-	a.ResponseWriter.WriteHeader(status)
+	w.ResponseWriter.WriteHeader(status)
 }
 
-func (a *response) Write(b []byte) (int, error) {
-	a.started = true
-	return a.ResponseWriter.Write(b)
+func (w *response) Write(b []byte) (int, error) {
+	w.started = true
+	return w.ResponseWriter.Write(b)
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController.
-func (a *response) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Header values that all responses share, so that setting them does not allocate. They must not be
 // modified; appending to one makes a copy.
@@ -422,39 +431,4 @@ func (h *Handler) sendJSON(w *response, status int, mediaType []string, v any) e
 	}
 	h.send(w, status, mediaType, append(body, '\n'))
 	return nil
-}
-
-// background runs tasks outside of requests until the handler is closed.
-type background struct {
-	ctx     context.Context
-	cancel  context.CancelFunc
-	mu      sync.Mutex
-	running sync.WaitGroup
-}
-
-func newBackground() *background {
-	b := &background{}
-	b.ctx, b.cancel = context.WithCancel(context.Background())
-	return b
-}
-
-// after calls f after d, unless b is closed first.
-func (b *background) after(d time.Duration, f func(ctx context.Context)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.ctx.Err() != nil {
-		return
-	}
-	b.running.Go(func() {
-		if await.Sleep(b.ctx, d) {
-			f(b.ctx)
-		}
-	})
-}
-
-func (b *background) close() {
-	b.mu.Lock()
-	b.cancel()
-	b.mu.Unlock()
-	b.running.Wait()
 }

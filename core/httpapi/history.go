@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // historian is a node that knows when its keys changed.
@@ -254,11 +255,11 @@ func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
 		if err := h.catchUp(w, r); err != nil {
 			return err
 		}
-		if err := h.recheck(w, r); err != nil {
+		if err := w.caller.Recheck(); err != nil {
 			return err
 		}
 	}
-	if err := h.mayReadAll(w, r, q.From, q.To); err != nil {
+	if err := w.caller.Allow(r.Context(), service.ToRead(q.Range)); err != nil {
 		return err
 	}
 	return h.checkHistory()

@@ -70,7 +70,7 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 	if err != nil {
 		return refusedCommand(err)
 	}
-	u, err := h.userOf(w, r)
+	u, err := w.caller.User(r.Context())
 	switch {
 	case err != nil:
 		return err
@@ -91,7 +91,7 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 
 func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInfo) error {
 	h.setStateHeaders(w, info)
-	u, err := h.userOf(w, r)
+	u, err := w.caller.User(r.Context())
 	if err != nil {
 		return err
 	}

@@ -4,61 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 )
-
-// beginRequest counts a request against its sender's rate limits and takes a concurrency slot. Only
-// the node that the client is connected to counts it, so forwarded requests are not counted again.
-// Nodes themselves are never limited.
-func (h *Handler) beginRequest(w *response, r *http.Request) (ratelimit.Place, error) {
-	limits := h.clientLimits()
-	if limits == (ratelimit.Limits{}) || w.isStreamResult() || isProbe(r) || h.fromNode(r, w.needs) {
-		return ratelimit.Place{}, nil
-	}
-	kind := ratelimit.Request
-	if r.URL.Path == pathWatch {
-		kind = ratelimit.Watch
-	}
-	place, err := h.limiter.Begin(clientOf(w.sender, r), kind, limits)
-	if r.URL.Path == pathStream { // its operations take their own slots, and the stream may stay open indefinitely
-		place.End()
-		place = ratelimit.Place{}
-	}
-	return place, err
-}
-
-func (h *Handler) clientLimits() ratelimit.Limits {
-	l := h.node.Limits()
-	return ratelimit.Limits{PerSecond: l.RequestsPerSecond, AtOnce: l.RequestsAtOnce}
-}
-
-// clientOf returns the rate limit key for r: the user, or the address if there is none.
-func clientOf(s *sender, r *http.Request) ratelimit.Client {
-	if s != nil && s.user != nil {
-		return ratelimit.Client{User: s.user.ID()}
-	}
-	at, _ := netip.ParseAddrPort(r.RemoteAddr) // requests without an address count as one client
-	return ratelimit.At(at.Addr())
-}
-
-// isProbe reports whether r is a liveness or readiness probe.
-func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Path == "/readyz" }
-
-// fromNode reports whether a node sent r. Without certificates, it goes by the route and by the
-// request's own claim.
-func (h *Handler) fromNode(r *http.Request, needs access.Requirement) bool {
-	if h.isPeer(r) || h.rules().Enforced() {
-		return h.isPeer(r)
-	}
-	return forwarded(r) || needs == access.NeedsNode || needs == access.NeedsMembers || r.URL.Path == "/status"
-}
 
 // rateLimitFailure converts the error for a client that exceeds its limits.
 func rateLimitFailure(err *ratelimit.ExceededError) *failure {
@@ -74,30 +27,18 @@ func rateLimitFailure(err *ratelimit.ExceededError) *failure {
 
 // streamQuota counts the operations of a stream as requests.
 type streamQuota struct {
-	h      *Handler
-	from   *streamAuth
-	stream *http.Request
-	exempt bool // a node sends them
+	from *service.Caller
 
 	mu     sync.Mutex
 	places []ratelimit.Place // one for each operation in flight; they are interchangeable
 }
 
-func (h *Handler) quotaOf(r *http.Request, from *streamAuth) *streamQuota {
-	return &streamQuota{h: h, from: from, stream: r, exempt: from.info.peer || from.info.forwarded}
-}
-
 // Begin implements [opstream.Quota].
 func (q *streamQuota) Begin() error {
-	limits := q.h.clientLimits()
-	if q.exempt || limits == (ratelimit.Limits{}) {
+	place, err := q.from.Begin(ratelimit.Request)
+	if place == (ratelimit.Place{}) && err == nil { // it is not limited
 		return nil
 	}
-	var s *sender
-	if q.h.rules().Enforced() {
-		s, _ = q.from.sender() // on error, the handler refuses the operation
-	}
-	place, err := q.h.limiter.Begin(clientOf(s, q.stream), ratelimit.Request, limits)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.places = append(q.places, place) // zero if refused; End is called for those too

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 const (
@@ -45,7 +46,7 @@ func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo
 	if l.past != nil {
 		return h.getKeysAt(w, r, *l.past, info)
 	}
-	if err := h.mayReadAll(w, r, l.From, l.To); err != nil {
+	if err := w.caller.Allow(r.Context(), service.ToRead(l.Range)); err != nil {
 		return err
 	}
 	if l.countOnly {
@@ -465,7 +466,7 @@ func (h *Handler) pageFromPeer(w *response, r *http.Request, info readInfo, l li
 	for _, name := range readParams { // they apply to this node's state
 		query.Del(name)
 	}
-	onBehalfOf, err := h.onBehalfOf(w, r)
+	onBehalfOf, err := w.caller.OnBehalfOf()
 	if err != nil {
 		return false
 	}

@@ -356,7 +356,7 @@ func TestTokenUsesWaitForALeader(t *testing.T) {
 			t.Error("it was noted without a leader")
 		}
 		n.follow(leader)
-		time.Sleep(useRetry)
+		time.Sleep(10 * time.Second) // until it is retried
 		if got := n.Access().Tokens()[0].GetUsedMs(); got != at.UnixMilli() {
 			t.Errorf("got %d, want %d", got, at.UnixMilli())
 		}
@@ -449,7 +449,7 @@ func TestCookiesOfTheLeaderAreDropped(t *testing.T) {
 	h, w := New(newFake("n1"), Options{}), httptest.NewRecorder()
 	defer h.Close()
 	fields := mux.FieldsOf(http.Header{"Set-Cookie": {"keyval-c1=token"}})
-	h.relayResponse(newResponse(w), node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
+	h.relayResponse(&response{ResponseWriter: w}, node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
 	if got := w.Header()["Set-Cookie"]; got != nil {
 		t.Errorf("got the cookies %q, want none", got)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
-	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -27,13 +26,13 @@ func (h *Handler) getHealth(w *response, _ *http.Request, _ string) error {
 
 // getReady returns 503 until every check passes, and lists the checks either way. Unauthenticated
 // clients learn only whether the node is ready.
-func (h *Handler) getReady(w *response, r *http.Request, _ string) error {
+func (h *Handler) getReady(w *response, _ *http.Request, _ string) error {
 	readiness := api.Readiness{Ready: true, Checks: []api.Check{}}
 	for _, c := range append(h.node.Ready(), h.opts.Checks()...) {
 		readiness.Ready = readiness.Ready && c.OK
 		readiness.Checks = append(readiness.Checks, api.Check{Name: c.Name, OK: c.OK, Reason: c.Reason})
 	}
-	if h.checkAccess(w, r, meeting(access.NeedsUser)) != nil {
+	if w.caller.Meets(access.NeedsUser) != nil {
 		readiness.Checks = []api.Check{}
 	}
 	status := http.StatusOK
@@ -83,7 +82,7 @@ func (h *Handler) Activity() Activity {
 	a := Activity{
 		Watches: h.watches.Count(), WatchesBehind: h.watches.Behind(),
 		Forwarded: h.forwards.answered.Load(), Unforwarded: h.forwards.failed.Load(),
-		RateLimited: h.limiter.Refused(), StreamFailures: h.streamFailures.Load(),
+		RateLimited: h.service.RateLimited(), StreamFailures: h.streamFailures.Load(),
 	}
 	a.StreamWrites, a.StreamReads = h.streams.Together()
 	if at := h.lastBackup.Load(); at != nil {
@@ -129,7 +128,7 @@ func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
 	}
-	overview := h.opts.Overview(r.Context(), h.checkAccess(w, r, meeting(access.NeedsMetrics)) == nil)
+	overview := h.opts.Overview(r.Context(), w.caller.Meets(access.NeedsMetrics) == nil)
 	overview.NodeID = h.node.ID()
 	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
 }
@@ -197,15 +196,15 @@ func (s tracedOperations) Alone(ctx context.Context, o *mux.Operation) (context.
 }
 
 // endTrace ends the trace of a request, if it has one.
-func (a *response) endTrace() {
-	if a.traceEnd == nil {
+func (w *response) endTrace() {
+	if w.traceEnd == nil {
 		return
 	}
-	end := TraceEnd{Status: a.status, Code: a.code}
-	if reported := a.Header()[headerRevision]; reported != nil {
+	end := TraceEnd{Status: w.status, Code: w.code}
+	if reported := w.Header()[headerRevision]; reported != nil {
 		end.Revision, _ = strconv.ParseUint(reported[0], 10, 64)
 	}
-	a.traceEnd(end)
+	w.traceEnd(end)
 }
 
 // sendToLeader is [leaderlink.Link.Do] with tracing.
@@ -247,13 +246,13 @@ func isAdminRequest(r *http.Request) bool {
 }
 
 // audit logs the outcome of a request that was refused, or that tried to change membership, access
-// rules or settings. Only the node that the client is connected to logs it.
+// rules or settings.
 func (h *Handler) audit(w *response, r *http.Request) {
 	managed := h.opts.Audit != nil && isAdminRequest(r) && !w.readOnly
-	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed || forwarded(r) && (h.isPeer(r) || !h.rules().Enforced()) {
+	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed {
 		return
 	}
-	e := audit.Event{From: r.RemoteAddr, Request: r.Method + " " + auditedTarget(r), Status: w.status, Code: w.code}
+	e := audit.Event{Request: r.Method + " " + auditedTarget(r), Status: w.status, Code: w.code}
 	switch {
 	case w.status == http.StatusUnauthorized && hasCredentials(r):
 		e.Kind = audit.LoginFailed
@@ -266,43 +265,17 @@ func (h *Handler) audit(w *response, r *http.Request) {
 	default:
 		e.Kind = audit.NotChanged
 	}
-	if h.isPeer(r) {
-		e.Node, _ = h.opts.PeerNode(r)
-	} else {
-		e.User = h.auditUser(w, r)
+	if r.URL.Path == "/login" {
+		var req api.Login
+		_ = json.Unmarshal(w.body, &req) // on error the name stays empty
+		e.User = w.caller.Name(req.Name)
 	}
 	// A malformed body may have a secret in any field, and the name in a failed login may be a
 	// password.
 	if managed && w.status != http.StatusBadRequest && (e.Kind == audit.Changed || r.URL.Path != "/login") {
 		e.Details = auditDetails(r, w.body)
 	}
-	h.opts.Audit.Write(e)
-}
-
-// auditUser returns the name of the user who sent r or, if authentication failed, the name that the
-// client claimed. It omits unknown names, because people type their password there by mistake.
-func (h *Handler) auditUser(w *response, r *http.Request) string {
-	if w.sender != nil && w.sender.user != nil {
-		return w.sender.user.Name()
-	}
-	rules := h.rules()
-	if id, _, ok := credentials.ParseToken(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")); ok {
-		t, _ := rules.Token(id)
-		if u, known := rules.UserByID(t.GetUser()); known {
-			return u.Name()
-		}
-		return ""
-	}
-	name, _, _ := r.BasicAuth()
-	if r.URL.Path == "/login" {
-		var req api.Login
-		_ = json.Unmarshal(w.body, &req) // on error the name stays empty
-		name = req.Name
-	}
-	if _, known := rules.User(name); !known {
-		return ""
-	}
-	return name
+	w.caller.Audit(e)
 }
 
 // hasCredentials reports whether r carries a password, a token or a cookie.

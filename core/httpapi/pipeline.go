@@ -3,40 +3,41 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
-// This file is the request pipeline. Its order decides which error a client sees first.
+// This file takes a request through its steps, whose order decides which error a client sees first.
+// Package service makes the decisions in steps 2, 3 and 5.
 //
 //  1. Parse: find the route, and check the method, query and headers (serve).
-//  2. Authenticate the sender (serve).
-//  3. Authorize the call, and count it against the rate limits (serve).
-//  4. Decide where to serve it, once its arguments are valid: here, or at the leader
+//  2. Authenticate and authorize the caller, and count the request against the rate limits (serve).
+//  3. Decide where to serve it, once its arguments are valid: here, or at the leader
 //     (write, awaitRead).
-//  5. Decode the body into a proposal (write).
-//  6. Propose (commit), or wait for the read barrier (awaitRead).
-//  7. Answer (propose, read).
+//  4. Decode the body into a proposal (write).
+//  5. Propose (commit), or wait for the read barrier (awaitRead).
+//  6. Answer (propose, read).
 //
 // A route supplies only its own parse, decode and answer functions: see routes.go. A follower that
-// proxies a write forwards it in step 6, so an invalid write never reaches the leader. A request is
-// authorized again after it has waited, because the rules may have changed.
+// proxies a write forwards it in step 5, so an invalid write never reaches the leader.
 //
-// An operation on POST /stream enters at ServeHTTP like a request, unless package opstream serves it
-// in a batch of single-key operations. A call of etcd's API arrives parsed and decoded by gRPC, and
-// enters at [Caller.Serve].
+// An operation on POST /stream takes the same steps, unless package opstream serves it in a batch of
+// single-key operations.
 
 // ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	w := newResponse(rw)
+	h.respond(h.newResponse(rw, r, nil), r, h.serve)
+}
+
+// respond calls serve, reports the outcome, and releases w.
+func (h *Handler) respond(w *response, r *http.Request, serve func(*response, *http.Request) error) {
 	defer w.release()
 	defer h.memory.finish(w)
 	if h.opts.Observe != nil {
@@ -46,7 +47,7 @@ func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		defer w.endTrace()
 	}
 	defer h.recoverPanic(w, r)
-	if err := h.serve(w, r); err != nil {
+	if err := serve(w, r); err != nil {
 		h.fail(w, r, err)
 	}
 	if w.status >= http.StatusTooManyRequests && isClientWrite(w, r) {
@@ -69,18 +70,14 @@ func (h *Handler) serve(w *response, r *http.Request) error {
 		h.send(w, http.StatusNoContent, nil, nil)
 		return nil
 	}
-	handler, needs := res.method(r.Method)
+	handler, policy := res.method(r.Method)
 	if handler == nil {
 		return res.notAllowed(r.Method)
 	}
-	if err := h.checkRequest(r, res); err != nil {
+	if err := h.checkRequest(w, r, res); err != nil {
 		return err
 	}
-	if err := h.require(w, r, needs); err != nil { // authenticates and authorizes
-		return err
-	}
-	w.needs = needs
-	if w.place, err = h.beginRequest(w, r); err != nil {
+	if w.place, err = w.caller.Enter(policy); err != nil {
 		return err
 	}
 	defer func() { w.place.End() }() // unless a watch has taken ownership of it
@@ -128,7 +125,7 @@ func write[A any](h *Handler, parse func(r *http.Request, arg string) (A, error)
 		if err != nil {
 			return err
 		}
-		if err := h.referEarly(w, r); err != nil {
+		if err := w.caller.ReferEarly(func(leader node.Peer) error { return h.refer(w, r, leader) }); err != nil {
 			return err
 		}
 		body, err := readBody(w, r)
@@ -164,7 +161,7 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 	r = cmp.Or(p.request, r)
 	c := leaderCall{
 		body: body, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
-		forward: Proxy, syncRules: p.build != nil, relayed: p.relayed,
+		referable: p.command != nil, syncRules: p.build != nil, relayed: p.relayed,
 	}
 	if p.command != nil {
 		if err := setIdempotency(r, body, p.command); err != nil {
@@ -180,34 +177,16 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 			w.readOnly = true
 			return h.evaluate(w, r, p)
 		}
-		c.forward = h.forward()
 	}
-	return h.onLeader(w, r, c, func(ctx context.Context) error { return h.propose(ctx, w, r, p) })
+	return h.onLeader(w, r, c, func(ctx context.Context) error { return h.propose(ctx, w, p) })
 }
 
-// propose serves p on the leader, and responds once it is applied. The state machine checks the
-// user's permissions.
-func (h *Handler) propose(ctx context.Context, w *response, r *http.Request, p proposal) (err error) {
+// propose serves p on the leader, and responds once it is applied.
+func (h *Handler) propose(ctx context.Context, w *response, p proposal) error {
 	if p.run != nil {
 		return p.run(ctx)
 	}
-	if p.as == nil {
-		if p.as, err = h.userOf(w, r); err != nil {
-			return err
-		}
-	}
-	if p.build != nil {
-		if p.command, err = p.build(ctx); err != nil {
-			return err
-		}
-	}
-	c := command.As(p.command, p.as.ID())
-	if p.check != nil {
-		if err := p.check(c); err != nil {
-			return err
-		}
-	}
-	result, err := h.node.Propose(ctx, c)
+	result, err := w.caller.Propose(ctx, h.node, service.Proposal{Command: p.command, Build: p.build, Check: p.check, As: p.as})
 	if err != nil {
 		return err
 	}
@@ -220,7 +199,7 @@ func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
 	if err := h.catchUp(w, r); err != nil {
 		return err
 	}
-	u, err := h.userOf(w, r)
+	u, err := w.caller.User(r.Context())
 	if err != nil {
 		return err
 	}
@@ -232,7 +211,7 @@ func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
 func (h *Handler) catchUp(w *response, r *http.Request) error {
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
-	_, err := h.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	_, err := h.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 	return readFailure(err)
 }
 
@@ -252,7 +231,7 @@ func read[A any](
 		if !here || err != nil {
 			return err
 		}
-		if err := h.recheck(w, r); err != nil {
+		if err := w.caller.Recheck(); err != nil {
 			return err
 		}
 		return answer(w, r, args, readInfo{level: o.Consistency, age: age})
@@ -264,9 +243,9 @@ func read[A any](
 func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (age time.Duration, here bool, err error) {
 	switch {
 	case o.Consistency == node.ReadLeader, o.Consistency == node.ReadStrong:
-		c := leaderCall{timeout: h.opts.RequestTimeout, forward: h.forward()}
+		c := leaderCall{timeout: h.opts.RequestTimeout, referable: true}
 		err = h.onLeader(w, withLevel(r, o.Consistency), c, func(ctx context.Context) error {
-			_, err := h.barrier(ctx, o)
+			_, err := h.service.ReadBarrier(ctx, o)
 			here = err == nil
 			return readFailure(err)
 		})
@@ -276,26 +255,16 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 	default:
 		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 		defer cancel()
-		age, err = h.barrier(ctx, o)
+		age, err = h.service.ReadBarrier(ctx, o)
 	}
 	return age, true, readFailure(err)
-}
-
-// barrier is the read barrier of both APIs. A follower gets the read index from the leader.
-func (h *Handler) barrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
-	if h.opts.Trace != nil && h.opts.Trace.Wait != nil {
-		if end := h.opts.Trace.Wait(ctx, o); end != nil {
-			defer func() { end(err) }()
-		}
-	}
-	return h.leader.ReadBarrier(ctx, o)
 }
 
 // leaderCall says how a request reaches the leader.
 type leaderCall struct {
 	body      []byte // as received, for forwarding
 	timeout   time.Duration
-	forward   Forward
+	referable bool              // it obeys Options.Forward
 	syncRules bool              // catch up with the leader's rules before responding
 	relayed   func(body []byte) // called with the leader's 200 response before it is relayed; may be nil
 }
@@ -305,91 +274,10 @@ type leaderCall struct {
 func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func(ctx context.Context) error) error {
 	ctx, cancel := w.withTimeout(r, c.timeout)
 	defer cancel()
-	leader, known := h.node.Leader()
-	if !known {
-		return node.ErrNoLeader
-	}
-	if err := h.awaitRules(ctx); err != nil {
-		return readFailure(err)
-	}
-	if err := h.recheck(w, r); err != nil {
-		return err
-	}
-	if leader.ID == h.node.ID() {
-		err := here(ctx)
-		var moved bool
-		if leader, moved = leaderIn(err); !moved {
-			return err
+	return w.caller.OnLeader(ctx, c.referable, here, func(leader node.Peer, refer bool) error {
+		if refer {
+			return h.refer(w, r, leader)
 		}
-	}
-	if c.forward != Proxy || forwarded(r) {
-		return h.refer(w, r, leader, c.forward)
-	}
-	return h.relay(ctx, w, r, leader, c)
-}
-
-// referEarly returns the referral to the leader if this node is a follower that will not proxy r.
-func (h *Handler) referEarly(w *response, r *http.Request) error {
-	mode := h.forward()
-	if mode == Proxy && !forwarded(r) {
-		return nil
-	}
-	switch leader, known := h.node.Leader(); {
-	case !known:
-		return node.ErrNoLeader
-	case leader.ID != h.node.ID():
-		return h.refer(w, r, leader, mode)
-	}
-	return nil
-}
-
-// leaderIn returns the leader if err says that another node leads and that nothing was proposed.
-func leaderIn(err error) (leader node.Peer, moved bool) {
-	e, is := errors.AsType[*node.NotLeaderError](err)
-	if !is || errors.Is(err, node.ErrUnknownOutcome) {
-		return node.Peer{}, false
-	}
-	return e.Leader, true
-}
-
-// forward returns the forwarding mode in effect. While access is enforced it is always Proxy,
-// because clients do not send their credentials when they follow a redirect.
-func (h *Handler) forward() Forward {
-	if h.rules().Enforced() {
-		return Proxy
-	}
-	return h.opts.Forward
-}
-
-// forwarded reports whether another node forwarded the request. Such a request is never forwarded
-// again: two nodes that each consider the other the leader would loop forever.
-func forwarded(r *http.Request) bool { return r.Header[api.HeaderForwardedBy] != nil }
-
-// Serve is the pipeline for a call of another API, after [Caller.Begin] has counted it. It admits
-// the call and calls here, which proposes or reads. If that fails only because another node leads, it
-// calls atLeader, which should use [Caller.AtLeader]. A forwarded call is not forwarded again.
-func (c *Caller) Serve(ctx context.Context, call string, here func() error, atLeader func(node.Peer) error) error {
-	err := c.Admit(ctx, call)
-	if err == nil {
-		err = here()
-	}
-	if leader, moved := leaderIn(err); moved && !c.forwarded {
-		return atLeader(leader)
-	}
-	return err
-}
-
-// Admit authenticates the caller and authorizes a call by [access.RequirementOf]. It first waits
-// like [Caller.AwaitRules], unless the call is public or [access.IsDiagnostic].
-func (c *Caller) Admit(ctx context.Context, call string) error {
-	needs := access.RequirementOf(call)
-	if needs == access.NeedsNothing {
-		return nil
-	}
-	if !access.IsDiagnostic(call) {
-		if err := c.h.awaitRules(ctx); err != nil {
-			return err
-		}
-	}
-	return c.Allow(ctx, needs.Check)
+		return h.relay(ctx, w, r, leader, c)
+	})
 }

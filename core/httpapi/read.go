@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/leaderlink"
@@ -52,7 +53,7 @@ func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.Re
 
 func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo) (err error) {
 	key, revision := k.key, k.revision
-	if err := h.mayRead(w, r, key); err != nil {
+	if err := w.caller.Allow(r.Context(), func(u *access.User) error { return u.CheckRead([]byte(key)) }); err != nil {
 		return err
 	}
 	var read node.Read

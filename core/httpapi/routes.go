@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/leaderlink"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // handlerFunc serves one call. Arg is the unescaped path argument, such as a key or a member id. It
@@ -28,7 +28,7 @@ type resource struct {
 	anyQuery                      bool     // ignore unknown parameters, and the body of a read
 	headers                       []string // the unsupportedHeaders that its writes do support
 
-	needs struct{ get, put, post, patch, delete access.Requirement } // from [access.RequirementOf]
+	policy struct{ get, put, post, patch, delete service.Policy }
 }
 
 // bind sets the path of res, makes its reads refuse a body, and looks up who may call its methods.
@@ -37,29 +37,29 @@ func (res *resource) bind(path string) {
 	if res.get != nil && !res.anyQuery {
 		res.get = withoutBody(res.get)
 	}
-	res.needs.get = access.RequirementOf("GET " + path)
-	res.needs.put = access.RequirementOf("PUT " + path)
-	res.needs.post = access.RequirementOf("POST " + path)
-	res.needs.patch = access.RequirementOf("PATCH " + path)
-	res.needs.delete = access.RequirementOf("DELETE " + path)
+	res.policy.get = service.PolicyOf("GET " + path)
+	res.policy.put = service.PolicyOf("PUT " + path)
+	res.policy.post = service.PolicyOf("POST " + path)
+	res.policy.patch = service.PolicyOf("PATCH " + path)
+	res.policy.delete = service.PolicyOf("DELETE " + path)
 }
 
-// method returns the handler and the requirement of an HTTP method. The handler is nil if the
+// method returns the handler and the policy of an HTTP method. The handler is nil if the
 // method is not allowed.
-func (res *resource) method(name string) (handlerFunc, access.Requirement) {
+func (res *resource) method(name string) (handlerFunc, service.Policy) {
 	switch name {
 	case http.MethodGet, http.MethodHead:
-		return res.get, res.needs.get
+		return res.get, res.policy.get
 	case http.MethodPut:
-		return res.put, res.needs.put
+		return res.put, res.policy.put
 	case http.MethodPost:
-		return res.post, res.needs.post
+		return res.post, res.policy.post
 	case http.MethodPatch:
-		return res.patch, res.needs.patch
+		return res.patch, res.policy.patch
 	case http.MethodDelete:
-		return res.delete, res.needs.delete
+		return res.delete, res.policy.delete
 	}
-	return nil, 0
+	return nil, service.Policy{}
 }
 
 func (res *resource) notAllowed(method string) error {
@@ -311,8 +311,8 @@ func (h *Handler) suggestPath(path string) string {
 
 // checkRequest refuses a request that exceeds the connection limit, comes from the wrong origin or
 // cluster, was wrongly forwarded, or has an unsupported parameter or header.
-func (h *Handler) checkRequest(r *http.Request, res *resource) error {
-	if err := h.checkConnLimit(r, res); err != nil {
+func (h *Handler) checkRequest(w *response, r *http.Request, res *resource) error {
+	if err := checkConnLimit(w, r, res); err != nil {
 		return err
 	}
 	if err := h.checkOrigin(r); err != nil {

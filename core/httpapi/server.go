@@ -226,10 +226,9 @@ func (c *connection) closed() {
 
 // checkConnLimit refuses a request whose connection is over the limit. Health checks, metrics and
 // other nodes are exempt.
-func (h *Handler) checkConnLimit(r *http.Request, res *resource) error {
+func checkConnLimit(w *response, r *http.Request, res *resource) error {
 	// Unlike requestConn, this covers HTTP/2.
-	if c, _ := r.Context().Value(connKey{}).(*connection); c == nil || !c.overLimit || res.anyQuery ||
-		forwarded(r) && (!h.rules().Enforced() || h.isPeer(r)) {
+	if c, _ := r.Context().Value(connKey{}).(*connection); c == nil || !c.overLimit || res.anyQuery || w.caller.Relayed() {
 		return nil
 	}
 	return &failure{
@@ -336,19 +335,19 @@ func (q *probe) end() {
 
 // withTimeout returns a context for serving r that ends after d, or when the client disconnects.
 // Cancel it before responding with an error.
-func (a *response) withTimeout(r *http.Request, d time.Duration) (context.Context, context.CancelFunc) {
+func (w *response) withTimeout(r *http.Request, d time.Duration) (context.Context, context.CancelFunc) {
 	conn := requestConn(r)
 	if conn == nil {
 		return context.WithTimeout(r.Context(), d)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), d)
 	q := &probe{conn: conn}
-	a.probe = q
+	w.probe = q
 	conn.mu.Lock()
 	conn.probe = q
 	conn.mu.Unlock()
 	after, ask := probeAfter, q.send
-	if conn.lazy() != nil { // a lazy connection has already waited probeAfter
+	if conn.lazy() != nil { // w lazy connection has already waited probeAfter
 		after /= 4
 	}
 	if !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no interim responses

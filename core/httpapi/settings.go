@@ -139,7 +139,7 @@ func (h *Handler) sendEncryption(w *response) error {
 }
 
 // putEncryption sets the step that the cluster moves toward.
-func (h *Handler) putEncryption(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
+func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req struct{ Goal string }
 	if err := decodeObject(body, &req, `{"goal":"require"}`); err != nil {
 		return proposal{}, err
@@ -154,7 +154,7 @@ func (h *Handler) putEncryption(w *response, r *http.Request, _ string, body []b
 				return nil, err
 			}
 			if n := h.optional.encryption; n != nil && commandpb.Encryption(goal) > n.Encryption().Step {
-				if err := h.checkMembersChangeable(ctx, w, r); err != nil {
+				if err := h.checkMembersChangeable(ctx, w); err != nil {
 					return nil, err
 				}
 			}
@@ -183,8 +183,8 @@ const memberTimeout = 2 * time.Second
 // checkMembersChangeable asks the other members, whose transports may differ from the leader's. One
 // that does not answer is no obstacle: the cluster waits for it at the first step, which it refuses
 // if it cannot encrypt.
-func (h *Handler) checkMembersChangeable(ctx context.Context, w *response, r *http.Request) error {
-	onBehalfOf, err := h.onBehalfOf(w, r)
+func (h *Handler) checkMembersChangeable(ctx context.Context, w *response) error {
+	onBehalfOf, err := w.caller.OnBehalfOf()
 	if err != nil {
 		return err
 	}

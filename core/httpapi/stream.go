@@ -9,13 +9,14 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
-	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/opstream"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 const pathStream = "/stream"
@@ -38,10 +39,9 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	// net/http cancels a request's context on any failed read, including one that the stream
 	// interrupts with a deadline.
 	ctx := withoutConn(context.WithoutCancel(r.Context()))
-	from := h.admittedAuth(w, r)
-	quota := h.quotaOf(r, from)
+	quota := &streamQuota{from: w.streamCaller()}
 	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
-	all := operations{quota, h, r, common, from}
+	all := operations{quota, h, r, common}
 	if h.opts.Trace != nil && h.opts.Trace.Choose != nil {
 		h.streams.Serve(ctx, conn, tracedOperations{all})
 		return nil
@@ -80,50 +80,48 @@ type operations struct {
 	h      *Handler
 	stream *http.Request
 	common http.Header // the stream's response headers, which results do not repeat
-	from   *streamAuth
 }
 
 // User implements [opstream.Users].
 func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
-	if !s.h.optional.freshness.CaughtUp() { // see awaitRules
-		return 0, fields, false
+	onBehalfOf, rest := cutUser(fields)
+	id, named, ok := s.from.BatchUser(onBehalfOf)
+	if !named {
+		rest = fields
 	}
-	if !s.h.rules().Enforced() {
-		return 0, fields, true
+	return id, rest, ok
+}
+
+// cutUser returns the user that a forwarded operation names in its first field, and the other fields.
+func cutUser(fields mux.Fields) (onBehalfOf []byte, rest mux.Fields) {
+	onBehalfOf, found := bytes.CutPrefix(fields, userField)
+	if !found {
+		return nil, fields
 	}
-	if s.from.isPeer() {
-		onBehalfOf, found := bytes.CutPrefix(fields, userField)
-		if end := bytes.IndexByte(onBehalfOf, '\n'); end >= 0 {
-			onBehalfOf, rest = onBehalfOf[:end], onBehalfOf[end:]
-		}
-		id, err := strconv.ParseUint(string(onBehalfOf), 10, 64)
-		return id, rest, found && err == nil && id != 0
+	if end := bytes.IndexByte(onBehalfOf, '\n'); end >= 0 {
+		return onBehalfOf[:end], onBehalfOf[end:]
 	}
-	from, err := s.from.sender()
-	if err != nil || from.user == nil {
-		return 0, fields, false
-	}
-	return from.user.ID(), fields, true
+	return onBehalfOf, nil
 }
 
 var userField = []byte("\n" + api.HeaderUser + ": ")
 
 // AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
 func (s operations) AfterRevoked(end func(why error)) (stop func()) {
-	return s.from.guard(meeting(access.NeedsStream), func(why error) { end(readFailure(why)) })
+	return s.from.AfterRevoked(nil, func(why error) { end(readFailure(why)) })
 }
 
 // MayRead implements [opstream.Users].
-func (s operations) MayRead(id uint64, key string) bool {
-	rules := s.h.rules()
-	if !rules.Enforced() {
-		return true
-	}
-	if last := s.from.last.Load(); last != nil && last.rules == rules && last.user != nil && last.user.ID() == id {
-		return last.user.MayRead([]byte(key)) // the common case: the stream's own user
-	}
-	u, known := rules.UserByID(id)
-	return known && u.MayRead([]byte(key))
+func (s operations) MayRead(id uint64, key string) bool { return s.from.BatchMayRead(id, key) }
+
+// batchNode is the node as package opstream sees it: its batches are proposed through the service.
+type batchNode struct {
+	Node
+	service *service.Service
+}
+
+func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
+	return n.service.ProposeAll(ctx, commands)
 }
 
 // Serve implements [opstream.API].
@@ -133,8 +131,7 @@ func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Re
 		return s.Fail(err, nil), 0
 	}
 	w := newRecorder()
-	w.from = s.from
-	s.h.ServeHTTP(w, r)
+	s.h.respond(s.h.newResponse(w, r, s.from), r, s.h.serve)
 	if o.Method == http.MethodHead {
 		w.body = nil
 	}
@@ -174,9 +171,8 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	case errors.Is(err, mux.ErrMalformed):
 		err = badRequest(codeMalformedFrame, "%v; later operations were not started", err)
 	}
-	a := newResponse(w)
+	a := s.h.newResponse(w, s.stream, s.from)
 	defer a.release()
-	a.sender = s.from.last.Load()
 	s.h.fail(a, s.stream, err)
 	if a.status >= http.StatusInternalServerError {
 		s.h.streamFailures.Add(1)
@@ -214,7 +210,6 @@ type recorder struct {
 	status int
 	body   []byte
 	held   int64 // bytes reserved from the handler's memory until the result is sent
-	from   *streamAuth
 }
 
 func newRecorder() *recorder { return &recorder{header: http.Header{}} }

@@ -22,28 +22,15 @@ func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 		return err
 	}
 	var hidden []string
-	if h.checkAccess(w, r, meeting(access.NeedsMetrics)) != nil {
+	if w.caller.Meets(access.NeedsMetrics) != nil {
 		hidden = append(hidden, api.HiddenMetrics)
 	}
-	// After a restart, the timeline's files name users before the rules say that access is enforced.
-	if h.checkAccess(w, r, h.maySeeUsers) != nil || !h.optional.freshness.CaughtUp() && !h.isPeer(r) {
+	if !w.caller.MaySeeUsers() {
 		hidden = append(hidden, api.HiddenAccess)
 	}
 	t := h.opts.Timeline(r.Context(), q, hidden)
 	t.NodeID, t.At = h.node.ID(), now
 	return h.sendJSON(w, http.StatusOK, typeJSON, t)
-}
-
-// maySeeUsers allows what GET /users allows, and other nodes, which filter for their own clients.
-// The rest of the timeline is for outages, and so is served by outdated rules too.
-func (h *Handler) maySeeUsers(s *sender) error {
-	switch fresh := h.optional.freshness; {
-	case s.node:
-		return nil
-	case !fresh.CaughtUp() || fresh.CheckAccessCurrent() != nil:
-		return forbidden("this node's rules may be outdated")
-	}
-	return s.meets(access.NeedsRoot)
 }
 
 // parseTimeline returns a query whose period, points and limit are set.

@@ -10,13 +10,13 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -27,6 +27,7 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // joinTTL is the default lifetime of a join token, in seconds.
@@ -68,11 +69,11 @@ func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info re
 	h.setStateHeaders(w, info)
 	rules := h.rules()
 	if allUsers {
-		if err := h.require(w, r, access.NeedsRoot); err != nil {
+		if err := w.caller.Allow(r.Context(), access.NeedsRoot.Check); err != nil {
 			return err
 		}
 	}
-	u, err := h.userOf(w, r)
+	u, err := w.caller.User(r.Context())
 	if err != nil {
 		return err
 	}
@@ -104,8 +105,14 @@ func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte)
 	return h.makeToken(w, newToken{
 		ttl: req.TTL,
 		token: func() (*commandpb.Token, error) {
-			owner, err := h.ownerOf(w, r, req.User, kind)
-			return &commandpb.Token{User: owner, Kind: kind, Name: req.Name}, err
+			owner, err := w.caller.TokenOwner(r.Context(), req.User, kind)
+			if err != nil {
+				return nil, err
+			}
+			if owner == access.Anonymous && kind != commandpb.Token_KIND_JOIN {
+				return nil, badRequest(codeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
+			}
+			return &commandpb.Token{User: owner.ID(), Kind: kind, Name: req.Name}, nil
 		},
 	}), nil
 }
@@ -115,29 +122,6 @@ func checkTokenTTL(ttl uint64) error {
 		return badRequest(codeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, maxLeaseTTL)
 	}
 	return nil
-}
-
-// ownerOf returns the id of the user who will own a new token. The default is the sender.
-func (h *Handler) ownerOf(w *response, r *http.Request, name string, kind commandpb.Token_Kind) (id uint64, err error) {
-	u, err := h.userOf(w, r)
-	switch {
-	case err != nil:
-		return 0, err
-	case name == "" && u == access.Anonymous && kind != commandpb.Token_KIND_JOIN:
-		return 0, badRequest(codeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
-	case name == "" || name == u.Name():
-		return u.ID(), nil
-	case !u.IsRoot():
-		return 0, &access.DeniedError{User: u.Name(), Other: "create tokens for other users: that requires the role root"}
-	}
-	owner, found := h.rules().User(name)
-	if !found {
-		return 0, access.ErrNoUser
-	}
-	if kind == commandpb.Token_KIND_JOIN { // it is valid only while its owner has this right
-		return owner.ID(), owner.CheckRight(commandpb.Right_RIGHT_MEMBERS)
-	}
-	return owner.ID(), nil
 }
 
 // newToken is a request for a token that expires after ttl seconds, or never if ttl is 0.
@@ -219,16 +203,14 @@ const loginTTL = 30 * 24 * 3600
 const maxLogin = 32 << 10
 
 // getLogin returns the identity of the client.
-func (h *Handler) getLogin(w *response, r *http.Request, _ string) error {
+func (h *Handler) getLogin(w *response, _ *http.Request, _ string) error {
 	self := api.Self{Enforced: h.rules().Enforced()}
-	if self.Enforced {
-		s, err := h.senderOf(w, r)
-		if err != nil {
-			return err
-		}
-		if s.user != nil { // otherwise it is a node
-			self.Name, self.Roles, self.Rights = s.user.Name(), s.user.Roles(), s.user.Rights()
-		}
+	err := w.caller.Check(func(u *access.User) error {
+		self.Name, self.Roles, self.Rights = u.Name(), u.Roles(), u.Rights()
+		return nil
+	})
+	if err != nil && !errors.Is(err, service.ErrUnauthenticated) { // a node has no user
+		return err
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, self)
 }
@@ -255,13 +237,13 @@ func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	}
 	switch byPassword := req.Name != "" || req.Password != ""; {
 	case req.Token != "" && !byPassword:
-		return h.keepToken(w, r, req)
+		return h.storeToken(w, r, req)
 	case req.Token != "", req.Name == "", req.Password == "":
 		return badRequest(codeMissingField, `a login requires either a name and a password, or only a token: send a JSON object such as {"name":"anna","password":"..."}`)
 	}
-	u, err := h.logIn(w, r, req)
+	u, err := w.caller.UsePassword(r.Context(), req.Name, req.Password)
 	if err != nil {
-		return err
+		return readFailure(err)
 	}
 	return h.commit(w, r, body, h.makeToken(w, newToken{
 		as: u, ttl: req.TTL,
@@ -272,62 +254,25 @@ func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	}))
 }
 
-// keepToken stores a user's existing token in the browser's cookie. It creates no new token, which
+// storeToken stores a user's existing token in the browser's cookie. It creates no new token, which
 // could outlive that one.
-func (h *Handler) keepToken(w *response, r *http.Request, req api.Login) error {
-	s := &sender{}
-	err := h.retryIfOutdated(r.Context(), func() error {
-		s.rules = h.rules()
-		return h.checkToken(s, req.Token)
-	})
+func (h *Handler) storeToken(w *response, r *http.Request, req api.Login) error {
+	t, err := w.caller.UseToken(r.Context(), req.Token)
 	if err != nil {
 		return err
 	}
-	w.sender = s
 	h.setLoginCookie(w, r, req.Token, req.TTL)
-	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(s.rules, s.token))
-}
-
-// logIn checks the password on the node that the client is connected to, so that guesses are rate
-// limited by the client's address. That node then names the user in the forwarded request.
-func (h *Handler) logIn(w *response, r *http.Request, req api.Login) (*access.User, error) {
-	if e := h.authInfoOf(r); e.peer && e.onBehalfOf != "" {
-		s, err := h.identify(r.Context(), e)
-		if err != nil {
-			return nil, err
-		}
-		return s.requireUser()
-	}
-	u, err := h.authenticatePassword(r.Context(), req.Name, req.Password, r.RemoteAddr)
-	if err != nil {
-		return nil, readFailure(err)
-	}
-	w.sender = &sender{rules: h.rules(), user: u}
-	return u, nil
-}
-
-// authenticatePassword is checkPassword for a node whose rules may be outdated.
-func (h *Handler) authenticatePassword(ctx context.Context, name, password, from string) (u *access.User, err error) {
-	waitCtx, cancel := context.WithTimeout(ctx, h.opts.RequestTimeout)
-	defer cancel()
-	if err := h.awaitRules(waitCtx); err != nil {
-		return nil, err
-	}
-	err = h.retryIfOutdated(ctx, func() error {
-		u, err = h.checkPassword(ctx, name, password, from)
-		return err
-	})
-	return u, err
+	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(h.rules(), t))
 }
 
 // deleteLogin revokes the login token that the request presents.
 func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
-	s, err := h.senderOf(w, r)
+	t, err := w.caller.Token()
 	if err != nil {
 		return err
 	}
-	switch isLogin := s.token.GetKind() == commandpb.Token_KIND_LOGIN; {
-	case !isLogin && h.authInfoOf(r).cookie != "": // keepToken set this cookie, and its token is also used elsewhere
+	switch isLogin := t.GetKind() == commandpb.Token_KIND_LOGIN; {
+	case !isLogin && w.proof.Credentials().Token != "": // storeToken set this cookie, and its token is also used elsewhere
 		clearLoginCookie(w, r)
 		return h.sendWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
@@ -335,8 +280,8 @@ func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
 	}
 	clearLoginCookie(w, r)
 	revoke := r.Clone(r.Context()) // the leader does not know which token the client presented
-	revoke.URL = &url.URL{Path: "/tokens/" + strconv.FormatUint(s.token.GetId(), 10)}
-	return h.commit(w, revoke, nil, h.revokeToken(s.token.GetId()))
+	revoke.URL = &url.URL{Path: "/tokens/" + strconv.FormatUint(t.GetId(), 10)}
+	return h.commit(w, revoke, nil, h.revokeToken(t.GetId()))
 }
 
 // Browsers send a cookie to every port of its host (RFC 6265, section 8.5), so the login cookie
@@ -432,83 +377,16 @@ func loginCipher(key []byte) cipher.AEAD {
 // pathTokenUse is where followers report token use to the leader.
 const pathTokenUse = "/token-use"
 
-const (
-	// Uses are recorded in batches.
-	useDelay      = time.Second
-	useRetry      = 10 * time.Second
-	useBatchSize  = 100
-	useLogTimeout = 5 * time.Second
-)
-
-// tokenUses records token use in the log in the background, so that no request waits for it.
-type tokenUses struct {
-	background *background
-	record     func(ctx context.Context, uses map[uint64]int64) error
-
-	mu      sync.Mutex
-	waiting map[uint64]int64 // Unix milliseconds by token id; nil if nothing is queued
-}
-
-// add queues a use of a token.
-func (u *tokenUses) add(token uint64, at time.Time) {
-	u.enqueue(map[uint64]int64{token: at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
-}
-
-func (u *tokenUses) enqueue(uses map[uint64]int64, d time.Duration) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.waiting == nil {
-		u.waiting = map[uint64]int64{}
-		u.background.after(d, u.send)
-	}
-	for token, at := range uses {
-		u.waiting[token] = max(at, u.waiting[token])
-	}
-}
-
-func (u *tokenUses) send(ctx context.Context) {
-	u.mu.Lock()
-	uses := u.waiting
-	u.waiting = nil
-	u.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, useLogTimeout)
-	defer cancel()
-	if u.record(ctx, uses) != nil {
-		u.enqueue(uses, useRetry)
-	}
-}
-
-// recordUses asks the leader to record when tokens were used.
-func (h *Handler) recordUses(ctx context.Context, uses map[uint64]int64) error {
-	leader, known := h.node.Leader()
-	if !known {
-		return node.ErrNoLeader
-	}
-	if leader.ID == h.node.ID() {
-		return h.proposeUses(ctx, uses)
-	}
+func (l link) RecordUses(ctx context.Context, leader node.Peer, uses map[uint64]int64) error {
 	body, err := json.Marshal(uses)
 	if err != nil {
 		return err
 	}
-	result, err := h.leader.Do(ctx, leader, &mux.Operation{Method: http.MethodPost, Target: pathTokenUse, Body: body})
+	result, err := l.Do(ctx, leader, &mux.Operation{Method: http.MethodPost, Target: pathTokenUse, Body: body})
 	if err == nil && result.Status != http.StatusNoContent {
 		err = fmt.Errorf("the leader answered %d", result.Status)
 	}
 	return err
-}
-
-func (h *Handler) proposeUses(ctx context.Context, uses map[uint64]int64) error {
-	commands := make([]*commandpb.Command, 0, len(uses))
-	for token, at := range uses {
-		commands = append(commands, command.UseToken(token, at))
-	}
-	for batch := range slices.Chunk(commands, useBatchSize) {
-		if _, err := h.node.ProposeAll(ctx, batch); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {
@@ -520,9 +398,9 @@ func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {
 	if err := json.Unmarshal(body, &uses); err != nil {
 		return badRequest(codeInvalidType, "the body must be an object that maps token ids to times")
 	}
-	ctx, cancel := w.withTimeout(r, useLogTimeout)
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
-	if err := h.proposeUses(ctx, uses); err != nil {
+	if err := h.service.RecordUses(ctx, uses); err != nil {
 		return err
 	}
 	h.send(w, http.StatusNoContent, nil, nil)

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 func wireUser(u *access.User) api.User {
@@ -31,17 +30,10 @@ func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-// getUser returns a user. Users may read themselves, and root may read all.
 func (h *Handler) getUser(w *response, r *http.Request, name string, info readInfo) error {
 	h.setStateHeaders(w, info)
 	rules := h.rules()
-	err := h.authorize(w, r, func(s *sender) error {
-		if s.user != nil && s.user.Name() == name {
-			return nil
-		}
-		return s.meets(access.NeedsRoot)
-	})
-	if err != nil {
+	if err := w.caller.Allow(r.Context(), service.ToReadUser(name)); err != nil {
 		return err
 	}
 	return h.sendUser(w, rules, name)
@@ -107,8 +99,6 @@ func (h *Handler) deleteUser(_ *response, _ *http.Request, name string, _ []byte
 	return proposal{build: fixedCommand(command.DeleteUser(name)), reply: h.sendWritten}, nil
 }
 
-// putPassword lets users change their own password if they know the current one, so that a leaked
-// token is not enough to lock its user out.
 func (h *Handler) putPassword(w *response, r *http.Request, name string, body []byte) (proposal, error) {
 	var req api.Password
 	if err := decodeObject(body, &req, `{"password":"...","current":"..."}`); err != nil {
@@ -117,17 +107,18 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string, body []
 	if err := checkHash(req.Password, req.PasswordHash); err != nil {
 		return proposal{}, err
 	}
+	var as *access.User
 	var err error
 	if req.PasswordHash != "" { // a hash determines the cost of each login
-		err = h.require(w, r, access.NeedsRoot)
+		err = w.caller.Allow(r.Context(), access.NeedsRoot.Check)
 	} else {
-		err = h.checkCurrent(w, r, name, req.Current)
+		as, err = w.caller.MaySetPassword(r.Context(), name, req.Current)
 	}
 	if err != nil {
 		return proposal{}, err
 	}
 	return proposal{
-		as: h.asNode(w, r),
+		as: as,
 		build: func(ctx context.Context) (*commandpb.Command, error) {
 			if req.PasswordHash != "" {
 				return command.SetPassword(name, req.PasswordHash), nil
@@ -140,39 +131,6 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string, body []
 		},
 		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), name) },
 	}, nil
-}
-
-// asNode returns [access.Anonymous] if a node is acting for itself, and otherwise nil. The holder
-// of a node's key can do everything, including resetting a lost root password.
-func (h *Handler) asNode(w *response, r *http.Request) *access.User {
-	if !h.rules().Enforced() {
-		return nil
-	}
-	if s, err := h.senderOf(w, r); err != nil || !s.node {
-		return nil
-	}
-	return access.Anonymous
-}
-
-// checkCurrent checks the current password on the node that the client is connected to, so that
-// guesses are rate limited by the client's address.
-func (h *Handler) checkCurrent(w *response, r *http.Request, name, current string) error {
-	return h.authorize(w, r, func(s *sender) error {
-		if s.node {
-			return nil
-		}
-		u, err := s.requireUser()
-		if err != nil || s.peer || u.IsRoot() {
-			return err
-		}
-		if u.Name() != name {
-			return s.meets(access.NeedsRoot)
-		}
-		if _, err = h.checkPassword(r.Context(), name, current, r.RemoteAddr); errors.Is(err, credentials.ErrWrong) {
-			return forbidden(`the field "current" does not match your current password; nothing was changed`)
-		}
-		return err
-	})
 }
 
 func (h *Handler) putUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
@@ -234,17 +192,10 @@ func (h *Handler) getRoles(w *response, _ *http.Request, _ string, info readInfo
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-// getRole returns a role. Users may read their own roles, and root may read all.
 func (h *Handler) getRole(w *response, r *http.Request, name string, info readInfo) error {
 	h.setStateHeaders(w, info)
 	rules := h.rules()
-	err := h.authorize(w, r, func(s *sender) error {
-		if s.user != nil && slices.Contains(s.user.Roles(), name) {
-			return nil
-		}
-		return s.meets(access.NeedsRoot)
-	})
-	if err != nil {
+	if err := w.caller.Allow(r.Context(), service.ToReadRole(name)); err != nil {
 		return err
 	}
 	return h.sendRole(w, rules, name)
@@ -344,9 +295,11 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {
 			if *req.Enforced {
-				if err := h.checkEnforceable(h.isSecured()); err != nil {
+				done, err := h.service.MayEnforce(false)
+				if err != nil {
 					return nil, err
 				}
+				done()
 			}
 			return command.Enforce(*req.Enforced), nil
 		},
@@ -354,63 +307,4 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
 		},
 	}, nil
-}
-
-// isSecured reports whether nodes authenticate each other and passwords are encrypted in transit.
-func (h *Handler) isSecured() bool {
-	return h.opts.PeerNode != nil && (h.opts.Encryption == nil || h.opts.Encryption.Required())
-}
-
-// MayEnforce checks whether access control can be enabled through another API whose clients send
-// passwords in plain text anyway. It also allows a single node without certificates, since no other
-// node forwards requests to it. In that case no node can join until done is called.
-func (h *Handler) MayEnforce() (done func(), err error) {
-	if h.isSecured() {
-		return func() {}, h.checkEnforceable(true)
-	}
-	if !h.joining.TryLock() {
-		return nil, fmt.Errorf("%w: a node is joining", node.ErrBusy)
-	}
-	members := h.node.Cluster().Members
-	if err := h.checkEnforceable(len(members) == 1 && members[0].ID == h.node.ID()); err != nil {
-		h.joining.Unlock()
-		return nil, err
-	}
-	return h.joining.Unlock, nil
-}
-
-// checkEnforceable refuses to enable access control if that would lock out nodes or users.
-func (h *Handler) checkEnforceable(secured bool) error {
-	if h.opts.Credentials == nil || !secured {
-		return &failure{
-			status: http.StatusConflict, code: codeNotSecured,
-			detail: "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed",
-		}
-	}
-	rules := h.rules()
-	tokens := rules.Tokens()
-	canLogIn := func(u *access.User) bool {
-		return u.IsRoot() && (u.Password() != "" || h.opts.CertificateUser != nil || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
-			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN
-		}))
-	}
-	if slices.ContainsFunc(rules.Users(), canLogIn) {
-		return nil
-	}
-	return &failure{
-		status: http.StatusConflict, code: codeNoRoot,
-		detail: "no user would be able to manage users: first add one with the role root and a password (POST /users); nothing was changed",
-	}
-}
-
-// checkJoinable refuses a second node if the first enforces access without certificates, and so
-// could not trust the user of a forwarded request.
-func (h *Handler) checkJoinable() error {
-	if h.isSecured() || !h.rules().Enforced() {
-		return nil
-	}
-	return &failure{
-		status: http.StatusConflict, code: codeNotSecured,
-		detail: "authentication is enabled, but nodes have no certificates to authenticate forwarded requests: disable it (etcdctl auth disable), create certificates with keyval secure, then join; nothing was changed",
-	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -61,7 +62,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 		}
 		q.since = nil
 	}
-	if err := h.mayReadAll(w, r, q.keys.From, q.keys.To); err != nil {
+	if err := w.caller.Allow(r.Context(), service.ToRead(q.keys)); err != nil {
 		return err
 	}
 	watched, err := h.watches.Join(q.keys, q.since)
@@ -76,11 +77,6 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 		return h.poll(w, r, watched, q)
 	}
 	return h.streamWatch(w, r, watched, q.keys, lost)
-}
-
-// mayWatch is the condition under which a watch of keys stays open.
-func mayWatch(keys fsm.Range) func(*sender) error {
-	return func(s *sender) error { return s.checkReadAll(keys.From, keys.To) }
 }
 
 func parseWatch(r *http.Request) (q watchRequest, err error) {
@@ -208,7 +204,7 @@ func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q wat
 	defer cancel()
 	ctx, revoke := context.WithCancelCause(ctx)
 	defer revoke(nil)
-	defer h.admittedAuth(w, r).guard(mayWatch(q.keys), revoke)()
+	defer w.streamCaller().AfterRevoked(service.ToRead(q.keys), revoke)()
 	err := watched.Follow(ctx, p, q.wait)
 	if lost := lostAccess(ctx); lost != nil {
 		return h.watchFailure(lost)
@@ -216,7 +212,7 @@ func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q wat
 	if err != nil && !errors.Is(err, watch.ErrClosed) { // after ErrClosed the client resumes at another node
 		return h.watchFailure(err)
 	}
-	if err := h.mayReadAll(w, r, q.keys.From, q.keys.To); err != nil { // permissions may have changed
+	if err := w.caller.Allow(r.Context(), service.ToRead(q.keys)); err != nil { // permissions may have changed
 		return err
 	}
 	w.Header()[headerRevision] = []string{formatPosition(fsm.Position{Revision: p.response.Revision})}
@@ -269,7 +265,7 @@ type watchStream struct {
 	resets bool         // the client is an EventSource
 	to     sink
 	keys   fsm.Range
-	from   *streamAuth
+	from   *service.Caller
 	place  ratelimit.Place
 
 	sending sync.Mutex // held for whole events
@@ -292,7 +288,7 @@ func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch
 	header[contentType] = typeEvents
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
 	h.setCommon(header)
-	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.admittedAuth(w, r)}
+	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: w.streamCaller()}
 	if r.Method != http.MethodHead {
 		if conn := hijackConn(w, r); conn != nil {
 			s.to = conn
@@ -354,7 +350,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 
 // run sends events until the watch ends, and then the reason.
 func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
-	defer s.from.guard(mayWatch(s.keys), cancel)()
+	defer s.from.AfterRevoked(service.ToRead(s.keys), cancel)()
 	err := s.begin()
 	for err == nil {
 		err = s.watch.Follow(ctx, s, progressEvery)
@@ -367,7 +363,7 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	}
 	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.info.from)
+		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.Addr())
 	case lost != nil:
 		s.fail(lost)
 	case ctx.Err() == nil: // otherwise the client has disconnected
@@ -425,17 +421,8 @@ func (s *watchStream) Quiet(revision uint64) (bool, error) {
 }
 
 // checkAccess is called after each read of the changes, so that no change that followed a
-// revocation is sent. The watch's guard alone would end it slightly too late.
-func (s *watchStream) checkAccess() error {
-	if !s.h.rules().Enforced() {
-		return nil
-	}
-	from, err := s.from.sender()
-	if err != nil {
-		return err
-	}
-	return from.checkReadAll(s.keys.From, s.keys.To)
-}
+// revocation is sent. AfterRevoked alone would end the watch slightly too late.
+func (s *watchStream) checkAccess() error { return s.from.Check(service.ToRead(s.keys)) }
 
 // progress sends the stream's position.
 func (s *watchStream) progress(at fsm.Position) error {

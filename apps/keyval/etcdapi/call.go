@@ -85,7 +85,7 @@ func (s *Server) needsLeader(ctx context.Context) error {
 // electionPause is the interval between checks for a leader.
 const electionPause = 10 * time.Millisecond
 
-// serve passes a request through the pipeline of package httpapi, [Caller.Serve]. Like etcd,
+// serve passes a request through the service, with [Caller.Serve]. Like etcd,
 // it waits while there is no leader. It never retries a request that may have had an effect.
 func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
@@ -316,7 +316,7 @@ func requiresLeader(ctx context.Context) bool {
 // client then moves to another node.
 func (s *Server) supervise(ctx context.Context, method string) (lasts context.Context, end func(), errorOf func(error) error) {
 	lasts, cancel := context.WithCancelCause(ctx)
-	stop, unguard := func() bool { return false }, func() {}
+	stop, stopChecks := func() bool { return false }, func() {}
 	if longLived[method] {
 		stop = context.AfterFunc(s.ending, func() { cancel(rpctypes.ErrGRPCStopped) })
 		if requiresLeader(ctx) {
@@ -324,11 +324,11 @@ func (s *Server) supervise(ctx context.Context, method string) (lasts context.Co
 		}
 	}
 	if needs := access.RequirementOf(method); needs != access.NeedsNothing {
-		unguard = callerIn(ctx).Guard(needs.Check, func(why error) { cancel(lostAccess(why)) })
+		stopChecks = callerIn(ctx).AfterRevoked(needs.Check, func(why error) { cancel(lostAccess(why)) })
 	}
 	end = func() {
 		stop()
-		unguard()
+		stopChecks()
 		cancel(nil)
 	}
 	return lasts, end, func(err error) error {
@@ -340,21 +340,21 @@ func (s *Server) supervise(ctx context.Context, method string) (lasts context.Co
 }
 
 // whileAllowed returns a context that ends when the caller's permissions no longer pass a
-// check; its cause says why. The call's own guard handles every other loss of access.
+// check; its cause says why. supervise handles every other loss of access.
 func whileAllowed(ctx context.Context, may func(*access.User) error) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	unguard := callerIn(ctx).Guard(may, func(why error) {
+	stopChecks := callerIn(ctx).AfterRevoked(may, func(why error) {
 		if errors.As(why, new(*access.DeniedError)) {
 			cancel(why)
 		}
 	})
 	return ctx, func() {
-		unguard()
+		stopChecks()
 		cancel(nil)
 	}
 }
 
-// lostAccess returns the error for a call that a guard has ended. A stale node does not say
+// lostAccess returns the error for a call whose client has lost access. A stale node does not say
 // "no leader", because etcd's Go client abandons its watches on that error but resumes them on
 // any other Unavailable.
 func lostAccess(why error) error {

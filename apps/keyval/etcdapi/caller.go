@@ -11,15 +11,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // Caller identifies the client that makes a call.
-type Caller = httpapi.Caller
+type Caller = service.Caller
 
 type callerKey struct{}
 
@@ -64,13 +62,10 @@ func asHTTPRequest(ctx context.Context) *http.Request {
 
 // propose proposes a command on behalf of the caller.
 func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
-	u, err := callerIn(ctx).User(ctx)
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	r, err := s.node.Propose(ctx, command.As(c, u.ID()))
+	from, p := callerIn(ctx), service.Proposal{Command: c}
+	r, err := from.Propose(ctx, s.node, p)
 	if err == nil && errors.Is(r.Err, fsm.ErrTooLarge) && s.allowLarger(ctx, c) {
-		r, err = s.node.Propose(ctx, c)
+		r, err = from.Propose(ctx, s.node, p)
 	}
 	if err == nil {
 		err = r.Err
@@ -82,15 +77,5 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 // mayRead returns an error unless the caller may read all keys in a range. After a read
 // barrier, the rules that it uses are as new as the data.
 func mayRead(ctx context.Context, keys fsm.Range) error {
-	return callerIn(ctx).Allow(ctx, toRead(keys))
-}
-
-// toRead returns a check that a user may read all keys in a range.
-func toRead(keys fsm.Range) func(*access.User) error {
-	return func(u *access.User) error {
-		if keys == fsm.Single(keys.From) {
-			return u.CheckRead([]byte(keys.From))
-		}
-		return u.CheckReadAll([]byte(keys.From), []byte(keys.To))
-	}
+	return callerIn(ctx).Allow(ctx, service.ToRead(keys))
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -140,7 +141,7 @@ func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderReques
 // proclamations.
 func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3electionpb.Election_ObserveServer) error {
 	queue := queueOf(r.Name)
-	ctx, end := whileAllowed(stream.Context(), toRead(fsm.Prefix(string(queue))))
+	ctx, end := whileAllowed(stream.Context(), service.ToRead(fsm.Prefix(string(queue))))
 	defer end()
 	for {
 		answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
@@ -165,7 +166,7 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 // the queue is empty, it waits for the first key.
 func (e electionServer) follow(ctx context.Context, stream v3electionpb.Election_ObserveServer, keys fsm.Range, revision int64) error {
 	return e.s.follow(ctx, keys, revision, func(changes []fsm.Event) (more bool, err error) {
-		if err := callerIn(ctx).Check(toRead(keys)); err != nil {
+		if err := callerIn(ctx).Check(service.ToRead(keys)); err != nil {
 			return false, err
 		}
 		for _, c := range changes {
@@ -285,7 +286,7 @@ func (c *contender) mayWait(u *access.User) error {
 	if err := u.CheckWrite(c.key); err != nil {
 		return err
 	}
-	return toRead(fsm.Prefix(string(c.queue)))(u)
+	return service.ToRead(fsm.Prefix(string(c.queue)))(u)
 }
 
 // leave removes a client that has stopped waiting. If the client has rejoined with the same

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -40,8 +41,8 @@ var etcdErrors = []struct{ is, as error }{
 	{node.ErrTooStale, rpctypes.ErrGRPCNoLeader},
 	{node.ErrClosed, rpctypes.ErrGRPCStopped},
 	{watch.ErrClosed, rpctypes.ErrGRPCStopped},
-	{httpapi.ErrStranger, rpctypes.ErrGRPCUserEmpty},
-	{httpapi.ErrCertificate, rpctypes.ErrGRPCPermissionDenied},
+	{service.ErrUnauthenticated, rpctypes.ErrGRPCUserEmpty},
+	{service.ErrCertificate, rpctypes.ErrGRPCPermissionDenied},
 	{credentials.ErrWrong, rpctypes.ErrGRPCInvalidAuthToken},
 	{credentials.ErrEnded, rpctypes.ErrGRPCInvalidAuthToken},
 	{credentials.ErrJoinOnly, rpctypes.ErrGRPCInvalidAuthToken},
@@ -78,7 +79,7 @@ func asStatus(err error) error {
 	var denied *access.DeniedError
 	var exceeded *ratelimit.ExceededError
 	var refused *node.Refusal
-	var other interface{ HTTPStatus() int }
+	var shared *service.Error
 	switch {
 	case errors.As(err, &compacted):
 		return rpctypes.ErrGRPCCompacted
@@ -94,8 +95,8 @@ func asStatus(err error) error {
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, access.ErrTooMany), errors.Is(err, command.ErrTooNew):
 		return status.Error(codes.FailedPrecondition, err.Error())
-	case errors.As(err, &other):
-		return status.Error(codeOf(other.HTTPStatus()), err.Error())
+	case errors.As(err, &shared):
+		return status.Error(serviceCode(shared.Reason), shared.Detail)
 	case errors.As(err, &answered):
 		return answeredStatus(answered)
 	}
@@ -115,21 +116,19 @@ func refusedStatus(r *node.Refusal) error {
 	return status.Error(codes.FailedPrecondition, r.Detail)
 }
 
-// codeOf returns the gRPC code for the HTTP status of an error that both APIs share.
-func codeOf(httpStatus int) codes.Code {
-	switch httpStatus {
-	case http.StatusBadRequest:
-		return codes.InvalidArgument
-	case http.StatusUnauthorized:
+// serviceCode returns the gRPC code for a refusal of the service.
+func serviceCode(r service.Reason) codes.Code {
+	switch r {
+	case service.BadCredentials:
 		return codes.Unauthenticated
-	case http.StatusForbidden:
+	case service.Forbidden:
 		return codes.PermissionDenied
-	case http.StatusConflict:
+	case service.NotSecured, service.NoRoot:
 		return codes.FailedPrecondition
-	case http.StatusServiceUnavailable:
+	case service.Busy:
 		return codes.Unavailable
 	}
-	return codes.Unknown
+	return codes.InvalidArgument
 }
 
 // answeredStatus converts an error that the leader returned before the call reached its etcd

@@ -37,7 +37,7 @@ type jsonCall struct {
 }
 
 // jsonCalls returns all methods by the paths in their HTTP annotations.
-func jsonCalls(all []service) map[string]*jsonCall {
+func jsonCalls(all []grpcService) map[string]*jsonCall {
 	calls := map[string]*jsonCall{}
 	for _, d := range all {
 		for _, m := range d.Methods {
@@ -166,10 +166,18 @@ func encodeJSON(m proto.Message) ([]byte, error) {
 	return short.Bytes(), err
 }
 
+// bodyError converts an error of [httpapi.Handler.ReadBody].
 func bodyError(err error) error {
 	var refused interface{ HTTPStatus() int }
-	if errors.As(err, &refused) && refused.HTTPStatus() == http.StatusRequestEntityTooLarge {
-		return rpctypes.ErrGRPCRequestTooLarge
+	if errors.As(err, &refused) {
+		switch refused.HTTPStatus() {
+		case http.StatusRequestEntityTooLarge:
+			return rpctypes.ErrGRPCRequestTooLarge
+		case http.StatusBadRequest:
+			return status.Error(codes.InvalidArgument, err.Error())
+		case http.StatusServiceUnavailable:
+			return status.Error(codes.Unavailable, err.Error())
+		}
 	}
 	return asStatus(err)
 }

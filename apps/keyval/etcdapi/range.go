@@ -18,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // rangeOf returns the range that a request selects: one key if end is empty, and all keys from
@@ -303,7 +304,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	var header *pb.ResponseHeader
 	left := uint64(0) // keys not sent yet, once the first part has counted them
 	for sent, limit := int64(0), int64(firstPart); ; {
-		if err := cmp.Or(ctx.Err(), callerIn(ctx).Check(toRead(keys))); err != nil { // access may have ended
+		if err := cmp.Or(ctx.Err(), callerIn(ctx).Check(service.ToRead(keys))); err != nil { // access may have ended
 			return err
 		}
 		if part.Limit = limit; r.Limit > 0 {

@@ -198,14 +198,14 @@ func (s *Server) newGRPCServers() {
 	)
 }
 
-// service is a gRPC service and its implementation.
-type service struct {
+// grpcService is a gRPC service and its implementation.
+type grpcService struct {
 	*grpc.ServiceDesc
 	impl any
 }
 
-func (s *Server) services() []service {
-	return []service{
+func (s *Server) services() []grpcService {
+	return []grpcService{
 		{&pb.KV_ServiceDesc, s},
 		{&pb.Watch_ServiceDesc, s},
 		{&pb.Lease_ServiceDesc, s},

@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // passwordHash returns the hash to store for a password, or for a hash made by etcd. If both
@@ -78,13 +79,7 @@ func (s *Server) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.Aut
 	if err != nil {
 		return nil, err
 	}
-	err = callerIn(ctx).Allow(ctx, func(u *access.User) error {
-		if u.Name() == r.Name {
-			return nil
-		}
-		return u.CheckRoot()
-	})
-	if err != nil {
+	if err := callerIn(ctx).Allow(ctx, service.ToReadUser(r.Name)); err != nil {
 		return nil, err
 	}
 	u, found := rules.User(r.Name)
@@ -187,13 +182,7 @@ func (s *Server) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.Aut
 	if err != nil {
 		return nil, err
 	}
-	err = callerIn(ctx).Allow(ctx, func(u *access.User) error {
-		if slices.Contains(u.Roles(), r.Role) {
-			return nil
-		}
-		return u.CheckRoot()
-	})
-	if err != nil {
+	if err := callerIn(ctx).Allow(ctx, service.ToReadRole(r.Role)); err != nil {
 		return nil, err
 	}
 	role, found := rules.Role(r.Role)

@@ -64,7 +64,7 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{}, userChanged: make(chan struct{}, 1),
 	}
 	defer ws.leave()
-	defer callerIn(ws.ctx).Guard(ws.noteUser, func(error) {})() // the guard of the call ends the stream
+	defer callerIn(ws.ctx).AfterRevoked(ws.noteUser, func(error) {})() // supervise ends the stream
 	requests, failed := make(chan *pb.WatchRequest), make(chan error, 1)
 	go func() { // until the stream ends, which it does when this method returns
 		failed <- receive(to, requests)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -177,7 +178,7 @@ func (ws *watchStream) authorize(w *watcher) (why, err error) {
 	if !ws.s.node.Access().Enforced() {
 		return nil, nil
 	}
-	if err = callerIn(ws.ctx).Check(toRead(w.keys)); err != nil && errors.As(err, new(*access.DeniedError)) {
+	if err = callerIn(ws.ctx).Check(service.ToRead(w.keys)); err != nil && errors.As(err, new(*access.DeniedError)) {
 		return err, nil
 	}
 	return nil, err

@@ -295,7 +295,7 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 			for path, res := range g.handler.routes.named() {
 				for _, verb := range []string{"GET", "PUT", "POST", "PATCH", "DELETE"} {
 					call := verb + " " + path
-					if serve, needs := res.method(verb); serve == nil || needs == access.NeedsNode || otherwise[call] {
+					if serve, _ := res.method(verb); serve == nil || access.RequirementOf(call) == access.NeedsNode || otherwise[call] {
 						continue
 					}
 					body := bodies[call]
@@ -384,42 +384,13 @@ func TestIdleGuardsAreNotChecked(t *testing.T) {
 	guardedBubble(t, false, func(t *testing.T, g *guarded) {
 		var checks atomic.Int64
 		c := g.handler.CallerOf(&http.Request{Header: headerOf(g.bearer["anna"])})
-		defer c.Guard(func(*access.User) error { checks.Add(1); return nil }, func(error) {})()
+		defer c.AfterRevoked(func(*access.User) error { checks.Add(1); return nil }, func(error) {})()
 		time.Sleep(time.Second)
 		before := checks.Load()
 		g.change(t, command.Write(command.Put([]byte("a"), nil)))
 		time.Sleep(time.Minute)
 		if got := checks.Load() - before; got != 0 {
 			t.Errorf("got %d checks in a minute, want none", got)
-		}
-	})
-}
-
-// BenchmarkSweep is one tick with 100,000 open watches.
-func BenchmarkSweep(b *testing.B) {
-	s := newSecuredState(b)
-	h := New(s.stateNode, s.options(s.stateNode))
-	defer h.Close()
-	h.guards.ticking = true // so no timer runs
-	r := &http.Request{Header: headerOf(s.bearer["anna"])}
-	for range 100_000 {
-		defer h.newStreamAuth(r).guard(meeting(access.NeedsUser), func(error) {})()
-	}
-	tick := func() {
-		for _, g := range h.guards.due(false) {
-			h.guards.check(g, nil)
-		}
-	}
-	tick()
-	b.Run("idle", func(b *testing.B) {
-		for b.Loop() {
-			tick()
-		}
-	})
-	b.Run("rules changed", func(b *testing.B) {
-		for b.Loop() {
-			s.change(b, command.Enforce(true))
-			tick()
 		}
 	})
 }

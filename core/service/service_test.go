@@ -1,0 +1,196 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/ratelimit"
+)
+
+// Most of the service is tested through the APIs, in core/httpapi and apps/keyval/etcdapi.
+
+// fixture is the follower n2 of a cluster whose only user is root. It allows one request at a time.
+type fixture struct {
+	*fsm.State
+	Link
+	s     *Service
+	index uint64
+
+	rootID string
+	bearer string // root's
+}
+
+func newFixture(t testing.TB, enforced, refer bool) *fixture {
+	f := &fixture{State: fsm.New()}
+	f.s = New(Config{
+		Node: f, Rules: f, Freshness: f, Link: f, Refer: refer, Now: time.Now,
+		Credentials: credentials.NewChecker(credentials.Config{Rules: f.Access}),
+	})
+	t.Cleanup(f.s.Close)
+	root := f.apply(t, command.AddUser(&commandpb.User{Name: "root", Roles: []string{access.Root}}))
+	secret, hash := credentials.NewSecret()
+	token := f.apply(t, command.AddToken(&commandpb.Token{User: root, Kind: commandpb.Token_KIND_PROGRAM, SecretHash: hash}))
+	f.rootID, f.bearer = strconv.FormatUint(root, 10), "Bearer "+credentials.FormatToken(token, secret)
+	f.apply(t, command.Configure(&commandpb.Settings{MaxRequestsAtOnce: new(uint64(1))}))
+	f.apply(t, command.Enforce(enforced))
+	return f
+}
+
+func (f *fixture) apply(t testing.TB, c *commandpb.Command) (id uint64) {
+	t.Helper()
+	f.index++
+	r := f.ApplyEntry(fsm.Entry{Index: f.index, Term: 1, Version: command.Version, Time: time.Now(), Commands: []*commandpb.Command{c}}, nil)[0]
+	if r.Err != nil {
+		t.Fatalf("%v: %v", c, r.Err)
+	}
+	return r.ID
+}
+
+func (*fixture) ID() string                { return "n2" }
+func (*fixture) Leader() (node.Peer, bool) { return node.Peer{ID: "n1"}, true }
+func (*fixture) Cluster() node.Cluster     { return node.Cluster{} }
+func (*fixture) CaughtUp() bool            { return true }
+func (*fixture) CheckAccessCurrent() error { return nil }
+
+func (*fixture) ProposeAll(context.Context, []*commandpb.Command) ([]fsm.Result, error) {
+	return nil, node.ErrNoLeader
+}
+
+func (*fixture) ReadBarrier(context.Context, node.ReadOptions) (time.Duration, error) { return 0, nil }
+
+func (*fixture) RecordUses(context.Context, node.Peer, map[uint64]int64) error { return nil }
+
+// client is a [Proof].
+type client struct {
+	isNode    bool
+	presented Credentials
+}
+
+func (c client) Node() (string, bool)     { return "n3", c.isNode }
+func (client) CertificateUser() string    { return "" }
+func (c client) Credentials() Credentials { return c.presented }
+
+func (f *fixture) request(t testing.TB, from client) *Caller {
+	c := f.s.NewRequest(t.Context(), Origin{Addr: "10.0.0.1:1", Forwarded: from.presented.Forwarded, Proof: from}, nil)
+	return &c
+}
+
+func TestWhichRequestsAreRateLimited(t *testing.T) {
+	forwarded := client{presented: Credentials{Forwarded: true}}
+	for _, tt := range []struct {
+		name, call string
+		enforced   bool
+		from       client
+		want       bool
+	}{
+		{"client", "GET /keys", false, client{}, true},
+		{"probe", "GET /readyz", true, client{}, false},
+		{"node", "GET /keys", true, client{isNode: true}, false},
+		{"possibly a node", "GET /status", false, client{}, false},
+		{"possibly forwarded", "GET /keys", false, forwarded, false},
+		{"falsely forwarded", "POST /login", true, forwarded, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := newFixture(t, tt.enforced, false)
+			if _, err := f.request(t, tt.from).Enter(PolicyOf(tt.call)); err != nil {
+				t.Fatal(err)
+			}
+			_, err := f.request(t, tt.from).Enter(PolicyOf(tt.call))
+			if got := errors.As(err, new(*ratelimit.ExceededError)); got != tt.want {
+				t.Errorf("a second request: got %v, want it limited: %v", err, tt.want)
+			}
+		})
+	}
+}
+
+func TestFollowerForwardsOrRefers(t *testing.T) {
+	for _, tt := range []struct {
+		name                                  string
+		enforced, refer, referable, forwarded bool
+		want                                  bool
+	}{
+		{name: "default", referable: true},
+		{name: "configured to refer", refer: true, referable: true, want: true},
+		{name: "not referable", refer: true},
+		{name: "access is enforced", enforced: true, refer: true, referable: true},
+		{name: "already forwarded", forwarded: true, want: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := newFixture(t, tt.enforced, tt.refer)
+			c := f.request(t, client{presented: Credentials{Authorization: f.bearer, Forwarded: tt.forwarded}})
+			if _, err := c.Enter(PolicyOf("POST /key")); err != nil {
+				t.Fatal(err)
+			}
+			got := !tt.want
+			err := c.OnLeader(t.Context(), tt.referable, nil, func(_ node.Peer, refer bool) error {
+				got = refer
+				return nil
+			})
+			if err != nil || got != tt.want {
+				t.Errorf("got refer = %v, %v, want %v", got, err, tt.want)
+			}
+		})
+	}
+}
+
+func TestForwardedCallIsNotForwardedAgain(t *testing.T) {
+	c := newFixture(t, false, false).request(t, client{presented: Credentials{Forwarded: true}})
+	if err := c.Forward(t.Context(), nil); !errors.Is(err, errForwarded) {
+		t.Errorf("got %v, want %v", err, errForwarded)
+	}
+}
+
+func TestOnlyNodesForwardCalls(t *testing.T) {
+	f := newFixture(t, true, false)
+	f.s.Register(Calls{Call: func(ctx context.Context, from *Caller, _ string, _ []byte) ([]byte, bool) {
+		u, err := from.User(ctx)
+		return []byte(u.Name()), err != nil
+	}})
+	named := Credentials{Forwarded: true, OnBehalfOf: f.rootID}
+	if user, _, err := f.request(t, client{true, named}).ServeCall(t.Context(), "", nil); string(user) != "root" {
+		t.Errorf("a node's call: got the user %q, %v, want root", user, err)
+	}
+	for _, presented := range []Credentials{{}, {Authorization: f.bearer}, named} {
+		_, _, err := f.request(t, client{false, presented}).ServeCall(t.Context(), "", nil)
+		if e, is := errors.AsType[*Error](err); !is || e.Reason != Forbidden {
+			t.Errorf("a client's call with %+v: got %v, want it forbidden", presented, err)
+		}
+	}
+}
+
+// BenchmarkSweep is one tick with 100,000 open watches.
+func BenchmarkSweep(b *testing.B) {
+	f := newFixture(b, true, false)
+	r := f.s.revoker
+	r.ticking = true // so no timer runs
+	for range 100_000 {
+		c := f.s.NewCaller(Origin{Proof: client{presented: Credentials{Authorization: f.bearer}}})
+		defer c.AfterRevoked(access.NeedsUser.Check, func(error) {})()
+	}
+	tick := func() {
+		for _, call := range r.due(false) {
+			r.check(call, nil)
+		}
+	}
+	tick()
+	b.Run("idle", func(b *testing.B) {
+		for b.Loop() {
+			tick()
+		}
+	})
+	b.Run("rules changed", func(b *testing.B) {
+		for b.Loop() {
+			f.apply(b, command.Enforce(true))
+			tick()
+		}
+	})
+}

@@ -1,0 +1,233 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/credentials"
+)
+
+// streamAuth authenticates the client of a long-lived call. It verifies the client's secret
+// once. After that it only checks that the token or the user's password is unchanged in the rules.
+type streamAuth struct {
+	s    *Service
+	info authInfo
+	peer Proof // of a node; nil for other clients
+
+	// outlastsLogin lets the call continue when its login expires or is evicted by newer ones.
+	// Clients of etcd do not log in again while they watch.
+	outlastsLogin bool
+
+	verified  atomic.Pointer[sender] // the owner of the secret; nil until it is verified
+	last      atomic.Pointer[sender] // caches the result of sender
+	evicted   atomic.Bool            // the login was evicted by newer ones
+	peerEnded atomic.Bool            // the node's certificate is no longer accepted
+}
+
+// revokedError says why a secret that was valid no longer is.
+type revokedError string
+
+func (e revokedError) Error() string { return string(e) }
+
+// Unwrap makes every API respond as it would to a new call with that secret.
+func (revokedError) Unwrap() error { return credentials.ErrWrong }
+
+const (
+	errUserDeleted     revokedError = "the user was deleted"
+	errPasswordChanged revokedError = "the user's password was changed"
+	errTokenRevoked    revokedError = "the token was revoked"
+)
+
+var errPeerEnded = &Error{Forbidden, "the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced"}
+
+// sender returns the client's identity under the current rules.
+func (l *streamAuth) sender() (*sender, error) {
+	if l.peerEnded.Load() {
+		return nil, errPeerEnded
+	}
+	if last := l.last.Load(); last != nil && last.rules == l.s.rules() {
+		return last, nil
+	}
+	fresh := l.needsVerification()
+	s, err := l.verify()
+	if err != nil {
+		return nil, err
+	}
+	l.last.Store(s)
+	if s.token != nil { // which may expire
+		time.AfterFunc(tokenCacheTTL, func() { l.last.Store(nil) })
+		if !fresh {
+			_, _ = l.s.authenticate(context.Background(), &l.info) // only to record the use of the token
+		}
+	}
+	return s, nil
+}
+
+// senderOf returns the sender of an operation on the stream. On a node's stream, each operation
+// names its own.
+func (l *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) {
+	if l.peerEnded.Load() {
+		return nil, errPeerEnded
+	}
+	switch presented := op.Proof.Credentials(); {
+	case l.info.peer:
+		return l.s.peerSender(&authInfo{Credentials: presented})
+	case presented.Authorization != "":
+		return nil, &Error{MisplacedCredentials, "a stream belongs to one user: send Authorization with POST /stream, and not with its operations"}
+	case presented.Forwarded || presented.OnBehalfOf != "":
+		return l.s.identify(ctx, op.authInfo()) // which refuses it
+	}
+	return l.sender()
+}
+
+// BatchUser returns the user of an operation on the caller's stream, so that it can be served in a
+// batch. OnBehalfOf is the user that the operation names, and named reports whether that counts. If ok
+// is false, the operation must be served as a request.
+func (c *Caller) BatchUser(onBehalfOf []byte) (id uint64, named, ok bool) {
+	switch {
+	case !c.s.cfg.Freshness.CaughtUp(): // see AwaitRules
+		return 0, false, false
+	case !c.s.rules().Enforced():
+		return 0, false, true
+	case c.own.isPeer():
+		id, err := strconv.ParseUint(string(onBehalfOf), 10, 64)
+		return id, true, err == nil && id != 0
+	}
+	from, err := c.own.sender()
+	if err != nil || from.user == nil {
+		return 0, false, false
+	}
+	return from.user.ID(), false, true
+}
+
+// BatchMayRead reports whether a user that [Caller.BatchUser] has returned may read a key now.
+func (c *Caller) BatchMayRead(id uint64, key string) bool {
+	rules := c.s.rules()
+	if !rules.Enforced() {
+		return true
+	}
+	if last := c.own.last.Load(); last != nil && last.rules == rules && last.user != nil && last.user.ID() == id {
+		return last.user.MayRead([]byte(key)) // the common case: the stream's own user
+	}
+	u, known := rules.UserByID(id)
+	return known && u.MayRead([]byte(key))
+}
+
+// isPeer reports whether the client is a node, as of the last call of checkPeer.
+func (l *streamAuth) isPeer() bool { return l.info.peer && !l.peerEnded.Load() }
+
+// checkPeer checks that the node's certificate is still accepted. A refusal is final.
+func (l *streamAuth) checkPeer() error {
+	if !l.info.peer {
+		return nil
+	}
+	if _, accepted := l.peer.Node(); !accepted || l.peerEnded.Load() {
+		l.peerEnded.Store(true)
+		return errPeerEnded
+	}
+	return nil
+}
+
+// needsVerification reports whether the secret has yet to be checked. Only then can verify block.
+func (l *streamAuth) needsVerification() bool { return l.info.hasSecret() && l.verified.Load() == nil }
+
+// verify is sender without its cache. It never checks a password twice, so an open stream does
+// not count as a wrong guess when the password changes.
+func (l *streamAuth) verify() (*sender, error) {
+	if !l.info.hasSecret() {
+		return l.s.identify(context.Background(), l.info)
+	}
+	was := l.verified.Load()
+	if was == nil {
+		var err error
+		if was, err = l.s.identify(context.Background(), l.info); err != nil {
+			return nil, err
+		}
+		l.verified.Store(was)
+	}
+	rules := l.s.rules()
+	u, found := rules.UserByID(was.user.ID())
+	switch {
+	case !found:
+		return nil, errUserDeleted
+	case u.Password() != was.user.Password() && was.token.GetKind() != commandpb.Token_KIND_PROGRAM:
+		return nil, errPasswordChanged
+	case was.token != nil:
+		if err := l.checkToken(rules, was); err != nil {
+			return nil, err
+		}
+	}
+	if was.rules == rules {
+		return was, nil
+	}
+	return &sender{rules: rules, user: u, token: was.token}, nil
+}
+
+// checkToken returns an error if the token of s was revoked or has expired.
+func (l *streamAuth) checkToken(rules *access.Rules, s *sender) error {
+	if l.evicted.Load() {
+		return nil
+	}
+	t, found := rules.Token(s.token.GetId())
+	switch {
+	case !found && l.outlasts(s.token) && l.s.wasEvicted(rules, s.token):
+		l.evicted.Store(true)
+	case !found, !bytes.Equal(t.GetSecretHash(), s.token.GetSecretHash()): // a backup may have another with that id
+		return errTokenRevoked
+	}
+	if ends := l.expiryOf(s); ends != 0 && l.s.nowMs() >= ends {
+		return credentials.ErrEnded
+	}
+	return nil
+}
+
+func (l *streamAuth) outlasts(t *commandpb.Token) bool {
+	return l.outlastsLogin && t.GetKind() == commandpb.Token_KIND_LOGIN
+}
+
+// expiryOf returns when the token of s ends the call, in Unix milliseconds, or 0 for never.
+func (l *streamAuth) expiryOf(s *sender) int64 {
+	if l.outlasts(s.token) {
+		return 0
+	}
+	return s.token.GetEndsMs()
+}
+
+// logins summarizes each user's logins, so that many streams do not each scan all tokens.
+type logins struct {
+	changes uint64 // of the rules
+	of      map[uint64]userLogins
+}
+
+type userLogins struct {
+	count  int
+	oldest uint64 // id
+}
+
+// wasEvicted reports whether a login that is missing from the rules was evicted by newer ones. The
+// rules do not record why a token is gone. But if the user has the maximum number of logins, all of
+// them newer, it would be gone by now even if it was not revoked.
+func (s *Service) wasEvicted(rules *access.Rules, login *commandpb.Token) bool {
+	all := s.logins.Load()
+	if all == nil || all.changes != rules.Changes() {
+		all = &logins{changes: rules.Changes(), of: map[uint64]userLogins{}}
+		for _, t := range rules.Tokens() { // ascending by id
+			if t.GetKind() != commandpb.Token_KIND_LOGIN {
+				continue
+			}
+			of := all.of[t.GetUser()]
+			if of.count++; of.count == 1 {
+				of.oldest = t.GetId()
+			}
+			all.of[t.GetUser()] = of
+		}
+		s.logins.Store(all)
+	}
+	of := all.of[login.GetUser()]
+	return of.count >= access.MaxLogins && of.oldest > login.GetId()
+}
