@@ -41,6 +41,19 @@ func (p *proof) Credentials() service.Credentials {
 	return c
 }
 
+// callProof is the proof of a call that is not a request itself. Only the certificate comes from a
+// request: the one that carries the call.
+type callProof struct {
+	proof
+	presented service.Credentials
+}
+
+func (p *callProof) Credentials() service.Credentials { return p.presented }
+
+func (h *Handler) callOrigin(carrier *http.Request, presented service.Credentials) service.Origin {
+	return service.Origin{Addr: carrier.RemoteAddr, Encrypted: carrier.TLS != nil, Forwarded: presented.Forwarded, Proof: &callProof{proof{h, carrier}, presented}}
+}
+
 // forwarded reports whether the request claims that another node forwarded it.
 func forwarded(r *http.Request) bool { return r.Header[api.HeaderForwardedBy] != nil }
 

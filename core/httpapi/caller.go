@@ -39,6 +39,13 @@ func (h *Handler) CallerOf(r *http.Request) *Caller {
 	return h.service.NewCaller(o)
 }
 
+// CallerOn returns the sender of a call of another protocol. Carrier is the request that carries the
+// call or opened its connection, of which only the address and the certificate count. Authorization has
+// the form of that header, and may be empty.
+func (h *Handler) CallerOn(carrier *http.Request, authorization string) *Caller {
+	return h.service.NewCaller(h.callOrigin(carrier, service.Credentials{Authorization: authorization}))
+}
+
 // link implements [service.Link].
 type link struct {
 	*leaderlink.Link

@@ -38,7 +38,7 @@ func (s *Server) audit(ctx context.Context, c *Caller, method string, request an
 		return
 	}
 	if c == s.anonymous {
-		c = s.HTTP.CallerOf(asHTTPRequest(ctx))
+		c = s.newCaller(ctx)
 	}
 	e := audit.Event{Request: requestOf(method), Status: httpStatus(err)}
 	switch text := status.Convert(err); {

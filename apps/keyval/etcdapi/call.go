@@ -40,13 +40,13 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
 	}
-	if conn := http2ConnOf(ctx); conn != nil {
+	if conn := connInfoOf(ctx).http2; conn != nil {
 		conn.addCalls(1)
 		defer conn.addCalls(-1)
 	}
 	c := s.callerOf(ctx)
 	if longLived[info.FullMethod] {
-		c = s.HTTP.CallerOf(asHTTPRequest(ctx)) // authentication may be enabled before the call ends
+		c = s.newCaller(ctx) // authentication may be enabled before the call ends
 	}
 	defer func() {
 		if s.audit(ctx, c, info.FullMethod, request, err); err != nil {
@@ -224,11 +224,11 @@ func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInf
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
 	}
-	if conn := http2ConnOf(on.Context()); conn != nil {
+	if conn := connInfoOf(on.Context()).http2; conn != nil {
 		conn.addCalls(1)
 		defer conn.addCalls(-1)
 	}
-	c := s.HTTP.CallerOf(asHTTPRequest(on.Context())) // authentication may be enabled before the stream ends
+	c := s.newCaller(on.Context()) // authentication may be enabled before the stream ends
 	defer func() { s.audit(on.Context(), c, info.FullMethod, nil, err) }()
 	place, err := c.Begin(kindOf(info.FullMethod))
 	if err != nil {

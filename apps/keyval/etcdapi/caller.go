@@ -7,9 +7,7 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -33,30 +31,37 @@ func (s *Server) callerOf(ctx context.Context) *Caller {
 	if l := s.node.Limits(); l.RequestsPerSecond == 0 && l.RequestsAtOnce == 0 && !s.node.Access().Enforced() {
 		return s.anonymous
 	}
-	return s.HTTP.CallerOf(asHTTPRequest(ctx))
+	return s.newCaller(ctx)
 }
 
-// asHTTPRequest returns the address, TLS state and credentials of a call as an HTTP request.
-func asHTTPRequest(ctx context.Context) *http.Request {
-	r := &http.Request{Header: http.Header{}}
-	if p, ok := peer.FromContext(ctx); ok {
-		r.RemoteAddr = p.Addr.String()
-		switch info := p.AuthInfo.(type) {
-		case credentials.TLSInfo:
-			r.TLS = &info.State
-		case http2Info:
-			r.TLS = &info.conn.state
-		}
-	}
+// newCaller returns the caller of a call that a client has made to this node.
+func (s *Server) newCaller(ctx context.Context) *Caller {
+	var authorization string
 	for _, name := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
 		if shown := metadata.ValueFromIncomingContext(ctx, name); len(shown) > 0 && shown[0] != "" {
-			if !strings.Contains(shown[0], " ") { // a bare token, as etcd's clients send it
-				shown[0] = "Bearer " + shown[0]
+			if authorization = shown[0]; !strings.Contains(authorization, " ") { // a bare token, as etcd's clients send it
+				authorization = "Bearer " + authorization
 			}
-			r.Header.Set("Authorization", shown[0])
 			break
 		}
 	}
+	return s.HTTP.CallerOn(carrierOf(ctx), authorization)
+}
+
+type carrierKey struct{}
+
+// withCarrier returns the context for the calls that r carries.
+func withCarrier(r *http.Request) context.Context {
+	return context.WithValue(r.Context(), carrierKey{}, r)
+}
+
+// carrierOf returns the request that carries a call, or that opened its connection. It is nil for a
+// forwarded call.
+func carrierOf(ctx context.Context) *http.Request {
+	if r := connInfoOf(ctx).opener; r != nil {
+		return r
+	}
+	r, _ := ctx.Value(carrierKey{}).(*http.Request)
 	return r
 }
 

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
-	"google.golang.org/grpc/peer"
 )
 
 // ConfigureHTTP2 makes web hand TLS connections that come directly from a gRPC library to the
@@ -191,31 +190,15 @@ func (c *http2Conn) addCalls(n int) {
 	}
 }
 
-// http2Info is the credentials.AuthInfo of an http2Conn on gRPC's transport.
-type http2Info struct{ conn *http2Conn }
-
-// AuthType implements credentials.AuthInfo.
-func (http2Info) AuthType() string { return "tls" }
-
-// http2ConnOf returns the connection of a call, or nil if it is not an http2Conn on gRPC's
-// transport.
-func http2ConnOf(ctx context.Context) *http2Conn {
-	if p, ok := peer.FromContext(ctx); ok {
-		info, _ := p.AuthInfo.(http2Info)
-		return info.conn
-	}
-	return nil
-}
-
-// offer passes the connection through the middleware. It returns the server behind it, or nil if
+// offer passes the connection's preface through the middleware. It returns the server behind it, or nil if
 // the middleware refused.
 func (c *http2Conn) offer() *Server {
-	r := &http.Request{
+	c.opener = &http.Request{
 		Method: "PRI", RequestURI: "*", URL: &url.URL{Path: "*"}, Proto: "HTTP/2.0", ProtoMajor: 2,
-		Header: http.Header{}, Body: http.NoBody, TLS: &c.state,
+		Header: http.Header{}, Body: http.NoBody, TLS: &c.state, RemoteAddr: c.RemoteAddr().String(),
 	}
 	var taken *Server
-	c.handler.ServeHTTP(discardResponse{}, r.WithContext(context.WithValue(c.ctx, offerKey{}, &taken)))
+	c.handler.ServeHTTP(discardResponse{}, c.opener.WithContext(context.WithValue(c.ctx, offerKey{}, &taken)))
 	return taken
 }
 

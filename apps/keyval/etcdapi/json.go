@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -16,9 +15,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -117,28 +114,14 @@ var typeJSON = []string{"application/json"}
 
 // grpcContext returns the context that a gRPC call from the sender of r would have.
 func grpcContext(r *http.Request) context.Context {
-	from := &peer.Peer{Addr: address(r.RemoteAddr)}
-	if r.TLS != nil {
-		from.AuthInfo = credentials.TLSInfo{State: *r.TLS}
-	}
 	md := metadata.MD{}
 	for name, values := range r.Header {
 		if name, is := strings.CutPrefix(name, "Grpc-Metadata-"); is || name == "Authorization" {
 			md.Append(name, values...)
 		}
 	}
-	return metadata.NewIncomingContext(peer.NewContext(r.Context(), from), md)
+	return metadata.NewIncomingContext(withCarrier(r), md)
 }
-
-// address is a client's address as net/http reports it.
-type address string
-
-var _ net.Addr = address("")
-
-// Network implements net.Addr.
-func (address) Network() string { return "tcp" }
-
-func (a address) String() string { return string(a) }
 
 // decodeJSON reads the next message. At the end of the input, the message stays empty.
 func decodeJSON(from *json.Decoder, into any) error {

@@ -3,7 +3,6 @@ package etcdapi
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"hash/fnv"
 	"io"
@@ -23,6 +22,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -31,6 +31,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // Version is the etcd release whose API this package serves. Kubernetes checks it.
@@ -165,7 +166,7 @@ func New(c Config) *Server {
 	}
 	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID), member: idOf(c.Node.ID())}
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
-	s.anonymous = c.HTTP.CallerOf(&http.Request{Header: http.Header{}})
+	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
 	s.newGRPCServers()
 	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
@@ -309,7 +310,7 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 			control := http.NewResponseController(w)
 			_ = control.SetReadDeadline(time.Time{})
 			_ = control.SetWriteDeadline(time.Time{})
-			s.http2.ServeHTTP(w, r)
+			s.http2.ServeHTTP(w, r.WithContext(withCarrier(r)))
 		case strings.HasPrefix(r.URL.Path, "/v3/"), strings.HasPrefix(r.URL.Path, legacyJSONPrefix):
 			s.serveJSON(w, r)
 		case r.URL.Path == "/version":
@@ -339,7 +340,7 @@ func (s *Server) hijackConn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	s.conns.add(&replayConn{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free})
+	s.conns.add(&replayConn{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free, opener: r})
 }
 
 // unread returns the bytes that were read ahead from a connection.
@@ -350,6 +351,8 @@ type replayConn struct {
 	net.Conn
 	read io.Reader
 	free func() // releases its slot in the HTTP port's connection limit
+
+	opener *http.Request // its HTTP/2 preface, once gRPC has the connection
 }
 
 // Read implements net.Conn.
@@ -408,12 +411,26 @@ type fromHTTP struct{}
 // ServerHandshake implements credentials.TransportCredentials.
 func (fromHTTP) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if conn, ok := c.(*http2Conn); ok {
-		return c, http2Info{conn}, nil
+		return c, connInfo{conn.opener, conn}, nil
 	}
-	if encrypted, ok := c.(*replayConn).Conn.(*tls.Conn); ok {
-		return c, credentials.TLSInfo{State: encrypted.ConnectionState()}, nil
+	return c, connInfo{opener: c.(*replayConn).opener}, nil
+}
+
+// connInfo is the credentials.AuthInfo of a connection on gRPC's own transport.
+type connInfo struct {
+	opener *http.Request
+	http2  *http2Conn // nil for a hijacked connection
+}
+
+// AuthType implements credentials.AuthInfo.
+func (connInfo) AuthType() string { return "http" }
+
+// connInfoOf returns the zero value for a call that is not on gRPC's own transport.
+func connInfoOf(ctx context.Context) (info connInfo) {
+	if p, ok := peer.FromContext(ctx); ok {
+		info, _ = p.AuthInfo.(connInfo)
 	}
-	return c, nil, nil
+	return info
 }
 
 // ClientHandshake implements credentials.TransportCredentials.

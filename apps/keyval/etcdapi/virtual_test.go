@@ -221,3 +221,9 @@ func (w *virtualCluster) await(what string, cond func() bool) {
 		}
 	}
 }
+
+// address is a net.Addr.
+type address string
+
+func (address) Network() string  { return "tcp" }
+func (a address) String() string { return string(a) }
