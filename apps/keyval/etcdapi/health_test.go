@@ -14,6 +14,7 @@ import (
 func TestHealthChecks(t *testing.T) {
 	t.Parallel()
 	n := startNodes(t, 1)[0]
+	await(t, "the node has caught up", n.CaughtUp)
 	for _, test := range []struct {
 		path   string
 		status int
