@@ -149,12 +149,9 @@ type Options struct {
 	// no certificates.
 	CertificateUser func(r *http.Request) (name string, ok bool)
 
-	// Call serves the calls that another API on the node forwards to the leader: see
-	// [Caller.AtLeader]. It is nil if there is no other API.
-	Call func(ctx context.Context, from *Caller, name string, request []byte) (answer []byte, refused bool)
-
-	// Command converts such a call to a command and a function that builds its response. It returns
-	// a nil command if Call must serve it. Commands that arrive together are proposed as a batch.
+	// Call and Command, if either is set, are registered as the [service.Calls] that serve the
+	// forwarded calls of another API. Otherwise that API can register itself with [Handler.Service].
+	Call    func(ctx context.Context, from *Caller, name string, request []byte) (answer []byte, refused bool)
 	Command func(name string, request []byte) (c *commandpb.Command, answer func(*fsm.Result) []byte)
 
 	// Encryption is set for a node whose encryption can change while it runs.

@@ -52,7 +52,7 @@ func (s *Server) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.A
 		}
 		return nil, rpctypes.ErrGRPCRootRoleNotExist
 	}
-	done, err := s.HTTP.MayEnforce()
+	done, err := s.HTTP.Service().MayEnforce(true)
 	if err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	return answer, proto.Unmarshal(reply, answer)
 }
 
-// Call serves a call that a follower has forwarded: see [httpapi.Options].
+// Call serves a call that a follower has forwarded: see [service.Calls].
 func (s *Server) Call(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool) {
 	answer, err := s.serveForwarded(withCaller(ctx, from), name, request)
 	if err == nil {

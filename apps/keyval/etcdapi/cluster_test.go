@@ -12,8 +12,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -75,14 +73,7 @@ func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ..
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := httpapi.Options{
-		Call: func(ctx context.Context, from *Caller, name string, request []byte) ([]byte, bool) {
-			return n.server.Call(ctx, from, name, request)
-		},
-		Command: func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
-			return n.server.Command(name, request)
-		},
-	}
+	var o httpapi.Options
 	for _, set := range with {
 		set(n.Node, &o)
 	}

@@ -1,8 +1,10 @@
 // Package etcdapi serves etcd's v3 API on top of a node, as gRPC and as JSON under /v3/.
 // Wherever etcd's clients depend on error texts, codes or ordering, it matches them exactly.
 //
-// It runs next to package httpapi and shares its users, permissions, limits, watches and
-// forwarding to the leader. An empty etcd is at revision 1 and an empty keyval at 0, so every
+// It runs next to package httpapi and shares its watches and its service, which decides about
+// users, permissions, limits and forwarding.
+//
+// An empty etcd is at revision 1 and an empty keyval at 0, so every
 // revision here is one higher than over HTTP.
 //
 // Calls that keyval does not support return Unimplemented and name the keyval equivalent.

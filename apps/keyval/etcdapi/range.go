@@ -77,7 +77,8 @@ func (s *Server) barrier(ctx context.Context, serializable bool) error {
 	if serializable && s.hasCaughtUp() {
 		return nil
 	}
-	return s.HTTP.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	_, err := s.HTTP.Service().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	return err
 }
 
 // hasCaughtUp reports whether the node has applied all that was committed when it started. That stays

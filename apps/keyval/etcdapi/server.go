@@ -73,7 +73,7 @@ type Node interface {
 // Config configures a [Server].
 type Config struct {
 	Node Node
-	// HTTP is the node's HTTP API. Its Options.Call must call [Server.Call].
+	// HTTP is the node's HTTP API. [New] registers the server with its service, for forwarded calls.
 	HTTP *httpapi.Handler
 	// Progress is the interval between progress notifications to idle watches that ask for
 	// them. The default is 10 minutes.
@@ -173,6 +173,7 @@ func New(c Config) *Server {
 	s.methods = s.register()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
 	s.conns, s.tlsConns, s.sockets = newListener(), newListener(), newSockets()
+	c.HTTP.Service().Register(service.Calls{Call: s.Call, Command: s.Command})
 	go func() { _ = s.grpc.Serve(s.conns) }() // until it is stopped
 	go func() { _ = s.tls.Serve(s.tlsConns) }()
 	return s

@@ -116,7 +116,7 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 }
 
 // Command converts a forwarded call to a command and a function that encodes the response: see
-// [httpapi.Options]. It returns nil for calls that are more than one command, and for invalid
+// [service.Calls]. It returns nil for calls that are more than one command, and for invalid
 // ones.
 func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
 	switch name {

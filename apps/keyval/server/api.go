@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
@@ -32,16 +30,9 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	}
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
 	s.identifyPeers(&o)
-	var etcd *etcdapi.Server
-	o.Call = func(ctx context.Context, from *httpapi.Caller, name string, request []byte) ([]byte, bool) {
-		return etcd.Call(ctx, from, name, request)
-	}
-	o.Command = func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
-		return etcd.Command(name, request)
-	}
 	h := httpapi.New(s.node, o)
 	s.api.Store(h)
-	etcd = etcdapi.New(etcdapi.Config{
+	etcd := etcdapi.New(etcdapi.Config{
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
 		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
 	})
