@@ -74,7 +74,7 @@ func (e *AnswerError) Error() string {
 	return fmt.Sprintf("the leader, %s, answered %d: %s", e.Leader, e.Status, e.Body)
 }
 
-// postCall serves a call of another API that a follower forwarded.
+// postCall serves a call of another API that arrives as a request. Followers reach serveCall instead.
 func (h *Handler) postCall(w *response, r *http.Request, _ string) error {
 	request, err := h.readBody(w, r)
 	if err != nil {
@@ -82,10 +82,31 @@ func (h *Handler) postCall(w *response, r *http.Request, _ string) error {
 	}
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
-	o := (&proof{h, r}).origin() // the API may use its caller after w is released
+	p := w.proof // the API may use its caller after w is released
+	return h.sendCall(ctx, w, p.origin(), r.URL.RawQuery, request)
+}
+
+// callName returns the name of the call that o forwards, if it is one.
+func callName(o *mux.Operation) (name string, is bool) {
+	name, is = strings.CutPrefix(o.Target, pathCall+"?")
+	return name, is && o.Method == http.MethodPost
+}
+
+// serveCall passes a call on a follower's stream to its API, which admits it.
+func (s operations) serveCall(ctx context.Context, w *response, name string, onBehalfOf, request []byte) error {
+	if w.route = pathCall; len(request) > s.h.maxBody() {
+		return s.h.bodyTooLarge()
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.h.opts.RequestTimeout)
+	defer cancel()
+	return s.h.sendCall(ctx, w, s.h.callOrigin(s.stream, service.Credentials{Forwarded: true, OnBehalfOf: string(onBehalfOf)}), name, request)
+}
+
+// sendCall serves a forwarded call, and sends its reply.
+func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, name string, request []byte) error {
 	o.Forwarded = true
 	from := h.service.NewRequest(ctx, o, w.stream)
-	reply, refused, err := from.ServeCall(ctx, r.URL.RawQuery, request)
+	reply, refused, err := from.ServeCall(ctx, name, request)
 	if err != nil {
 		return err
 	}
@@ -99,8 +120,8 @@ func (h *Handler) postCall(w *response, r *http.Request, _ string) error {
 
 // Command implements [opstream.Commander].
 func (s operations) Command(o *mux.Operation) *opstream.Command {
-	name, is := strings.CutPrefix(o.Target, pathCall+"?")
-	if !is || o.Method != http.MethodPost {
+	name, is := callName(o)
+	if !is {
 		return nil
 	}
 	c, resp := s.from.BatchCall(name, o.Body)

@@ -29,7 +29,7 @@ import (
 // proxies a write forwards it in step 5, so an invalid write never reaches the leader.
 //
 // An operation on POST /stream takes the same steps, unless package opstream serves it in a batch of
-// single-key operations.
+// single-key operations, or it is a forwarded call of another API: see caller.go.
 
 // ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {

@@ -126,11 +126,18 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 
 // Serve implements [opstream.API].
 func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, held int64) {
+	w := newRecorder()
+	name, isCall := callName(o)
+	if onBehalfOf, rest := cutUser(o.Fields); isCall && len(rest) == 0 && s.from.Relayed() {
+		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {
+			return s.serveCall(ctx, w, name, onBehalfOf, o.Body)
+		})
+		return w.result(s.common), w.held
+	}
 	r, err := s.requestOf(ctx, o)
 	if err != nil {
 		return s.Fail(err, nil), 0
 	}
-	w := newRecorder()
 	s.h.respond(s.h.newResponse(w, r, s.from), r, s.h.serve)
 	if o.Method == http.MethodHead {
 		w.body = nil
