@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/service"
 )
 
@@ -80,5 +81,40 @@ func TestClientsCannotForwardCalls(t *testing.T) {
 		if status != http.StatusForbidden {
 			t.Errorf("with the fields %q: got %d %s, want 403", fields, status, body)
 		}
+	}
+}
+
+// The error of a forwarded call is no HTTP error, unless the follower or the leader is of an earlier
+// release.
+func TestErrorOfForwardedCall(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		known bool // both nodes know the header
+		want  int32
+	}{
+		{"current members", true, http.StatusOK},
+		{"an earlier member", false, http.StatusUnprocessableEntity},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newSecuredState(t)
+			o := s.options(s.stateNode)
+			var status atomic.Int32
+			o.Observe = func(route string, got int, _ time.Duration) {
+				if route == pathCall {
+					status.Store(int32(got))
+				}
+			}
+			forward := withCalls(t, s, o, func(r *http.Request) {
+				if !tt.known {
+					r.Header.Del(leaderlink.HeaderCallError)
+				}
+			})
+			if reply, refused, err := forward(s.bearer["anna"], "fail", "1"); reply != "anna 1" || !refused || err != nil {
+				t.Errorf("got %q, %v, %v, want the API's error", reply, refused, err)
+			}
+			if got := status.Load(); got != tt.want {
+				t.Errorf("got the status %d, want %d", got, tt.want)
+			}
+		})
 	}
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -57,11 +58,15 @@ func (l link) Call(ctx context.Context, from *Caller, leader node.Peer, name str
 	switch {
 	case err != nil:
 		return nil, false, err
-	case result.Status == http.StatusOK, result.Status == http.StatusUnprocessableEntity:
-		return result.Body, result.Status != http.StatusOK, nil
+	case result.Status == http.StatusOK:
+		return result.Body, bytes.Contains(result.Fields, callErrorField), nil
+	case result.Status == http.StatusUnprocessableEntity: // from an earlier release
+		return result.Body, true, nil
 	}
 	return nil, false, &AnswerError{leader.ID, result.Status, result.Body}
 }
+
+var callErrorField = []byte("\n" + leaderlink.HeaderCallError + ":")
 
 // AnswerError is the leader's response to a call that did not reach the other API.
 type AnswerError struct {
@@ -111,7 +116,9 @@ func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, n
 		return err
 	}
 	status := http.StatusOK
-	if refused {
+	if refused && w.proof.r.Header[leaderlink.HeaderCallError] != nil {
+		w.Header().Set(leaderlink.HeaderCallError, "true")
+	} else if refused { // for an earlier release
 		status = http.StatusUnprocessableEntity
 	}
 	h.send(w, status, typeBytes, reply)

@@ -21,6 +21,11 @@ const (
 	openTimeout = 2 * dialTimeout
 )
 
+// HeaderCallError marks the result of a forwarded call whose body is an error of the call's API. A link
+// sends it when it opens a stream, to say that it knows it. Earlier releases do not, and expect the
+// status 422 instead.
+const HeaderCallError = "Keyval-Call-Error"
+
 // Node is what a link needs from its node.
 type Node interface {
 	ID() string
@@ -58,7 +63,7 @@ func New(n Node, clusterID string, dial Dial) *Link {
 	}
 	l := &Link{
 		node:   n,
-		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}},
+		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}, HeaderCallError: {"true"}},
 		newest: &stream{},
 	}
 	l.transport.Store(&http.Transport{
