@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func TestLine(t *testing.T) {
+func TestEventFormat(t *testing.T) {
 	var out bytes.Buffer
 	trail := New(slog.New(NewJSON(&out)).With("node", "node0"))
 	trail.Write(Event{
@@ -63,7 +63,7 @@ func (o *output) end() string {
 }
 
 // A client that guesses passwords cannot fill the disk, or hide other clients' events or changes.
-func TestFlood(t *testing.T) {
+func TestFloodIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out output
 		trail := New(slog.New(NewJSON(&out)))

@@ -19,22 +19,37 @@ import (
 )
 
 var (
-	// ErrWrong means that the user does not exist, or that the password or token is wrong. It
+	// ErrInvalid means that the user does not exist, or that the password or token is wrong. It
 	// deliberately does not say which.
-	ErrWrong = errors.New("the name, the password or the token is wrong")
+	ErrInvalid = errors.New("the name, the password or the token is wrong")
 
-	// ErrEnded means that a token is correct but has expired.
-	ErrEnded = errors.New("the token has expired: log in again, or create a new one")
+	// ErrExpired means that a token is correct but has expired.
+	ErrExpired = errors.New("the token has expired: log in again, or create a new one")
 
 	// ErrJoinOnly means that a join token was used for something other than joining.
 	ErrJoinOnly = errors.New("this is a join token: it can only be used to add nodes to the cluster")
 )
 
-// SlowDownError reports that a password was not checked, because too many wrong ones came for its
-// name or from its address.
-type SlowDownError struct{ After time.Duration }
+// ErrWrong is the former name of [ErrInvalid].
+//
+// Deprecated: Use [ErrInvalid].
+var ErrWrong = ErrInvalid
 
-func (e *SlowDownError) Error() string {
+// ErrEnded is the former name of [ErrExpired].
+//
+// Deprecated: Use [ErrExpired].
+var ErrEnded = ErrExpired
+
+// SlowDownError is the former name of [ThrottledError].
+//
+// Deprecated: Use [ThrottledError].
+type SlowDownError = ThrottledError
+
+// ThrottledError reports that a password was not checked, because too many wrong ones came for its
+// name or from its address.
+type ThrottledError struct{ After time.Duration }
+
+func (e *ThrottledError) Error() string {
 	return fmt.Sprintf("too many wrong passwords for this user name or from this address: try again in %s, or use a token", e.After.Round(time.Second))
 }
 
@@ -87,7 +102,7 @@ func NewChecker(c Config) *Checker {
 	}
 }
 
-// Token returns the user of a token, and the token. The error is [ErrWrong], [ErrEnded] or
+// Token returns the user of a token, and the token. The error is [ErrInvalid], [ErrExpired] or
 // [ErrJoinOnly].
 func (c *Checker) Token(text string) (*access.User, *pb.Token, error) {
 	rules := c.Rules()
@@ -100,17 +115,17 @@ func (c *Checker) Token(text string) (*access.User, *pb.Token, error) {
 	}
 	u, known := rules.UserByID(t.GetUser())
 	if !known {
-		return nil, nil, ErrWrong
+		return nil, nil, ErrInvalid
 	}
 	return u, t, nil
 }
 
-// JoinToken returns a token that lets machines join. The error is [ErrWrong] or [ErrEnded].
+// JoinToken returns a token that lets machines join. The error is [ErrInvalid] or [ErrExpired].
 func (c *Checker) JoinToken(text string) (*pb.Token, error) {
 	rules := c.Rules()
 	t, err := c.find(rules, text)
 	if err == nil && !rules.MayJoin(t) {
-		return nil, ErrWrong
+		return nil, ErrInvalid
 	}
 	return t, err
 }
@@ -118,15 +133,15 @@ func (c *Checker) JoinToken(text string) (*pb.Token, error) {
 func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 	id, secret, ok := ParseToken(text)
 	if !ok {
-		return nil, ErrWrong
+		return nil, ErrInvalid
 	}
 	t, found := rules.Token(id)
 	if !found || !isSecretOf(t, secret) {
-		return nil, ErrWrong
+		return nil, ErrInvalid
 	}
 	now := c.Now()
 	if access.Expired(t, now) {
-		return nil, ErrEnded
+		return nil, ErrExpired
 	}
 	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // nodes share only the wall clock
 		c.reportUse(id, now)

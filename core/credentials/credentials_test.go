@@ -70,7 +70,7 @@ func TestPasswords(t *testing.T) {
 }
 
 // The parameters of a hash determine the server's cost, so expensive ones are refused.
-func TestHashesThatCostTooMuch(t *testing.T) {
+func TestExpensiveHashesAreRefused(t *testing.T) {
 	good := hashOf(t, "a")
 	for name, hash := range map[string]string{
 		"empty":     "",
@@ -107,16 +107,16 @@ func TestCheckedPasswordsAreRemembered(t *testing.T) {
 	if _, err := c.Password(over, "anna", "first", here); err != nil {
 		t.Errorf("the second time it waits: %v", err)
 	}
-	log("anna", "second", ErrWrong)
-	log("nobody", "first", ErrWrong)
-	log("machine", "", ErrWrong)
+	log("anna", "second", ErrInvalid)
+	log("nobody", "first", ErrInvalid)
+	log("machine", "", ErrInvalid)
 	r.change(t, command.SetPassword("anna", hashOf(t, "second")))
-	log("anna", "first", ErrWrong)
+	log("anna", "first", ErrInvalid)
 	log("anna", "second", nil)
 }
 
 // A program that starts sends many requests at once. They are one attempt.
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentChecksCountAsOneAttempt(t *testing.T) {
 	r := &rules{Rules: &access.Rules{}}
 	r.change(t, command.AddUser(&pb.User{Name: "anna", Password: hashOf(t, "right")}))
 	c := NewChecker(Config{Rules: func() *access.Rules { return r.Rules }})
@@ -161,24 +161,24 @@ func TestTokens(t *testing.T) {
 		t.Error(err)
 	}
 	r.change(t, command.RevokeRole("anna", "ops"))
-	if _, err := c.JoinToken(join); !errors.Is(err, ErrWrong) {
-		t.Errorf("a join token whose owner lost the right: got %v, want ErrWrong", err)
+	if _, err := c.JoinToken(join); !errors.Is(err, ErrInvalid) {
+		t.Errorf("a join token whose owner lost the right: got %v, want ErrInvalid", err)
 	}
-	if _, err := c.JoinToken(program); !errors.Is(err, ErrWrong) {
+	if _, err := c.JoinToken(program); !errors.Is(err, ErrInvalid) {
 		t.Errorf("a program's token lets a machine join: %v", err)
 	}
 	for _, wrong := range []string{"", "kv", program + "x", program[:len(program)-1], strings.Replace(program, "kv_", "kv_0", 1) + "_"} {
-		if _, _, err := c.Token(wrong); !errors.Is(err, ErrWrong) {
+		if _, _, err := c.Token(wrong); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%q gave %v", wrong, err)
 		}
 	}
 	now = now.Add(2 * time.Hour)
-	if _, _, err := c.Token(program); !errors.Is(err, ErrEnded) {
+	if _, _, err := c.Token(program); !errors.Is(err, ErrExpired) {
 		t.Errorf("once it has ended, a token gave %v", err)
 	}
 	id, _, _ := ParseToken(program)
 	r.change(t, command.RevokeTokens(id))
-	if _, _, err := c.Token(program); !errors.Is(err, ErrWrong) {
+	if _, _, err := c.Token(program); !errors.Is(err, ErrInvalid) {
 		t.Errorf("once revoked, a token gave %v", err)
 	}
 }

@@ -28,7 +28,7 @@ var errAbandoned = errors.New("password check abandoned")
 
 // Password returns the user of a name and a password that came from an address. After too many
 // wrong passwords for the name or from the address it waits for its turn, at most 20 seconds. The
-// error is [ErrWrong], a [*SlowDownError], that of ctx, or [context.DeadlineExceeded] if too many
+// error is [ErrInvalid], a [*ThrottledError], that of ctx, or [context.DeadlineExceeded] if too many
 // passwords are waiting to be hashed.
 func (c *Checker) Password(ctx context.Context, name, password string, from netip.Addr) (*access.User, error) {
 	a := &attempt{name: name, password: password, from: ratelimit.At(from).From, rules: c.Rules()}
@@ -40,7 +40,7 @@ func (c *Checker) Password(ctx context.Context, name, password string, from neti
 	correct, cached := c.cached(a)
 	switch {
 	case cached && !correct: // not a new guess: a client with an old password delays no other
-		return nil, ErrWrong
+		return nil, ErrInvalid
 	case cached && c.pairs.hasToken(c.pairKey(a)):
 		// Without a token a cached password must wait like any other. Otherwise each guess that
 		// is not accepted at once would be known to be wrong, at no cost.
@@ -108,7 +108,7 @@ func (c *Checker) check(ctx context.Context, a *attempt) (err error) {
 	if !correct {
 		// The slot rests for as long as it worked, so wrong passwords use one processor at most.
 		time.AfterFunc(time.Since(start), c.hashing.release)
-		return ErrWrong
+		return ErrInvalid
 	}
 	c.hashing.release()
 	return nil

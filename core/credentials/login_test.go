@@ -33,7 +33,7 @@ func address(n int) netip.Addr {
 type site struct {
 	*Checker
 	rules   *rules
-	guesses atomic.Int64 // answered with ErrWrong
+	guesses atomic.Int64 // answered with ErrInvalid
 	hashes  atomic.Int64
 }
 
@@ -70,7 +70,7 @@ func (s *site) guess(t *testing.T, clients int, next target) {
 			for t.Context().Err() == nil {
 				i := int(n.Add(1))
 				name, from := next(i)
-				if _, err := s.Password(t.Context(), name, fmt.Sprint("wrong", i), from); errors.Is(err, ErrWrong) {
+				if _, err := s.Password(t.Context(), name, fmt.Sprint("wrong", i), from); errors.Is(err, ErrInvalid) {
 					s.guesses.Add(1)
 				}
 				time.Sleep(250 * time.Millisecond)
@@ -92,7 +92,7 @@ func (s *site) logIn(t *testing.T, from netip.Addr, within time.Duration) {
 	}
 }
 
-func TestCorrectPasswordGetsThrough(t *testing.T) {
+func TestCorrectPasswordIsAcceptedDuringGuessing(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		clients int
@@ -184,8 +184,8 @@ func TestRepeatedWrongPasswordCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		for range 100 {
-			if _, err := s.Password(t.Context(), "anna", "old", address(0)); !errors.Is(err, ErrWrong) {
-				t.Fatalf("got %v, want %v", err, ErrWrong)
+			if _, err := s.Password(t.Context(), "anna", "old", address(0)); !errors.Is(err, ErrInvalid) {
+				t.Fatalf("got %v, want %v", err, ErrInvalid)
 			}
 		}
 		if got := s.hashes.Load(); got != 1 {
@@ -215,7 +215,7 @@ func TestFullQueueRefusesAtOnce(t *testing.T) {
 		s.guess(t, 20, oneName)
 		synctest.Wait()
 		start := time.Now()
-		var slow *SlowDownError
+		var slow *ThrottledError
 		if _, err := s.Password(t.Context(), "anna", "right", address(0)); !errors.As(err, &slow) || slow.After != perPair.every || time.Since(start) > 0 {
 			t.Errorf("got %v after %s, want to be told at once to retry in %s", err, time.Since(start), perPair.every)
 		}
@@ -264,8 +264,8 @@ func TestFailedLoginsDoTheSameWork(t *testing.T) {
 	}
 	workFor := func(name string) []string {
 		work = nil
-		if _, err := c.Password(t.Context(), strings.ReplaceAll(name, " ", "-"), "wrong", address(0)); !errors.Is(err, ErrWrong) {
-			t.Fatalf("%s: got %v, want %v", name, err, ErrWrong)
+		if _, err := c.Password(t.Context(), strings.ReplaceAll(name, " ", "-"), "wrong", address(0)); !errors.Is(err, ErrInvalid) {
+			t.Fatalf("%s: got %v, want %v", name, err, ErrInvalid)
 		}
 		slices.Sort(work)
 		return work

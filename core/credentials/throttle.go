@@ -129,7 +129,7 @@ type bucket struct {
 // take waits for a token, which the caller must pass to settle.
 func (b *bucket) take(ctx context.Context, suspect bool) error {
 	if !b.acquire(ctx, suspect) {
-		return &SlowDownError{After: b.limiter.every}
+		return &ThrottledError{After: b.limiter.every}
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (s *secured) setPassword(t testing.TB, password string) {
 	s.change(t, command.SetPassword("anna", string(hash)))
 }
 
-func TestWhoAsks(t *testing.T) {
+func TestAuthentication(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "pass:wörd")
 	token := strings.TrimPrefix(s.bearer["anna"], "Authorization: Bearer ")
@@ -122,7 +122,7 @@ func TestUnauthorizedNamesLogin(t *testing.T) {
 	}
 }
 
-func TestGuessesAreSlowedDown(t *testing.T) {
+func TestPasswordGuessesAreThrottled(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "right")
 	synctest.Test(t, func(t *testing.T) {
@@ -146,7 +146,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		w := try("right") // the cache must not distinguish it from a guess
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyAttempts)
 		if w.Header().Get("Retry-After") == "" {
-			t.Error("it does not say when to come back")
+			t.Error("Retry-After is missing")
 		}
 		open.AfterRevoked(access.NeedsUser.Check, func(why error) { t.Errorf("an open watch ends with %v", why) })()
 		time.Sleep(4 * time.Second)
@@ -267,7 +267,7 @@ func (f *fedSecured) News() <-chan struct{} {
 
 // A follower that has not yet heard of a user, a right or that access is enforced catches up before
 // it refuses a client.
-func TestFollowerIsBehind(t *testing.T) {
+func TestFollowerCatchesUpBeforeRefusing(t *testing.T) {
 	for _, knowsUsers := range []bool{true, false} {
 		for _, c := range []struct{ method, target string }{
 			{"PUT", "/key/a"}, {"GET", "/key/a"}, {"GET", "/key/a?consistency=leader"}, {"GET", "/status"},
@@ -307,12 +307,12 @@ func entryOf(index uint64, c *commandpb.Command) fsm.Entry {
 	return fsm.Entry{Index: index, Term: 7, Version: command.Version, Commands: []*commandpb.Command{c}}
 }
 
-// Who may make each call: the named client and all before it.
+// A call is allowed for the named client and all before it.
 var order = []string{"root", "anna", "ben", "nobody"}
 
 // Every client makes every documented call in every way: directly, in a batch on a stream, and both
 // through a follower.
-func TestRules(t *testing.T) {
+func TestWhoMayMakeEachCall(t *testing.T) {
 	t.Parallel()
 	calls := []struct{ to, method, target, body string }{
 		{"anna", "POST", "/key", `{"a":"1"}`},

@@ -138,7 +138,7 @@ func behind(failures int) func(context.Context, node.ReadOptions) (time.Duration
 }
 
 // A read does not wait for a revision that the cluster does not have.
-func TestRevisionOfAnOlderCluster(t *testing.T) {
+func TestReadOfRevisionTheClusterLacks(t *testing.T) {
 	for _, c := range []struct {
 		name, target, header string
 		status               int
@@ -168,7 +168,7 @@ func TestRevisionOfAnOlderCluster(t *testing.T) {
 }
 
 // A node that is only behind serves the read once it has the revision.
-func TestLagIsWaitedFor(t *testing.T) {
+func TestReadWaitsForLaggingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := withKeys(map[string]string{"a": "1"})
 		n.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {

@@ -27,7 +27,7 @@ type Caller = service.Caller
 var (
 	// ErrStranger is the former name of [service.ErrUnauthenticated].
 	//
-	// Deprecated: Use service.ErrUnauthenticated.
+	// Deprecated: Use [service.ErrUnauthenticated].
 	ErrStranger = service.ErrUnauthenticated
 	// ErrCertificate is [service.ErrCertificate].
 	ErrCertificate = service.ErrCertificate
@@ -151,10 +151,15 @@ func (h *Handler) ReadBarrier(ctx context.Context, o node.ReadOptions) error {
 	return err
 }
 
-// AfterLeave calls f when the client of r stops sending, if that is noticed before stop is called.
+// AfterDisconnect calls f when the client of r stops sending, if that is noticed before stop is called.
 // It is for handlers that wait a long time on a connection of [Listener] after reading the body. A
 // client that half-closes the connection counts as disconnected.
-func AfterLeave(r *http.Request, f func()) (stop func() bool) { return onDisconnect(r, f) }
+func AfterDisconnect(r *http.Request, f func()) (stop func() bool) { return onDisconnect(r, f) }
+
+// AfterLeave is the former name of [AfterDisconnect].
+//
+// Deprecated: Use [AfterDisconnect].
+func AfterLeave(r *http.Request, f func()) (stop func() bool) { return AfterDisconnect(r, f) }
 
 // MayEnforce is [service.Service.MayEnforce] for an API whose clients send passwords in plain text.
 func (h *Handler) MayEnforce() (done func(), err error) { return h.service.MayEnforce(true) }

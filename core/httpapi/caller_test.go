@@ -20,22 +20,22 @@ import (
 func TestCallerOutlastsLogin(t *testing.T) {
 	const login, program = commandpb.Token_KIND_LOGIN, commandpb.Token_KIND_PROGRAM
 	errTokenRevoked, errPasswordChanged := errors.New("the token was revoked"), errors.New("the user's password was changed")
-	type step func(*testing.T, *guarded)
-	expire := func(*testing.T, *guarded) { time.Sleep(2 * time.Minute) }
-	revoke := func(t *testing.T, g *guarded) { g.change(t, command.RevokeTokens(g.token)) }
-	password := func(t *testing.T, g *guarded) { g.setPassword(t, "another") }
+	type step func(*testing.T, *virtual)
+	expire := func(*testing.T, *virtual) { time.Sleep(2 * time.Minute) }
+	revoke := func(t *testing.T, g *virtual) { g.change(t, command.RevokeTokens(g.token)) }
+	password := func(t *testing.T, g *virtual) { g.setPassword(t, "another") }
 	logIn := func(times int) step {
-		return func(t *testing.T, g *guarded) {
+		return func(t *testing.T, g *virtual) {
 			for range times {
 				g.addToken(t, login)
 			}
 		}
 	}
-	logOut := func(t *testing.T, g *guarded) {
+	logOut := func(t *testing.T, g *virtual) {
 		id, _ := g.addToken(t, login)
 		g.change(t, command.RevokeTokens(id))
 	}
-	evict := func(t *testing.T, g *guarded) {
+	evict := func(t *testing.T, g *virtual) {
 		logIn(access.MaxLogins)(t, g)
 		if _, found := g.Access().Token(g.token); found {
 			t.Fatalf("%d newer logins have not evicted it", access.MaxLogins)
@@ -53,12 +53,12 @@ func TestCallerOutlastsLogin(t *testing.T) {
 		"the oldest of the most is revoked":  {login, []step{logIn(access.MaxLogins - 1), revoke}, errTokenRevoked},
 		"expired, then revoked":              {login, []step{expire, revoke}, errTokenRevoked},
 		"evicted, then the password changes": {login, []step{evict, password}, errPasswordChanged},
-		"a program's token expires":          {program, []step{expire}, credentials.ErrEnded},
+		"a program's token expires":          {program, []step{expire}, credentials.ErrExpired},
 		"a program's token is revoked":       {program, []step{logIn(access.MaxLogins), revoke}, errTokenRevoked},
 		"a program's user changes password":  {program, []step{password}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			guardedBubble(t, false, func(t *testing.T, g *guarded) {
+			runVirtual(t, false, func(t *testing.T, g *virtual) {
 				caller := g.handler.CallerOf(&http.Request{Header: headerOf(g.useToken(t, c.kind))})
 				ctx, end := context.WithCancelCause(t.Context())
 				defer caller.AfterRevoked(func(*access.User) error { return nil }, end)()
@@ -85,7 +85,7 @@ func TestCallerLogsIn(t *testing.T) {
 	defer h.Close()
 	c := h.CallerOf(&http.Request{Header: http.Header{}})
 	if _, err := c.LogIn(t.Context(), "anna", "wrong"); err == nil {
-		t.Error("a wrong password is right")
+		t.Error("a wrong password was accepted")
 	}
 	as, err := c.LogIn(t.Context(), "anna", "pw")
 	if err != nil {
@@ -95,7 +95,7 @@ func TestCallerLogsIn(t *testing.T) {
 		t.Errorf("%v calls: %v", u, err)
 	}
 	if _, err := c.User(t.Context()); err == nil {
-		t.Error("the stranger is known, too")
+		t.Error("the original caller is authenticated too")
 	}
 }
 
@@ -108,7 +108,7 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 	h := New(s.stateNode, o)
 	defer h.Close()
 	if _, err := h.MayEnforce(); err == nil {
-		t.Error("one of unknown members may")
+		t.Error("it is allowed although the members are unknown")
 	}
 	s.members = []node.Member{{Peer: node.Peer{ID: "n1"}}}
 	done, err := h.MayEnforce()
@@ -116,7 +116,7 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := h.MayEnforce(); err == nil {
-		t.Error("two may at a time")
+		t.Error("it is allowed twice at once")
 	}
 	joins := make(chan int)
 	go func() { joins <- call(h, "POST", "/join", `{"id":"n2","addr":"n2:1"}`).Code }()

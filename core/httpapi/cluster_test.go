@@ -35,7 +35,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-func TestStatusOfAShadow(t *testing.T) {
+func TestStatusReportsShadowStore(t *testing.T) {
 	h := New(newFake("n1"), Options{Shadow: func() *api.Shadow { return &api.Shadow{LogStore: "pebble", Differences: 3} }})
 	w := call(h, "GET", "/status", "")
 	if !strings.Contains(w.Body.String(), `"shadow":{"log_store":"pebble","on":false,"writes":0,"reads":0,"skipped_reads":0,"differences":3,`) {
@@ -240,18 +240,18 @@ func TestStatusWithoutChecksum(t *testing.T) {
 	}
 }
 
-// knowing is a node that has not heard from some members for a long time.
-type knowing struct {
+// silentMembersNode is a node that has not heard from some members for a long time.
+type silentMembersNode struct {
 	*fakeNode
 	silent []node.Silent
 }
 
-func (n knowing) Silent() []node.Silent { return n.silent }
+func (n silentMembersNode) Silent() []node.Silent { return n.silent }
 
 // The cluster view and the leader's status warn of silent members, and say what to do.
 func TestSilentMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
-	n := knowing{newFake("n1"), []node.Silent{{ID: "n2", Since: now.Add(-90 * time.Second)}, {ID: "n3", Since: now.Add(-time.Hour), RemovedAfter: 2 * time.Hour}}}
+	n := silentMembersNode{newFake("n1"), []node.Silent{{ID: "n2", Since: now.Add(-90 * time.Second)}, {ID: "n3", Since: now.Add(-time.Hour), RemovedAfter: 2 * time.Hour}}}
 	usage := &api.Usage{Warnings: []string{"the disk is full"}}
 	h := New(n, Options{Now: func() time.Time { return now }, Usage: func() *api.Usage { return usage }})
 	want := []string{

@@ -45,7 +45,7 @@ func (in responses) next(t *testing.T) *http.Response {
 	}
 }
 
-// until returns once the context of a call has ended, or what comes first has come.
+// until waits for c, and returns the error of ctx if that ends first.
 func until(ctx context.Context, c <-chan time.Time) error {
 	select {
 	case <-c:
@@ -119,7 +119,7 @@ func TestHalfClosedWatch(t *testing.T) {
 
 // During a slow response, the client may send the next request or disconnect. Nothing is lost in
 // either case.
-func TestClientOfSlowAnswer(t *testing.T) {
+func TestClientActsDuringSlowResponse(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	begun, goOn, left := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -208,7 +208,7 @@ func TestHijackedConnection(t *testing.T) {
 }
 
 // A request that waits twice leaves the next one intact.
-func TestRequestBehindTwoWaits(t *testing.T) {
+func TestRequestAfterOneThatWaitedTwice(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	n.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {
@@ -228,7 +228,7 @@ func TestRequestBehindTwoWaits(t *testing.T) {
 
 // Middleware such as http.TimeoutHandler may respond before the handler does. Later data on the
 // connection stays intact in both directions.
-func TestRequestBehindTimeout(t *testing.T) {
+func TestRequestAfterMiddlewareTimeout(t *testing.T) {
 	t.Parallel()
 	for name, listener := range map[string]func(net.Listener) net.Listener{
 		"lazy": Listener, "plain": func(l net.Listener) net.Listener { return l },

@@ -188,7 +188,7 @@ func (h *Handler) fail(w *response, r *http.Request, err error) {
 	}
 	if f.status >= http.StatusInternalServerError && wantsEventStream(r) {
 		h.setCommon(w.Header())
-		HaveReopened(w, r, problem)
+		RetryEventStream(w, r, problem)
 		return
 	}
 	header := w.Header()
@@ -444,7 +444,7 @@ var serviceProblems = map[service.Reason]failure{
 
 // accessFailure converts an access control error to a failure. It returns nil for other errors.
 func accessFailure(err error) *failure {
-	var slow *credentials.SlowDownError
+	var slow *credentials.ThrottledError
 	var refused *service.Error
 	switch {
 	case errors.As(err, &refused) && refused.Reason != service.BadCredentials:
@@ -453,7 +453,7 @@ func accessFailure(err error) *failure {
 		return &f
 	case errors.As(err, &slow):
 		return &failure{status: http.StatusTooManyRequests, code: codeTooManyAttempts, detail: err.Error(), after: slow.After}
-	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrWrong), errors.Is(err, credentials.ErrEnded), errors.Is(err, credentials.ErrJoinOnly):
+	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrInvalid), errors.Is(err, credentials.ErrExpired), errors.Is(err, credentials.ErrJoinOnly):
 		return &failure{status: http.StatusUnauthorized, code: codeUnauthorized, detail: err.Error() + "; " + howToLogIn}
 	case errors.As(err, new(*access.DeniedError)):
 		return &failure{status: http.StatusForbidden, code: codeForbidden, detail: err.Error()}

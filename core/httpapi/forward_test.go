@@ -79,7 +79,7 @@ func TestProxyPassesProblems(t *testing.T) {
 
 // A follower applies a forwarded change of users and rights before it responds, so that it does not
 // accept what was just revoked.
-func TestProxyLearnsRights(t *testing.T) {
+func TestFollowerAppliesForwardedAccessChange(t *testing.T) {
 	_, follower, _, url := pair(t, Proxy)
 	if resp, body := callServer(t, "POST", url+"/key", `{"a":"1"}`); resp.StatusCode != http.StatusOK || len(follower.barriers) > 0 {
 		t.Fatalf("a key: got %d %s and barriers %v", resp.StatusCode, body, follower.barriers)
@@ -150,7 +150,7 @@ func TestLeaderAddressUnknown(t *testing.T) {
 }
 
 // Two followers that each consider the other the leader forward a request only once.
-func TestOneHop(t *testing.T) {
+func TestForwardsOnlyOnce(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		a, b := newFake("a"), newFake("b")
 		as := serve(t, a, Options{})
@@ -172,7 +172,7 @@ func TestOneHop(t *testing.T) {
 
 // Leadership that moves between the check and the proposal costs one hop, not
 // an error.
-func TestLeadershipMovesMeanwhile(t *testing.T) {
+func TestLeadershipMovesDuringRequest(t *testing.T) {
 	leader, follower := newFake("n1"), newFake("n2") // n2 still considers itself the leader
 	ls := serve(t, leader, Options{})
 	follower.propose = func(context.Context) (fsm.Result, error) {
@@ -257,7 +257,7 @@ func TestLeaderIsSilent(t *testing.T) {
 }
 
 // A follower does not wait for a leader that was replaced.
-func TestLeaderIsReplacedMeanwhile(t *testing.T) {
+func TestLeaderIsReplacedDuringRequest(t *testing.T) {
 	leader, follower, _, url := pair(t, Proxy)
 	release := make(chan struct{})
 	defer close(release)
@@ -330,10 +330,10 @@ func TestForwardedRequest(t *testing.T) {
 	}
 }
 
-// strangerNode is a node of another cluster.
-type strangerNode struct{ *fakeNode }
+// otherClusterNode is a node of another cluster.
+type otherClusterNode struct{ *fakeNode }
 
-func (s strangerNode) Status() node.Status {
+func (s otherClusterNode) Status() node.Status {
 	status := s.fakeNode.Status()
 	status.ClusterID = "c2"
 	return status
@@ -343,7 +343,7 @@ func (s strangerNode) Status() node.Status {
 // followers that have not noticed. It must not accept their writes.
 func TestProxyToAnotherCluster(t *testing.T) {
 	stranger, follower := newFake("n1"), newFake("n2")
-	ls := serve(t, strangerNode{stranger}, Options{})
+	ls := serve(t, otherClusterNode{stranger}, Options{})
 	fs := serve(t, follower.follow(at("n1", ls)), Options{})
 	for _, call := range []struct{ method, path, body string }{
 		{"POST", "/key", `{"a":"1"}`}, {"DELETE", "/key/a", ""}, {"DELETE", "/cluster/n3", ""}, {"POST", "/join", `{"id":"n3","addr":"n3:12000"}`},

@@ -327,7 +327,7 @@ type response struct {
 	readOnly bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
 	route    string          // empty if no route matched
 	probe    *probe          // checks whether the client is still connected; may be nil
-	held     int64           // bytes reserved from the handler's memory
+	reserved int64           // bytes reserved from the handler's memory
 	stream   *service.Caller // of the stream that carries the request; nil if there is none
 	proof    proof
 	caller   service.Caller // refers to proof, so it must not outlive the request

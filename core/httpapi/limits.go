@@ -83,7 +83,7 @@ func (m memory) reserve(w *response, r *http.Request, n int) error {
 	if n <= smallBody {
 		return nil
 	}
-	size := min(int64(n), m.limit-w.held)
+	size := min(int64(n), m.limit-w.reserved)
 	if !m.free.TryAcquire(size) {
 		timeout := memoryWait
 		if w.isStreamResult() {
@@ -98,22 +98,22 @@ func (m memory) reserve(w *response, r *http.Request, n int) error {
 			}
 		}
 	}
-	w.held += size
+	w.reserved += size
 	return nil
 }
 
 // release reduces the reservation of w to at most beyond bytes.
 func (m memory) release(w *response, beyond int64) {
-	if w.held > beyond {
-		m.free.Release(w.held - beyond)
-		w.held = beyond
+	if w.reserved > beyond {
+		m.free.Release(w.reserved - beyond)
+		w.reserved = beyond
 	}
 }
 
 // finish releases the reservation of w. A stream result keeps it until the result is sent.
 func (m memory) finish(w *response) {
 	if result, is := w.ResponseWriter.(*recorder); is {
-		result.held, w.held = w.held, 0
+		result.reserved, w.reserved = w.reserved, 0
 	}
 	m.release(w, 0)
 }

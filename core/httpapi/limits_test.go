@@ -147,7 +147,7 @@ func TestStreamIsLimited(t *testing.T) {
 		r := do("PUT")
 		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), 429, codeTooManyRequests)
 		if r.Fields.Header().Get("Retry-After") == "" {
-			t.Error("it does not say when to come back")
+			t.Error("Retry-After is missing")
 		}
 	}
 	close(end)
@@ -216,8 +216,8 @@ func hasFree(h *Handler, n int64) bool {
 	return has
 }
 
-// wantNothingHeld checks that a handler has all of its memory back.
-func wantNothingHeld(t *testing.T, h *Handler) {
+// wantNothingReserved checks that a handler has all of its memory back.
+func wantNothingReserved(t *testing.T, h *Handler) {
 	t.Helper()
 	if !hasFree(h, h.memory.limit) {
 		t.Error("some of the memory is held for ever")
@@ -279,7 +279,7 @@ func waitUntil(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// Streams read no more than fits, and lose none of it.
+// Streams stay within the memory limit, and lose no operation.
 func TestStreamsAreBounded(t *testing.T) {
 	n := newStateNode()
 	h := New(n, Options{Memory: 1})
@@ -298,7 +298,7 @@ func TestStreamsAreBounded(t *testing.T) {
 		}
 	}
 	writing.Wait()
-	wantNothingHeld(t, h)
+	wantNothingReserved(t, h)
 }
 
 // Unread results keep their memory until the client reads them, and no others are produced
@@ -337,7 +337,7 @@ func TestResultsAreBounded(t *testing.T) {
 					t.Fatalf("%s: got %d %.100s, %v", read.Target, r.Status, r.Body, err)
 				}
 			}
-			wantNothingHeld(t, h)
+			wantNothingReserved(t, h)
 		})
 	}
 }
@@ -357,5 +357,5 @@ func TestLargeAnswersAreBounded(t *testing.T) {
 	if w := call(h, "GET", "/key/a", ""); w.Code != http.StatusOK {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
-	wantNothingHeld(t, h)
+	wantNothingReserved(t, h)
 }

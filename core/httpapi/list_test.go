@@ -43,7 +43,7 @@ func TestListKeys(t *testing.T) {
 	})
 }
 
-// The newest keys come without a page of all that are older.
+// The newest keys are listed without reading the older ones.
 func TestNewestKeys(t *testing.T) {
 	h := New(newStateNode(), Options{})
 	for _, key := range []string{"q/9", "q/10", "other", "q/11"} {

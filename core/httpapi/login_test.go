@@ -82,7 +82,7 @@ func TestLoginWithToken(t *testing.T) {
 }
 
 // Unauthenticated clients can use no more of a node's memory than a login needs.
-func TestLoginIsShort(t *testing.T) {
+func TestLoginBodyIsLimited(t *testing.T) {
 	s := newSecured(t)
 	resp, body := askAs(t, s.atLeader, "POST", "/login", "", `{"name":"anna","password":"`+strings.Repeat("x", maxLogin)+`"}`)
 	wantProblem(t, resp.StatusCode, resp.Header, body, 413, codeBodyTooLarge)
@@ -199,7 +199,7 @@ func TestPasswordsStaySecret(t *testing.T) {
 }
 
 // Access can be enforced only if nodes authenticate each other and a user could undo it.
-func TestEnforcing(t *testing.T) {
+func TestEnablingAccessControl(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(s *secured, o *Options)
 		code    string
@@ -232,7 +232,7 @@ func TestEnforcing(t *testing.T) {
 	}
 }
 
-// Errors of core/access say what is wrong, each in its own way.
+// Each error of core/access has its own status and code.
 func TestRefusedChanges(t *testing.T) {
 	s := newSecured(t)
 	for _, c := range []struct {
@@ -295,7 +295,7 @@ func TestNamesInPaths(t *testing.T) {
 }
 
 // Users see their own leases and unowned ones, with only the keys that they may read.
-func TestLeasesOfOthers(t *testing.T) {
+func TestLeasesOfOtherUsersAreHidden(t *testing.T) {
 	s := newSecured(t)
 	anna, _ := s.Access().User("anna")
 	annas := s.change(t, command.As(command.GrantLease(time.Minute), anna.ID())).ID

@@ -84,7 +84,7 @@ func (h *Handler) Activity() Activity {
 		Forwarded: h.forwards.answered.Load(), Unforwarded: h.forwards.failed.Load(),
 		RateLimited: h.service.RateLimited(), StreamFailures: h.streamFailures.Load(),
 	}
-	a.StreamWrites, a.StreamReads = h.streams.Together()
+	a.StreamWrites, a.StreamReads = h.streams.Batched()
 	if at := h.lastBackup.Load(); at != nil {
 		a.BackedUp = *at
 	}
@@ -94,12 +94,12 @@ func (h *Handler) Activity() Activity {
 // forwardCounts counts the requests that this node has forwarded to the leader.
 type forwardCounts struct{ answered, failed atomic.Uint64 }
 
-func (p *forwardCounts) record(err error) {
+func (c *forwardCounts) record(err error) {
 	if err != nil {
-		p.failed.Add(1)
+		c.failed.Add(1)
 		return
 	}
-	p.answered.Add(1)
+	c.answered.Add(1)
 }
 
 // getDiagnostics returns the result of Options.Diagnose, plus the node's id and timestamps.

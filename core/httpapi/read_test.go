@@ -122,7 +122,7 @@ func TestGetKeyHead(t *testing.T) {
 	}
 }
 
-// Every string comes back as it went in, by encoding/json's reading.
+// encoding/json decodes every string to the original.
 func TestAppendString(t *testing.T) {
 	all := make([]rune, 0, 0x400)
 	for r := range rune(0x400) {

@@ -23,8 +23,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// guarded is a node with the users of secured, in virtual time.
-type guarded struct {
+// virtual is a node with the users of secured, in virtual time.
+type virtual struct {
 	*secured
 	handler   *Handler
 	transport *http.Transport
@@ -33,18 +33,18 @@ type guarded struct {
 	removed   atomic.Bool           // the node whose requests have the header Node
 }
 
-func (g *guarded) CaughtUp() bool { return !errors.Is(g.CheckAccessCurrent(), node.ErrNotCaughtUp) }
+func (g *virtual) CaughtUp() bool { return !errors.Is(g.CheckAccessCurrent(), node.ErrNotCaughtUp) }
 
-func (g *guarded) CheckAccessCurrent() error {
+func (g *virtual) CheckAccessCurrent() error {
 	if err := g.outdated.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-func guardedBubble(t *testing.T, http2 bool, test func(*testing.T, *guarded)) {
+func runVirtual(t *testing.T, http2 bool, test func(*testing.T, *virtual)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &guarded{secured: newSecuredState(t)}
+		g := &virtual{secured: newSecuredState(t)}
 		g.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, g.CheckAccessCurrent() }
 		o := g.options(g.stateNode)
 		o.PeerNode = func(r *http.Request) (string, bool) { return "n2", r.Header["Node"] != nil && !g.removed.Load() }
@@ -70,7 +70,7 @@ func guardedBubble(t *testing.T, http2 bool, test func(*testing.T, *guarded)) {
 }
 
 // addToken gives anna a token that expires in a minute.
-func (g *guarded) addToken(t testing.TB, kind commandpb.Token_Kind) (id uint64, header string) {
+func (g *virtual) addToken(t testing.TB, kind commandpb.Token_Kind) (id uint64, header string) {
 	anna, _ := g.Access().User("anna")
 	secret, hash := credentials.NewSecret()
 	ends := time.Now().Add(time.Minute).UnixMilli()
@@ -78,13 +78,13 @@ func (g *guarded) addToken(t testing.TB, kind commandpb.Token_Kind) (id uint64, 
 	return id, "Authorization: Bearer " + credentials.FormatToken(id, secret)
 }
 
-func (g *guarded) useToken(t testing.TB, kind commandpb.Token_Kind) (header string) {
+func (g *virtual) useToken(t testing.TB, kind commandpb.Token_Kind) (header string) {
 	g.token, header = g.addToken(t, kind)
 	return header
 }
 
 // open sends a request and reads the response slowly. The channel receives its text when it ends.
-func (g *guarded) open(t *testing.T, request, headers string) <-chan string {
+func (g *virtual) open(t *testing.T, request, headers string) <-chan string {
 	method, target, _ := strings.Cut(request, " ")
 	r, err := http.NewRequest(method, "http://n1"+target, nil)
 	if err != nil {
@@ -140,42 +140,42 @@ var idleRequests = map[string]struct{ request, headers string }{
 	"stream":      {"POST /stream", ""},
 }
 
-func eachProtocol(t *testing.T, name string, test func(*testing.T, *guarded)) {
-	t.Run(name+"/HTTP1", func(t *testing.T) { guardedBubble(t, false, test) })
-	t.Run(name+"/HTTP2", func(t *testing.T) { guardedBubble(t, true, test) })
+func eachProtocol(t *testing.T, name string, test func(*testing.T, *virtual)) {
+	t.Run(name+"/HTTP1", func(t *testing.T) { runVirtual(t, false, test) })
+	t.Run(name+"/HTTP2", func(t *testing.T) { runVirtual(t, true, test) })
 }
 
 // loss is a way to lose access.
 type loss struct {
-	credential func(*testing.T, *guarded) (header string)
-	lose       func(*testing.T, *guarded)
+	credential func(*testing.T, *virtual) (header string)
+	lose       func(*testing.T, *virtual)
 	want       string
 	ofKeys     bool // it takes away no more than the permission for the keys
 }
 
 func losses() map[string]loss {
-	program := func(t *testing.T, g *guarded) string { return g.useToken(t, commandpb.Token_KIND_PROGRAM) }
-	login := func(t *testing.T, g *guarded) string { return g.useToken(t, commandpb.Token_KIND_LOGIN) }
-	password := func(t *testing.T, g *guarded) string {
+	program := func(t *testing.T, g *virtual) string { return g.useToken(t, commandpb.Token_KIND_PROGRAM) }
+	login := func(t *testing.T, g *virtual) string { return g.useToken(t, commandpb.Token_KIND_LOGIN) }
+	password := func(t *testing.T, g *virtual) string {
 		g.setPassword(t, "pw")
 		return basic("anna", "pw")
 	}
-	early := func(header string) func(*testing.T, *guarded) string {
-		return func(t *testing.T, g *guarded) string {
+	early := func(header string) func(*testing.T, *virtual) string {
+		return func(t *testing.T, g *virtual) string {
 			g.change(t, command.Enforce(false))
 			return header
 		}
 	}
-	peer := func(_ *testing.T, g *guarded) string {
+	peer := func(_ *testing.T, g *virtual) string {
 		anna, _ := g.Access().User("anna")
 		return "Node: n2\nKeyval-User: " + strconv.FormatUint(anna.ID(), 10)
 	}
-	by := func(c *commandpb.Command) func(*testing.T, *guarded) {
-		return func(t *testing.T, g *guarded) { g.change(t, c) }
+	by := func(c *commandpb.Command) func(*testing.T, *virtual) {
+		return func(t *testing.T, g *virtual) { g.change(t, c) }
 	}
-	revoke := func(t *testing.T, g *guarded) { g.change(t, command.RevokeTokens(g.token)) }
-	newPassword := func(t *testing.T, g *guarded) { g.setPassword(t, "another") }
-	expire := func(_ *testing.T, g *guarded) {
+	revoke := func(t *testing.T, g *virtual) { g.change(t, command.RevokeTokens(g.token)) }
+	newPassword := func(t *testing.T, g *virtual) { g.setPassword(t, "another") }
+	expire := func(_ *testing.T, g *virtual) {
 		token, _ := g.Access().Token(g.token)
 		time.Sleep(time.Until(dateOf(token.GetEndsMs())))
 	}
@@ -195,8 +195,8 @@ func losses() map[string]loss {
 		"permission revoked":    {program, by(revokePermission), `"status":403`, true},
 		"enforced, no secret":   {early("Other: 1"), by(command.Enforce(true)), `"status":401`, false},
 		"enforced, a wrong one": {early("Authorization: Bearer x"), by(command.Enforce(true)), `"status":401`, false},
-		"node removed":          {peer, func(_ *testing.T, g *guarded) { g.removed.Store(true) }, "no longer accepted", false},
-		"no leader for long":    {program, func(_ *testing.T, g *guarded) { g.outdated.Store(&node.ErrTooStale) }, codeTooStale, false},
+		"node removed":          {peer, func(_ *testing.T, g *virtual) { g.removed.Store(true) }, "no longer accepted", false},
+		"no leader for long":    {program, func(_ *testing.T, g *virtual) { g.outdated.Store(&node.ErrTooStale) }, codeTooStale, false},
 	}
 }
 
@@ -204,7 +204,7 @@ func losses() map[string]loss {
 func TestIdleRequestsEndWithAccess(t *testing.T) {
 	for use, u := range idleRequests {
 		for name, l := range losses() {
-			eachProtocol(t, use+"/"+name, func(t *testing.T, g *guarded) {
+			eachProtocol(t, use+"/"+name, func(t *testing.T, g *virtual) {
 				ended := g.open(t, u.request, l.credential(t, g)+u.headers)
 				wantOpen(t, ended, time.Second)
 				g.change(t, command.DeleteUser("ben")) // which concerns others
@@ -225,7 +225,7 @@ func TestBackupEndsWithAccess(t *testing.T) {
 		"token revoked": func(token uint64) *commandpb.Command { return command.RevokeTokens(token) },
 		"role revoked":  func(uint64) *commandpb.Command { return command.RevokeRole("carl", access.Root) },
 	} {
-		eachProtocol(t, name, func(t *testing.T, g *guarded) {
+		eachProtocol(t, name, func(t *testing.T, g *virtual) {
 			for i := range 8 {
 				value := make([]byte, 256<<10)
 				_, _ = rand.Read(value) // backups are compressed
@@ -246,7 +246,7 @@ func TestBackupEndsWithAccess(t *testing.T) {
 // A follower's link to the leader ends with its certificate, and so do its requests on a kept-alive
 // connection.
 func TestPeerStreamEndsWithCertificate(t *testing.T) {
-	eachProtocol(t, "link", func(t *testing.T, g *guarded) {
+	eachProtocol(t, "link", func(t *testing.T, g *virtual) {
 		wantEnd(t, g.open(t, "GET /status", "Node: n2"), `"cluster_id"`)
 		ended := g.open(t, "POST /stream", "Node: n2\nKeyval-Forwarded-By: n2")
 		g.outdated.Store(&node.ErrTooStale) // as a leader is when it is elected after an outage
@@ -257,10 +257,10 @@ func TestPeerStreamEndsWithCertificate(t *testing.T) {
 	})
 }
 
-// Silence ends no watch or stream, whatever deadlines their writes have.
+// Idle watches and streams stay open despite their write deadlines.
 func TestIdleRequestsStayOpen(t *testing.T) {
 	for use, u := range idleRequests {
-		eachProtocol(t, use, func(t *testing.T, g *guarded) {
+		eachProtocol(t, use, func(t *testing.T, g *virtual) {
 			wantOpen(t, g.open(t, u.request, g.bearer["anna"]+u.headers), 2*time.Minute)
 		})
 	}
@@ -288,7 +288,7 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 	otherwise := map[string]bool{"DELETE /login": true, "GET /key": true, "DELETE /key": true, "PUT /encryption": true}
 	names := strings.NewReplacer("{key}", "a", "{id}", "1", "{name}", "anna", "{role}", "a")
 	for _, why := range []error{node.ErrNotCaughtUp, node.ErrTooStale} {
-		guardedBubble(t, false, func(t *testing.T, g *guarded) {
+		runVirtual(t, false, func(t *testing.T, g *virtual) {
 			g.setPassword(t, "pw")
 			g.outdated.Store(&why)
 			before := g.proposed()
@@ -327,7 +327,7 @@ func TestRevocationLearnedDuringRequest(t *testing.T) {
 	for _, request := range []string{
 		"GET /users?consistency=linearizable", "GET /roles?consistency=strong", "GET /backup", "PUT /key/a", "DELETE /cluster/n2",
 	} {
-		guardedBubble(t, false, func(t *testing.T, g *guarded) {
+		runVirtual(t, false, func(t *testing.T, g *virtual) {
 			token := g.addUser(t, "carl", access.Root)
 			g.outdated.Store(&node.ErrNotCaughtUp)
 			g.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) {
@@ -347,7 +347,7 @@ func TestRevocationLearnedDuringRequest(t *testing.T) {
 // A stale read of a revision that the node lacks makes it catch up after the first check.
 func TestRevocationLearnedDuringReadOfThePast(t *testing.T) {
 	for _, target := range []string{"/key/a?at_revision=99", "/keys?prefix=a&at_revision=99", "/history?key=a&until_revision=99", "/diff?key=a&since_revision=1&until_revision=99"} {
-		guardedBubble(t, false, func(t *testing.T, g *guarded) {
+		runVirtual(t, false, func(t *testing.T, g *virtual) {
 			token := g.addUser(t, "carl", "a")
 			g.barrier = func(_ context.Context, o node.ReadOptions) (time.Duration, error) {
 				if o.Consistency == node.ReadLinearizable && token != 0 {
@@ -366,7 +366,7 @@ func TestRevocationLearnedDuringReadOfThePast(t *testing.T) {
 
 // A node that leads before it has applied its log may not know yet that access is enforced.
 func TestNewLeaderLearnsThatAccessIsEnforced(t *testing.T) {
-	guardedBubble(t, false, func(t *testing.T, g *guarded) {
+	runVirtual(t, false, func(t *testing.T, g *virtual) {
 		g.change(t, command.Enforce(false))
 		g.outdated.Store(&node.ErrNotCaughtUp)
 		g.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) {
@@ -374,14 +374,14 @@ func TestNewLeaderLearnsThatAccessIsEnforced(t *testing.T) {
 			return 0, nil
 		}
 		if w := send(g.handler, "PUT", "/key/a", "", "1"); w.Code != http.StatusUnauthorized {
-			t.Errorf("a stranger's write: got %d %s, want 401", w.Code, w.Body)
+			t.Errorf("an anonymous write: got %d %s, want 401", w.Code, w.Body)
 		}
 	})
 }
 
 // Open requests cost nothing while the rules stay the same.
-func TestIdleGuardsAreNotChecked(t *testing.T) {
-	guardedBubble(t, false, func(t *testing.T, g *guarded) {
+func TestIdleCallsAreNotRechecked(t *testing.T) {
+	runVirtual(t, false, func(t *testing.T, g *virtual) {
 		var checks atomic.Int64
 		c := g.handler.CallerOf(&http.Request{Header: headerOf(g.bearer["anna"])})
 		defer c.AfterRevoked(func(*access.User) error { checks.Add(1); return nil }, func(error) {})()

@@ -73,7 +73,7 @@ func checkDescribed(t *testing.T, method, target string, status int) {
 	}
 }
 
-// names lists the parameters of calls that stand in one place, each once.
+// names lists the parameters of calls in one location, without duplicates.
 func (d described) names(in string, calls ...describedCall) []string {
 	all := map[string]bool{}
 	for _, c := range calls {
@@ -88,7 +88,7 @@ func (d described) names(in string, calls ...describedCall) []string {
 
 // The document has every path, with its methods, query parameters and headers,
 // and no other.
-func TestDescribedCalls(t *testing.T) {
+func TestOpenAPIListsEveryCall(t *testing.T) {
 	d, h := description(), New(newStateNode(), Options{})
 	offered := h.routes.named()
 	for _, path := range []string{leaderlink.PathReadIndex, pathChecksums, pathTokenUse, pathCall} { // are for other nodes
@@ -122,7 +122,7 @@ func TestDescribedCalls(t *testing.T) {
 }
 
 // Each call answers as the document says, with every parameter that it lists.
-func TestDescribedAnswers(t *testing.T) {
+func TestResponsesMatchOpenAPI(t *testing.T) {
 	n := newStateNode()
 	d, h := description(), New(n, Options{
 		Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access}), Encryption: changeable{},
@@ -267,7 +267,7 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 }
 
 // Tools reject the whole document if one reference is dangling.
-func TestReferencesResolve(t *testing.T) {
+func TestOpenAPIReferencesResolve(t *testing.T) {
 	var document any
 	if err := json.Unmarshal(openAPI, &document); err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ import (
 type secured struct {
 	stateNode // of the leader
 	follower  stateNode
-	nodes     *certified
+	nodes     *peerConns
 	atLeader  *httptest.Server
 	elsewhere *httptest.Server
 
@@ -50,33 +50,33 @@ func (n followingNode) ProposeAll(context.Context, []*commandpb.Command) ([]fsm.
 	return nil, &node.NotLeaderError{Leader: leader}
 }
 
-// certified tracks the connections of nodes, standing in for their certificates.
-type certified struct {
+// peerConns tracks the connections of nodes, standing in for their certificates.
+type peerConns struct {
 	net.Dialer
 	conns sync.Map // by both ends: connections to two servers can have the same port here
 }
 
-func (c *certified) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (c *peerConns) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := c.DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	ends := [2]string{conn.LocalAddr().String(), conn.RemoteAddr().String()}
 	c.conns.Store(ends, true)
-	return &certifiedConn{conn, func() { c.conns.Delete(ends) }}, nil
+	return &peerConn{conn, func() { c.conns.Delete(ends) }}, nil
 }
 
-type certifiedConn struct {
+type peerConn struct {
 	net.Conn
 	forget func()
 }
 
-func (c *certifiedConn) Close() error {
+func (c *peerConn) Close() error {
 	c.forget() // the next one with these ends may be a client's
 	return c.Conn.Close()
 }
 
-func (c *certified) peerNode(r *http.Request) (string, bool) {
+func (c *peerConns) peerNode(r *http.Request) (string, bool) {
 	to, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	_, is := c.conns.Load([2]string{r.RemoteAddr, fmt.Sprint(to)})
 	return "n2", is
@@ -102,7 +102,7 @@ func newSecured(t testing.TB) *secured {
 // newSecuredState is newSecured without servers.
 func newSecuredState(t testing.TB) *secured {
 	t.Helper()
-	s := &secured{stateNode: newStateNode(), follower: stateNode{newFake("n2")}, nodes: &certified{}, bearer: map[string]string{"nobody": ""}}
+	s := &secured{stateNode: newStateNode(), follower: stateNode{newFake("n2")}, nodes: &peerConns{}, bearer: map[string]string{"nobody": ""}}
 	s.follower.state = s.state
 	s.change(t, command.AddRole(&commandpb.Role{
 		Name: "a", Permissions: []*commandpb.Permission{{From: []byte("a"), To: []byte("b"), Read: true, Write: true}},
@@ -171,7 +171,7 @@ func headerOf(lines string) http.Header {
 	return h
 }
 
-// streams opens one stream for each set of header lines, at its first operation.
+// openStreams opens one stream for each set of header lines, at its first operation.
 type openStreams struct {
 	transport http.Transport
 	open      map[string]*mux.Conn

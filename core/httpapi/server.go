@@ -79,7 +79,7 @@ type connection struct {
 	all       *connections
 	overLimit bool          // accepted beyond the limit
 	idle      *list.Element // nil while it serves a request
-	kept      bool          // the handler that hijacks it calls closed
+	counted   bool          // after it is hijacked: the handler calls closed
 
 	// A handler's ongoing use of the connection. It can outlive the request, as it does behind
 	// http.TimeoutHandler.
@@ -159,7 +159,7 @@ func (cs *connections) setState(conn net.Conn, state http.ConnState) *connection
 	case http.StateActive:
 		cs.markBusy(c)
 	case http.StateHijacked, http.StateClosed:
-		if cs.markBusy(c); !c.kept {
+		if cs.markBusy(c); !c.counted {
 			cs.remove(c)
 		}
 	}
@@ -195,17 +195,17 @@ func (cs *connections) remove(c *connection) {
 	delete(cs.open, c.Conn)
 }
 
-// keep sets whether a hijacked connection counts toward the limit until closed is called. The
+// setCounted sets whether a hijacked connection counts toward the limit until closed is called. The
 // server does not report when a hijacked connection is closed.
-func (c *connection) keep(kept bool) {
+func (c *connection) setCounted(counted bool) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	c.kept = kept
+	c.counted = counted
 }
 
-// KeepPlace keeps the connection of r counted toward its server's limit after another API hijacks
+// CountHijacked keeps the connection of r counted toward its server's limit after another API hijacks
 // it, until free is called. It returns an error if the connection is over the limit.
-func KeepPlace(r *http.Request) (free func(), err error) {
+func CountHijacked(r *http.Request) (free func(), err error) {
 	c, _ := r.Context().Value(connKey{}).(*connection)
 	switch {
 	case c == nil: // the server is not from NewServer
@@ -213,11 +213,16 @@ func KeepPlace(r *http.Request) (free func(), err error) {
 	case c.overLimit:
 		return nil, errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
 	}
-	c.keep(true)
+	c.setCounted(true)
 	return c.closed, nil
 }
 
-// closed is called for a connection that was kept.
+// KeepPlace is the former name of [CountHijacked].
+//
+// Deprecated: Use [CountHijacked].
+func KeepPlace(r *http.Request) (free func(), err error) { return CountHijacked(r) }
+
+// closed is called for a hijacked connection that is counted.
 func (c *connection) closed() {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
@@ -317,20 +322,20 @@ type probe struct {
 }
 
 // send writes an interim response, which clients skip. Older clients know only 100 Continue.
-func (q *probe) send() error {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.done {
+func (p *probe) send() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.done {
 		return nil
 	}
-	_, err := q.conn.Write([]byte("HTTP/1.1 100 Continue\r\n\r\n"))
+	_, err := p.conn.Write([]byte("HTTP/1.1 100 Continue\r\n\r\n"))
 	return err
 }
 
-func (q *probe) end() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.done = true
+func (p *probe) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.done = true
 }
 
 // withTimeout returns a context for serving r that ends after d, or when the client disconnects.
@@ -470,17 +475,17 @@ func onDisconnect(r *http.Request, f func()) (stop func() bool) {
 	if lazy == nil {
 		return context.AfterFunc(r.Context(), f)
 	}
-	l := &disconnectMonitor{conn: lazy, f: f}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	m := &disconnectMonitor{conn: lazy, f: f}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.stopped = r.Context().Err() != nil; l.stopped { // any further bytes belong to the next request
+	if m.stopped = r.Context().Err() != nil; m.stopped { // any further bytes belong to the next request
 		return func() bool { return true }
 	}
-	l.lateTimer = time.AfterFunc(probeAfter, l.check)
-	c.monitor = l
-	return l.stop
+	m.lateTimer = time.AfterFunc(probeAfter, m.check)
+	c.monitor = m
+	return m.stop
 }
 
 // disconnectMonitor detects that the client of a slow request has disconnected.
@@ -497,53 +502,53 @@ type disconnectMonitor struct {
 	left      bool
 }
 
-func (l *disconnectMonitor) check() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.conn.mu.Lock()
-	whole, more := l.conn.requestRead, len(l.conn.early) > 0
-	l.conn.mu.Unlock()
+func (m *disconnectMonitor) check() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.conn.mu.Lock()
+	whole, more := m.conn.requestRead, len(m.conn.early) > 0
+	m.conn.mu.Unlock()
 	switch {
-	case l.stopped, more: // the next request has arrived
+	case m.stopped, more: // the next request has arrived
 	case !whole: // the body has not been read yet
-		l.lateTimer.Reset(probeAfter)
+		m.lateTimer.Reset(probeAfter)
 	default:
-		l.reading = make(chan struct{})
-		go l.read()
+		m.reading = make(chan struct{})
+		go m.read()
 	}
 }
 
-func (l *disconnectMonitor) read() {
+func (m *disconnectMonitor) read() {
 	var b [1]byte
-	n, err := l.conn.TCPConn.Read(b[:])
-	l.conn.mu.Lock()
-	l.conn.early = b[:n] // of the next request
-	l.conn.mu.Unlock()
-	l.mu.Lock()
-	l.left = err != nil && !l.stopped
-	left := l.left
-	l.mu.Unlock()
-	close(l.reading)
+	n, err := m.conn.TCPConn.Read(b[:])
+	m.conn.mu.Lock()
+	m.conn.early = b[:n] // of the next request
+	m.conn.mu.Unlock()
+	m.mu.Lock()
+	m.left = err != nil && !m.stopped
+	left := m.left
+	m.mu.Unlock()
+	close(m.reading)
 	if left {
-		l.f()
+		m.f()
 	}
 }
 
 // stop is called by the handler and again when the request ends. By the second call the connection
 // may be serving another request, so only the first call touches it.
-func (l *disconnectMonitor) stop() bool {
-	l.stopping.Lock()
-	defer l.stopping.Unlock()
-	l.lateTimer.Stop()
-	l.mu.Lock()
-	first := !l.stopped
-	l.stopped = true
-	reading := l.reading
-	l.mu.Unlock()
+func (m *disconnectMonitor) stop() bool {
+	m.stopping.Lock()
+	defer m.stopping.Unlock()
+	m.lateTimer.Stop()
+	m.mu.Lock()
+	first := !m.stopped
+	m.stopped = true
+	reading := m.reading
+	m.mu.Unlock()
 	if first && reading != nil {
-		_ = l.conn.SetReadDeadline(time.Now()) // interrupts the read
+		_ = m.conn.SetReadDeadline(time.Now()) // interrupts the read
 		<-reading
-		_ = l.conn.SetReadDeadline(time.Time{})
+		_ = m.conn.SetReadDeadline(time.Time{})
 	}
-	return !l.left
+	return !m.left
 }

@@ -128,7 +128,7 @@ type brokenWriter struct{ http.ResponseWriter }
 
 func (brokenWriter) Write([]byte) (int, error) { panic("boom") }
 
-func TestPanicWithinAnswer(t *testing.T) {
+func TestPanicDuringResponse(t *testing.T) {
 	defer func() {
 		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
 			t.Errorf("got %v, want the connection to be cut", err)
@@ -138,7 +138,7 @@ func TestPanicWithinAnswer(t *testing.T) {
 }
 
 // A disconnect cancels the work that is waiting for the client.
-func TestClientLeaves(t *testing.T) {
+func TestDisconnectCancelsWork(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	begun, left := make(chan struct{}), make(chan struct{})
@@ -207,7 +207,7 @@ func TestIdleConnectionsAreEvicted(t *testing.T) {
 }
 
 // If all connections are in use, clients are told so, and other nodes are still served.
-func TestConnectionsInUseStay(t *testing.T) {
+func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 	const most = 24 // and three more that get an error response
 	_, address := limited(t, most)
 	const watch = "GET /watch?prefix= HTTP/1.1\r\nHost: x"
@@ -233,7 +233,7 @@ func TestConnectionsInUseStay(t *testing.T) {
 }
 
 // A watch releases its connection slot.
-func TestWatchesLeaveTheirConnections(t *testing.T) {
+func TestWatchReleasesItsConnectionSlot(t *testing.T) {
 	h, address := limited(t, 8)
 	for range 30 {
 		conn, in := dial(t, address)
@@ -306,7 +306,7 @@ func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // On shutdown, a server closes unused connections without waiting for the request in flight, and
 // lets that request finish.
-func TestShutdownCutsSilentConnections(t *testing.T) {
+func TestShutdownClosesUnusedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun, finish := make(chan struct{}), make(chan struct{})
 		s := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -347,8 +347,8 @@ func TestShutdownCutsSilentConnections(t *testing.T) {
 	})
 }
 
-// One that is accepted while the server shuts down is cut too.
-func TestSilentConnectionDuringShutdown(t *testing.T) {
+// An unused connection that is accepted during shutdown is closed too.
+func TestUnusedConnectionAcceptedDuringShutdown(t *testing.T) {
 	s := &unusedConns{conns: make(map[net.Conn]struct{})}
 	s.close()
 	ours, theirs := net.Pipe()

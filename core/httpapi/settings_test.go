@@ -81,7 +81,7 @@ func (c changeable) Changeable() error   { return c.why }
 func (c changeable) Required() bool      { return false }
 func (c changeable) Authorities() string { return "authorities" }
 
-func TestEncryptionGoesToItsGoal(t *testing.T) {
+func TestEncryptionReachesItsGoal(t *testing.T) {
 	n := newStateNode()
 	h := New(n, Options{Encryption: changeable{}})
 	defer h.Close()

@@ -125,14 +125,14 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 }
 
 // Serve implements [opstream.API].
-func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, held int64) {
+func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, reserved int64) {
 	w := newRecorder()
 	name, isCall := callName(o)
 	if onBehalfOf, rest := cutUser(o.Fields); isCall && len(rest) == 0 && s.from.Relayed() {
 		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {
 			return s.serveCall(ctx, w, name, onBehalfOf, o.Body)
 		})
-		return w.result(s.common), w.held
+		return w.result(s.common), w.reserved
 	}
 	r, err := s.requestOf(ctx, o)
 	if err != nil {
@@ -142,14 +142,14 @@ func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Re
 	if o.Method == http.MethodHead {
 		w.body = nil
 	}
-	return w.result(s.common), w.held
+	return w.result(s.common), w.reserved
 }
 
 // Fail implements [opstream.API].
 func (s operations) Fail(err error, with mux.Fields) *mux.Result {
-	w := newRecorder()
+	rec := newRecorder()
 	if with != nil {
-		w.header = with.Header()
+		rec.header = with.Header()
 	}
 	var refused *opstream.RefusedError
 	var missing *opstream.NoKeyError
@@ -160,7 +160,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	switch {
 	case errors.As(err, &refused):
 		if refused.Revision > 0 {
-			s.h.setWriteHeaders(w.header, refused.Revision)
+			s.h.setWriteHeaders(rec.header, refused.Revision)
 		}
 		err = refusedCommand(refused.Err)
 	case errors.As(err, &missing):
@@ -178,17 +178,17 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	case errors.Is(err, mux.ErrMalformed):
 		err = badRequest(codeMalformedFrame, "%v; later operations were not started", err)
 	}
-	a := s.h.newResponse(w, s.stream, s.from)
-	defer a.release()
-	s.h.fail(a, s.stream, err)
-	if a.status >= http.StatusInternalServerError {
+	w := s.h.newResponse(rec, s.stream, s.from)
+	defer w.release()
+	s.h.fail(w, s.stream, err)
+	if w.status >= http.StatusInternalServerError {
 		s.h.streamFailures.Add(1)
 	}
-	if writes && a.code != codeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
-		s.h.reportLostWrite(a)
+	if writes && w.code != codeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
+		s.h.reportLostWrite(w)
 	}
-	s.h.audit(a, s.stream)
-	return w.result(s.common)
+	s.h.audit(w, s.stream)
+	return rec.result(s.common)
 }
 
 func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Request, error) {
@@ -213,10 +213,10 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 
 // recorder is a ResponseWriter that buffers the result of a stream operation.
 type recorder struct {
-	header http.Header
-	status int
-	body   []byte
-	held   int64 // bytes reserved from the handler's memory until the result is sent
+	header   http.Header
+	status   int
+	body     []byte
+	reserved int64 // bytes reserved from the handler's memory until the result is sent
 }
 
 func newRecorder() *recorder { return &recorder{header: http.Header{}} }

@@ -160,7 +160,7 @@ func TestMalformedStream(t *testing.T) {
 	}
 }
 
-func TestStreamCarriesNoStream(t *testing.T) {
+func TestStreamRefusesStreamingCalls(t *testing.T) {
 	c := openStream(t, serve(t, newFake("n1"), Options{}))
 	for _, o := range []mux.Operation{{Method: "GET", Target: "/watch?prefix="}, {Method: "POST", Target: "/stream"}} {
 		r, err := c.Do(t.Context(), &o, time.Time{})
@@ -218,7 +218,7 @@ func (c tcpPipe) Read(p []byte) (int, error) {
 
 // A client may end its stream and wait for results. Once it disconnects, its operations are
 // canceled.
-func TestClientLeavesItsStream(t *testing.T) {
+func TestClientDisconnectsFromStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFake("n1")
 		begun, ended := make(chan struct{}), make(chan error, 1)

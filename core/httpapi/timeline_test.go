@@ -46,7 +46,7 @@ func TestTimelinePeriod(t *testing.T) {
 }
 
 func TestTimelineFollowsRights(t *testing.T) {
-	guardedBubble(t, false, func(t *testing.T, g *guarded) {
+	runVirtual(t, false, func(t *testing.T, g *virtual) {
 		g.handler.opts.Timeline = echoTimeline
 		g.change(t, command.AddRole(&commandpb.Role{Name: "m", Rights: []commandpb.Right{commandpb.Right_RIGHT_METRICS}}))
 		g.addUser(t, "monitor", "m")

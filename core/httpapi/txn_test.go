@@ -40,8 +40,8 @@ func TestTxn(t *testing.T) {
 	})
 }
 
-// What was there before, and what others have beside it.
-func TestTxnReadsMore(t *testing.T) {
+// A transaction can return previous values, and read and compare ranges.
+func TestTxnReturnsRangesAndPreviousValues(t *testing.T) {
 	h := New(newStateNode(), Options{})
 	item := func(key, value string, created, modified, version int) string {
 		return fmt.Sprintf(`{"key":%q,"value":%q,"create_revision":%d,"mod_revision":%d,"version":%d,"lease":""}`, key, value, created, modified, version)

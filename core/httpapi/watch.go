@@ -471,10 +471,10 @@ func wantsEventStream(r *http.Request) bool {
 		!parseParameters(r.URL.RawQuery).has("wait")
 }
 
-// HaveReopened responds to a watch that cannot be served now, if its client is an EventSource: it
+// RetryEventStream responds to a watch that cannot be served now, if its client is an EventSource: it
 // sends the problem as an event, and the client reconnects by itself. For other clients it writes
 // nothing and returns false. The caller sets the common headers.
-func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
+func RetryEventStream(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
 	if !wantsEventStream(r) {
 		return false
 	}
@@ -487,6 +487,13 @@ func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool 
 	// An event without an id would make the client forget its position.
 	_, _ = w.Write(appendMessage([]byte(retryField), r.Header.Get(headerLastEventID), api.EventError, data))
 	return true
+}
+
+// HaveReopened is the former name of [RetryEventStream].
+//
+// Deprecated: Use [RetryEventStream].
+func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
+	return RetryEventStream(w, r, why)
 }
 
 // reset tells an EventSource that it has missed changes, and continues from the current revision.
@@ -546,12 +553,12 @@ func hijackConn(w *response, r *http.Request) *connSink {
 	}
 	c := requestConn(r)
 	if c != nil {
-		c.keep(true)
+		c.setCounted(true)
 	}
 	conn, _, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err != nil {
 		if c != nil {
-			c.keep(false)
+			c.setCounted(false)
 		}
 		return nil
 	}

@@ -235,7 +235,7 @@ func TestQuietWatchOutlivesHistory(t *testing.T) {
 	}
 }
 
-// So does one whose client is slow to read the changes.
+// A watch whose client reads slowly survives the compaction of other keys' history.
 func TestSlowWatchOutlivesHistoryOfOthers(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 5)
@@ -273,7 +273,7 @@ func (n lateNode) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Even
 }
 
 // A watch may begin where the history is just about to end.
-func TestWatchBeginsWithEndingHistory(t *testing.T) {
+func TestWatchStartsAtOldestRevision(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 10)
 		h := New(lateNode{s.fedNode, t}, Options{})

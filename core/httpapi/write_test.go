@@ -528,7 +528,7 @@ func TestIdempotencyKey(t *testing.T) {
 
 // A client that says when a write was first sent is told if it may have been forgotten since, at a
 // follower too.
-func TestForgottenWrite(t *testing.T) {
+func TestRetryAfterIdempotencyKeyExpired(t *testing.T) {
 	leader := newStateNode()
 	one := uint64(1)
 	leader.state.ApplyEntry(fsm.Entry{Version: command.Version, Commands: []*pbCommand{command.Configure(&pbSettings{IdempotencyRequests: &one})}}, nil)

@@ -207,7 +207,7 @@ func TestNotServed(t *testing.T) {
 
 // A name may resolve to another node for a while, as when both have changed addresses. However
 // often it is tried meanwhile, the leader is found as soon as the name resolves to it.
-func TestNameOfAnother(t *testing.T) {
+func TestAddressResolvesToAnotherNode(t *testing.T) {
 	leader := newLeader(t)
 	other := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(api.HeaderNode, "n3")

@@ -12,7 +12,7 @@ import (
 
 // A read does not wait for a revision that the cluster does not have, even if the leader is
 // reachable only after a few tries.
-func TestRevisionOfAnOlderCluster(t *testing.T) {
+func TestReadOfRevisionTheClusterLacks(t *testing.T) {
 	for _, failures := range []int{0, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			n, left := newFake(""), failures

@@ -138,7 +138,7 @@ func answersTo(t *testing.T, n Node, api API, operations []mux.Operation) map[ui
 const parent = "\nTraceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
 // Operations with an unsampled trace are batched like any others.
-func TestUntracedAreServedTogether(t *testing.T) {
+func TestUntracedOperationsAreBatched(t *testing.T) {
 	inBubble(t, func(_ context.Context, o *mux.Operation) *mux.Result {
 		t.Errorf("%s %s with %q was served by itself", o.Method, o.Target, o.Fields)
 		return &mux.Result{Status: http.StatusTeapot}
@@ -152,7 +152,7 @@ func TestUntracedAreServedTogether(t *testing.T) {
 }
 
 // An operation that the API traces is served in the context that it returned.
-func TestTracedAreServedAlone(t *testing.T) {
+func TestTracedOperationsAreNotBatched(t *testing.T) {
 	type key struct{}
 	api := tracing{fakeAPI(func(ctx context.Context, _ *mux.Operation) *mux.Result {
 		if ctx.Value(key{}) == nil {

@@ -65,7 +65,7 @@ type Node interface {
 type API interface {
 	// Serve serves one operation individually. If it panics, the stream ends. For a large result it
 	// may reserve some of the server's memory, which the stream releases.
-	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, held int64)
+	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, reserved int64)
 	// Fail returns the result for a failed single-key operation, or for the end of the stream. The
 	// cause is an error of package node or of a context, a [*RefusedError], a [*NoKeyError],
 	// [ErrEnded], [ErrIdle] or [mux.ErrMalformed], or it wraps the reason that [Revocable] gave.
@@ -173,8 +173,13 @@ func NewServer(c Config) *Server {
 	return s
 }
 
-// Together returns how many writes and reads were served in batches, without [API.Serve].
-func (s *Server) Together() (writes, reads uint64) { return s.writes.Load(), s.reads.Load() }
+// Batched returns how many writes and reads were served in batches, without [API.Serve].
+func (s *Server) Batched() (writes, reads uint64) { return s.writes.Load(), s.reads.Load() }
+
+// Together is the former name of [Server.Batched].
+//
+// Deprecated: Use [Server.Batched].
+func (s *Server) Together() (writes, reads uint64) { return s.Batched() }
 
 // End ends all streams. Each first serves the operations that it has received.
 func (s *Server) End() { s.end() }

@@ -27,7 +27,7 @@ type stream struct {
 	cancel    context.CancelFunc
 	serving   sync.WaitGroup
 	proposals chan *plainWrites // to the goroutine that runs proposeLoop, if it is idle
-	held      atomic.Int64      // bytes of the server's memory reserved for operation bodies
+	reserved  atomic.Int64      // bytes of the server's memory reserved for operation bodies
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes to the fields below
@@ -71,8 +71,8 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 		st.cancel()
 	}
 	st.serving.Wait()
-	s.Memory.Release(st.held.Swap(0)) // operations that were read but not started
-	if notify {                       // result number 0 is about the stream itself
+	s.Memory.Release(st.reserved.Swap(0)) // operations that were read but not started
+	if notify {                           // result number 0 is about the stream itself
 		st.finish(0, 0, api.Fail(err, nil).Append)
 	}
 }
@@ -146,7 +146,7 @@ func (s *stream) next(in *bufio.Reader, limit int, before *batches) (o mux.Opera
 	}
 	o, err = mux.ReadOperation(in, limit)
 	s.Memory.Release(size - int64(len(o.Body)))
-	s.held.Add(int64(len(o.Body)))
+	s.reserved.Add(int64(len(o.Body)))
 	return o, err
 }
 
@@ -191,8 +191,8 @@ func (s *stream) serve(ctx context.Context, o *mux.Operation) {
 			s.stop(context.Canceled)
 		}
 	}()
-	r, held := s.api.Serve(ctx, o)
-	defer s.Memory.Release(held)
+	r, reserved := s.api.Serve(ctx, o)
+	defer s.Memory.Release(reserved)
 	r.Number = o.Number
 	s.finish(1, len(o.Body), r.Append)
 }
@@ -231,7 +231,7 @@ func (s *stream) finish(count, bytes int, add func(results []byte) []byte) {
 	s.quota.End(count)
 	s.count -= count
 	s.bytes -= bytes
-	s.held.Add(-int64(bytes))
+	s.reserved.Add(-int64(bytes))
 	s.Memory.Release(int64(bytes))
 	s.changed.Broadcast()
 	if s.sending {

@@ -201,7 +201,7 @@ func TestEndOfStreams(t *testing.T) {
 }
 
 // Operations of a client that has left are cancelled.
-func TestClientLeaves(t *testing.T) {
+func TestDisconnectCancelsWork(t *testing.T) {
 	cancelled := make(chan error, 1)
 	inBubble(t, func(ctx context.Context, _ *mux.Operation) *mux.Result {
 		<-ctx.Done()

@@ -79,7 +79,7 @@ func (s *Service) identify(ctx context.Context, e authInfo) (*sender, error) {
 	if e.certificate != "" {
 		var known bool
 		if from.user, known = from.rules.User(e.certificate); !known {
-			return nil, fmt.Errorf("%w: the certificate names %.64q, and %w", credentials.ErrWrong, e.certificate, ErrCertificate)
+			return nil, fmt.Errorf("%w: the certificate names %.64q, and %w", credentials.ErrInvalid, e.certificate, ErrCertificate)
 		}
 	}
 	return from, nil
@@ -266,36 +266,36 @@ func newTokenCache() *tokenCache {
 }
 
 // sum returns the cache key for the secret in e.
-func (k *tokenCache) sum(e *authInfo) [sha256.Size]byte {
+func (c *tokenCache) sum(e *authInfo) [sha256.Size]byte {
 	var space [256]byte
-	b := append(space[:0], k.key[:]...)
+	b := append(space[:0], c.key[:]...)
 	b = append(append(b, e.Authorization...), 0)
 	return sha256.Sum256(append(b, e.Token...))
 }
 
-func (k *tokenCache) find(sum [sha256.Size]byte, now *access.Rules) *sender {
-	k.mu.RLock()
-	defer k.mu.RUnlock()
-	if s := k.senders[sum]; s != nil && s.rules == now {
+func (c *tokenCache) find(sum [sha256.Size]byte, now *access.Rules) *sender {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if s := c.senders[sum]; s != nil && s.rules == now {
 		return s
 	}
 	return nil
 }
 
-func (k *tokenCache) add(sum [sha256.Size]byte, s *sender) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.senders == nil {
-		k.senders = map[[sha256.Size]byte]*sender{}
-		time.AfterFunc(tokenCacheTTL, k.clear)
+func (c *tokenCache) add(sum [sha256.Size]byte, s *sender) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.senders == nil {
+		c.senders = map[[sha256.Size]byte]*sender{}
+		time.AfterFunc(tokenCacheTTL, c.clear)
 	}
-	if len(k.senders) < maxCachedTokens {
-		k.senders[sum] = s
+	if len(c.senders) < maxCachedTokens {
+		c.senders[sum] = s
 	}
 }
 
-func (k *tokenCache) clear() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.senders = nil
+func (c *tokenCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.senders = nil
 }

@@ -167,7 +167,7 @@ func (c *Caller) MaySetPassword(ctx context.Context, name, current string) (as *
 		if u.Name() != name {
 			return u.CheckRoot()
 		}
-		if _, err = c.s.checkPassword(ctx, name, current, c.origin.Addr); errors.Is(err, credentials.ErrWrong) {
+		if _, err = c.s.checkPassword(ctx, name, current, c.origin.Addr); errors.Is(err, credentials.ErrInvalid) {
 			return &Error{Forbidden, `the field "current" does not match your current password; nothing was changed`}
 		}
 		return err
@@ -258,7 +258,7 @@ func (s *Service) retryIfOutdated(ctx context.Context, check func() error) error
 
 // mayBeOutdated reports whether err could be caused by outdated rules on this node.
 func mayBeOutdated(err error) bool {
-	return errors.Is(err, credentials.ErrWrong) || errors.Is(err, access.ErrUserGone) || errors.As(err, new(*access.DeniedError))
+	return errors.Is(err, credentials.ErrInvalid) || errors.Is(err, access.ErrUserGone) || errors.As(err, new(*access.DeniedError))
 }
 
 const (

@@ -64,7 +64,7 @@ func (c *Caller) AfterRevoked(may func(*access.User) error, end func(why error))
 
 // Guard is the former name of [Caller.AfterRevoked].
 //
-// Deprecated: Use AfterRevoked.
+// Deprecated: Use [Caller.AfterRevoked].
 func (c *Caller) Guard(may func(*access.User) error, end func(why error)) (stop func()) {
 	return c.AfterRevoked(may, end)
 }

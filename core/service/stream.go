@@ -35,7 +35,7 @@ type revokedError string
 func (e revokedError) Error() string { return string(e) }
 
 // Unwrap makes every API respond as it would to a new call with that secret.
-func (revokedError) Unwrap() error { return credentials.ErrWrong }
+func (revokedError) Unwrap() error { return credentials.ErrInvalid }
 
 const (
 	errUserDeleted     revokedError = "the user was deleted"
@@ -46,23 +46,23 @@ const (
 var errPeerEnded = &Error{Forbidden, "the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced"}
 
 // sender returns the client's identity under the current rules.
-func (l *streamAuth) sender() (*sender, error) {
-	if l.peerEnded.Load() {
+func (a *streamAuth) sender() (*sender, error) {
+	if a.peerEnded.Load() {
 		return nil, errPeerEnded
 	}
-	if last := l.last.Load(); last != nil && last.rules == l.s.rules() {
+	if last := a.last.Load(); last != nil && last.rules == a.s.rules() {
 		return last, nil
 	}
-	fresh := l.needsVerification()
-	s, err := l.verify()
+	fresh := a.needsVerification()
+	s, err := a.verify()
 	if err != nil {
 		return nil, err
 	}
-	l.last.Store(s)
+	a.last.Store(s)
 	if s.token != nil { // which may expire
-		time.AfterFunc(tokenCacheTTL, func() { l.last.Store(nil) })
+		time.AfterFunc(tokenCacheTTL, func() { a.last.Store(nil) })
 		if !fresh {
-			_, _ = l.s.authenticate(context.Background(), &l.info) // only to record the use of the token
+			_, _ = a.s.authenticate(context.Background(), &a.info) // only to record the use of the token
 		}
 	}
 	return s, nil
@@ -70,19 +70,19 @@ func (l *streamAuth) sender() (*sender, error) {
 
 // senderOf returns the sender of an operation on the stream. On a node's stream, each operation
 // names its own.
-func (l *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) {
-	if l.peerEnded.Load() {
+func (a *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) {
+	if a.peerEnded.Load() {
 		return nil, errPeerEnded
 	}
 	switch presented := op.Proof.Credentials(); {
-	case l.info.peer:
-		return l.s.peerSender(&authInfo{Credentials: presented})
+	case a.info.peer:
+		return a.s.peerSender(&authInfo{Credentials: presented})
 	case presented.Authorization != "":
 		return nil, &Error{MisplacedCredentials, "a stream belongs to one user: send Authorization with POST /stream, and not with its operations"}
 	case presented.Forwarded || presented.OnBehalfOf != "":
-		return l.s.identify(ctx, op.authInfo()) // which refuses it
+		return a.s.identify(ctx, op.authInfo()) // which refuses it
 	}
-	return l.sender()
+	return a.sender()
 }
 
 // BatchUser returns the user of an operation on the caller's stream, so that it can be served in a
@@ -119,38 +119,38 @@ func (c *Caller) BatchMayRead(id uint64, key string) bool {
 }
 
 // isPeer reports whether the client is a node, as of the last call of checkPeer.
-func (l *streamAuth) isPeer() bool { return l.info.peer && !l.peerEnded.Load() }
+func (a *streamAuth) isPeer() bool { return a.info.peer && !a.peerEnded.Load() }
 
 // checkPeer checks that the node's certificate is still accepted. A refusal is final.
-func (l *streamAuth) checkPeer() error {
-	if !l.info.peer {
+func (a *streamAuth) checkPeer() error {
+	if !a.info.peer {
 		return nil
 	}
-	if _, accepted := l.peer.Node(); !accepted || l.peerEnded.Load() {
-		l.peerEnded.Store(true)
+	if _, accepted := a.peer.Node(); !accepted || a.peerEnded.Load() {
+		a.peerEnded.Store(true)
 		return errPeerEnded
 	}
 	return nil
 }
 
 // needsVerification reports whether the secret has yet to be checked. Only then can verify block.
-func (l *streamAuth) needsVerification() bool { return l.info.hasSecret() && l.verified.Load() == nil }
+func (a *streamAuth) needsVerification() bool { return a.info.hasSecret() && a.verified.Load() == nil }
 
 // verify is sender without its cache. It never checks a password twice, so an open stream does
 // not count as a wrong guess when the password changes.
-func (l *streamAuth) verify() (*sender, error) {
-	if !l.info.hasSecret() {
-		return l.s.identify(context.Background(), l.info)
+func (a *streamAuth) verify() (*sender, error) {
+	if !a.info.hasSecret() {
+		return a.s.identify(context.Background(), a.info)
 	}
-	was := l.verified.Load()
+	was := a.verified.Load()
 	if was == nil {
 		var err error
-		if was, err = l.s.identify(context.Background(), l.info); err != nil {
+		if was, err = a.s.identify(context.Background(), a.info); err != nil {
 			return nil, err
 		}
-		l.verified.Store(was)
+		a.verified.Store(was)
 	}
-	rules := l.s.rules()
+	rules := a.s.rules()
 	u, found := rules.UserByID(was.user.ID())
 	switch {
 	case !found:
@@ -158,7 +158,7 @@ func (l *streamAuth) verify() (*sender, error) {
 	case u.Password() != was.user.Password() && was.token.GetKind() != commandpb.Token_KIND_PROGRAM:
 		return nil, errPasswordChanged
 	case was.token != nil:
-		if err := l.checkToken(rules, was); err != nil {
+		if err := a.checkToken(rules, was); err != nil {
 			return nil, err
 		}
 	}
@@ -169,30 +169,30 @@ func (l *streamAuth) verify() (*sender, error) {
 }
 
 // checkToken returns an error if the token of s was revoked or has expired.
-func (l *streamAuth) checkToken(rules *access.Rules, s *sender) error {
-	if l.evicted.Load() {
+func (a *streamAuth) checkToken(rules *access.Rules, s *sender) error {
+	if a.evicted.Load() {
 		return nil
 	}
 	t, found := rules.Token(s.token.GetId())
 	switch {
-	case !found && l.outlasts(s.token) && l.s.wasEvicted(rules, s.token):
-		l.evicted.Store(true)
+	case !found && a.outlasts(s.token) && a.s.wasEvicted(rules, s.token):
+		a.evicted.Store(true)
 	case !found, !bytes.Equal(t.GetSecretHash(), s.token.GetSecretHash()): // a backup may have another with that id
 		return errTokenRevoked
 	}
-	if ends := l.expiryOf(s); ends != 0 && l.s.nowMs() >= ends {
-		return credentials.ErrEnded
+	if ends := a.expiryOf(s); ends != 0 && a.s.nowMs() >= ends {
+		return credentials.ErrExpired
 	}
 	return nil
 }
 
-func (l *streamAuth) outlasts(t *commandpb.Token) bool {
-	return l.outlastsLogin && t.GetKind() == commandpb.Token_KIND_LOGIN
+func (a *streamAuth) outlasts(t *commandpb.Token) bool {
+	return a.outlastsLogin && t.GetKind() == commandpb.Token_KIND_LOGIN
 }
 
 // expiryOf returns when the token of s ends the call, in Unix milliseconds, or 0 for never.
-func (l *streamAuth) expiryOf(s *sender) int64 {
-	if l.outlasts(s.token) {
+func (a *streamAuth) expiryOf(s *sender) int64 {
+	if a.outlasts(s.token) {
 		return 0
 	}
 	return s.token.GetEndsMs()

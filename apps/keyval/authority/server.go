@@ -231,7 +231,7 @@ func (s *Server) checkToken(r *http.Request) (Origin, error) {
 	switch err := s.JoinToken(token); {
 	case errors.Is(err, ErrNotLeading):
 		return Origin{}, refuse(http.StatusServiceUnavailable, "no_leader", err.Error())
-	case errors.Is(err, credentials.ErrEnded):
+	case errors.Is(err, credentials.ErrExpired):
 		return Origin{}, refuse(http.StatusUnauthorized, "token_ended", "the join token has expired: create another with keyval token join")
 	case err != nil:
 		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is not a join token for this cluster, or was revoked: create another with keyval token join")

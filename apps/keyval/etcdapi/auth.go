@@ -109,28 +109,28 @@ type issuedToken struct {
 }
 
 // find returns a user's cached token if it is still valid, or "".
-func (i *tokenCache) find(rules *access.Rules, user uint64) string {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	t := i.of[user]
+func (c *tokenCache) find(rules *access.Rules, user uint64) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.of[user]
 	if _, found := rules.Token(t.id); !found || time.Now().After(t.until) {
-		delete(i.of, user)
+		delete(c.of, user)
 		return ""
 	}
 	return t.text
 }
 
-func (i *tokenCache) add(user uint64, text string) {
+func (c *tokenCache) add(user uint64, text string) {
 	id, _, ok := credentials.ParseToken(text)
 	if !ok {
 		return
 	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.of == nil {
-		i.of = map[uint64]issuedToken{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil {
+		c.of = map[uint64]issuedToken{}
 	}
-	i.of[user] = issuedToken{id, text, time.Now().Add(tokenTTL / 2)}
+	c.of[user] = issuedToken{id, text, time.Now().Add(tokenTTL / 2)}
 }
 
 // Authenticate implements pb.AuthServer. The node that the client is connected to checks the
@@ -145,7 +145,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		}
 	}
 	as, err := callerIn(ctx).LogIn(ctx, r.Name, r.Password)
-	if errors.Is(err, credentials.ErrWrong) {
+	if errors.Is(err, credentials.ErrInvalid) {
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
 	if err != nil {

@@ -287,8 +287,13 @@ var longLived = map[string]bool{
 	v3electionpb.Election_Observe_FullMethodName:  true,
 }
 
-// Lasts reports whether a call runs for as long as its client wants.
-func Lasts(method string) bool { return longLived[method] }
+// IsLongLived reports whether a call runs for as long as its client wants.
+func IsLongLived(method string) bool { return longLived[method] }
+
+// Lasts is the former name of [IsLongLived].
+//
+// Deprecated: Use [IsLongLived].
+func Lasts(method string) bool { return IsLongLived(method) }
 
 func kindOf(call string) ratelimit.Kind {
 	if longLived[call] {
@@ -314,13 +319,13 @@ func requiresLeader(ctx context.Context) bool {
 // its error. The context ends when the caller loses access. For a long-lived call it also ends
 // when this node stops, or has had no leader for too long and the client requires one; the
 // client then moves to another node.
-func (s *Server) supervise(ctx context.Context, method string) (lasts context.Context, end func(), errorOf func(error) error) {
-	lasts, cancel := context.WithCancelCause(ctx)
+func (s *Server) supervise(ctx context.Context, method string) (supervised context.Context, end func(), errorOf func(error) error) {
+	supervised, cancel := context.WithCancelCause(ctx)
 	stop, stopChecks := func() bool { return false }, func() {}
 	if longLived[method] {
 		stop = context.AfterFunc(s.ending, func() { cancel(rpctypes.ErrGRPCStopped) })
 		if requiresLeader(ctx) {
-			time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(lasts, cancel, 0) })
+			time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(supervised, cancel, 0) })
 		}
 	}
 	if needs := access.RequirementOf(method); needs != access.NeedsNothing {
@@ -331,9 +336,9 @@ func (s *Server) supervise(ctx context.Context, method string) (lasts context.Co
 		stopChecks()
 		cancel(nil)
 	}
-	return lasts, end, func(err error) error {
-		if err != nil && lasts.Err() != nil {
-			return asStatus(context.Cause(lasts))
+	return supervised, end, func(err error) error {
+		if err != nil && supervised.Err() != nil {
+			return asStatus(context.Cause(supervised))
 		}
 		return asStatus(err)
 	}

@@ -43,8 +43,8 @@ var etcdErrors = []struct{ is, as error }{
 	{watch.ErrClosed, rpctypes.ErrGRPCStopped},
 	{service.ErrUnauthenticated, rpctypes.ErrGRPCUserEmpty},
 	{service.ErrCertificate, rpctypes.ErrGRPCPermissionDenied},
-	{credentials.ErrWrong, rpctypes.ErrGRPCInvalidAuthToken},
-	{credentials.ErrEnded, rpctypes.ErrGRPCInvalidAuthToken},
+	{credentials.ErrInvalid, rpctypes.ErrGRPCInvalidAuthToken},
+	{credentials.ErrExpired, rpctypes.ErrGRPCInvalidAuthToken},
 	{credentials.ErrJoinOnly, rpctypes.ErrGRPCInvalidAuthToken},
 	{access.ErrUserGone, rpctypes.ErrGRPCInvalidAuthToken},
 	{access.ErrNoUser, rpctypes.ErrGRPCUserNotFound},
@@ -87,7 +87,7 @@ func asStatus(err error) error {
 		return rpctypes.ErrGRPCNoLeader
 	case errors.As(err, &denied):
 		return rpctypes.ErrGRPCPermissionDenied
-	case errors.As(err, &exceeded), errors.As(err, new(*credentials.SlowDownError)):
+	case errors.As(err, &exceeded), errors.As(err, new(*credentials.ThrottledError)):
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.As(err, &refused):
 		return refusedStatus(refused)

@@ -95,7 +95,7 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 	defer leave()
 	if longLived[c.name] {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
-		defer httpapi.AfterLeave(r, leave)()
+		defer httpapi.AfterDisconnect(r, leave)()
 	}
 	answer, err := c.unary(c.impl, ctx, func(into any) error {
 		return decodeJSON(json.NewDecoder(bytes.NewReader(body)), into)
@@ -250,7 +250,7 @@ func (j *jsonStream) RecvMsg(m any) error {
 	j.body.N = maxStreamedMessage
 	if !j.from.More() {
 		if j.leaving == nil {
-			j.leaving = httpapi.AfterLeave(j.request, j.cancel)
+			j.leaving = httpapi.AfterDisconnect(j.request, j.cancel)
 		}
 		return io.EOF
 	}

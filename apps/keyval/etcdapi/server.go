@@ -329,7 +329,7 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 // hijackConn hands a connection to the gRPC server. net/http serves HTTP/2 only if it was
 // negotiated in the TLS handshake.
 func (s *Server) hijackConn(w http.ResponseWriter, r *http.Request) {
-	free, err := httpapi.KeepPlace(r)
+	free, err := httpapi.CountHijacked(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return

@@ -76,7 +76,7 @@ func (s *Server) serveWebSocket(w http.ResponseWriter, r *http.Request, c *jsonC
 		return
 	}
 	defer s.sockets.open.Done()
-	free, err := httpapi.KeepPlace(r)
+	free, err := httpapi.CountHijacked(r)
 	if err != nil {
 		answerError(w, status.Error(codes.Unavailable, err.Error()))
 		return

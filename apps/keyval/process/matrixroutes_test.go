@@ -213,7 +213,7 @@ func (m *matrix) checkServices(v *visitor) {
 	for _, method := range linkedMethods() {
 		isStream := slices.ContainsFunc(matrixStreams, func(s stream) bool { return s.method == method })
 		switch {
-		case slices.Contains(guarded, method) && etcdapi.Lasts(method) && !isStream:
+		case slices.Contains(guarded, method) && etcdapi.IsLongLived(method) && !isStream:
 			m.t.Errorf("%s stays open, and is not in matrixStreams", method)
 		case !slices.Contains(guarded, method) && !slices.Contains(public, method):
 			err := overGRPC(m.t.Context(), v, method, dynamicpb.NewMessage(describeMethod(method).Input()), ignoreResponse)

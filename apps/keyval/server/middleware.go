@@ -72,7 +72,7 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 		})
 	default:
 		problem := reply.NewProblem(http.StatusServiceUnavailable, "starting", reason)
-		if httpapi.HaveReopened(w, r, *problem) {
+		if httpapi.RetryEventStream(w, r, *problem) {
 			return
 		}
 		w.Header().Set("Retry-After", "1")

@@ -28,7 +28,7 @@ import (
 
 // etcdCall records a call to the etcd API in the metrics.
 func (s *server) etcdCall(method string, status int, took time.Duration) {
-	if etcdapi.Lasts(method) {
+	if etcdapi.IsLongLived(method) {
 		s.metrics.LongLivedRequest(method, status)
 		return
 	}
