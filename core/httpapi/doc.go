@@ -8,8 +8,9 @@
 // A request enters at [Handler.ServeHTTP] in pipeline.go, which shows the order of its steps.
 // routes.go names each route's own steps, and they are in the file named after its resource.
 //
-// Three helper packages know nothing of the routes: core/leaderlink reaches the leader, core/watch
-// schedules watches, and core/opstream batches the operations of POST /stream.
+// It parses and answers. Package core/service decides who may do what, how often, and on which node.
+// Below that, core/leaderlink reaches the leader, core/watch schedules watches, and core/opstream
+// batches the operations of POST /stream.
 //
 // This is the edge where time, sockets and untrusted bytes come in. The app
 // and tests import it; it knows nothing of storage or transport.
