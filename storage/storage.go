@@ -2,21 +2,29 @@ package storage
 
 import "github.com/forkbikash/keyval/logstore"
 
-// These are aliases for the types of package logstore, which defines the contract in a
-// module with few dependencies.
 type (
-	// Store is a Raft log store: the log, the vote, and a way to close both.
+	// Store is the former name of [logstore.Store].
+	//
+	// Deprecated: Use [logstore.Store].
 	Store = logstore.Store
 
-	// A Scrubber is a Store that can erase deleted entries from its files.
+	// Scrubber is the former name of [logstore.Scrubber].
+	//
+	// Deprecated: Use [logstore.Scrubber].
 	Scrubber = logstore.Scrubber
 
-	// Options are the settings that every log store takes. The zero value works.
+	// Options is the former name of [logstore.Options].
+	//
+	// Deprecated: Use [logstore.Options].
 	Options = logstore.Options
 
-	// An ArgError describes what is wrong with Options.Arg and which values are accepted.
+	// ArgError is the former name of [logstore.ArgError].
+	//
+	// Deprecated: Use [logstore.ArgError].
 	ArgError = logstore.ArgError
 
-	// Opener opens the log store in dir, creating it there unless o.ReadOnly is set.
+	// Opener is the former name of [logstore.Opener].
+	//
+	// Deprecated: Use [logstore.Opener].
 	Opener = logstore.Opener
 )

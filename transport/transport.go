@@ -3,28 +3,43 @@ package transport
 import "github.com/forkbikash/keyval/rafttransport"
 
 type (
-	// Transport carries Raft RPCs between nodes.
+	// Transport is the former name of [rafttransport.Transport].
+	//
+	// Deprecated: Use [rafttransport.Transport].
 	Transport = rafttransport.Transport
 
-	// Config holds the settings for opening a transport.
+	// Config is the former name of [rafttransport.Config].
+	//
+	// Deprecated: Use [rafttransport.Config].
 	Config = rafttransport.Config
 
-	// Opener opens a transport and starts listening.
+	// Opener is the former name of [rafttransport.Opener].
+	//
+	// Deprecated: Use [rafttransport.Opener].
 	Opener = rafttransport.Opener
 
-	// Encryption configures how a [Switchable] transport encrypts.
+	// Encryption is the former name of [rafttransport.Encryption].
+	//
+	// Deprecated: Use [rafttransport.Encryption].
 	Encryption = rafttransport.Encryption
 
-	// A PeerChecker checks the certificates of open connections.
+	// PeerChecker is the former name of [rafttransport.PeerChecker].
+	//
+	// Deprecated: Use [rafttransport.PeerChecker].
 	PeerChecker = rafttransport.PeerChecker
 
-	// Switchable is a [Transport] whose encryption can change while it is in use.
+	// Switchable is the former name of [rafttransport.Switchable].
+	//
+	// Deprecated: Use [rafttransport.Switchable].
 	Switchable = rafttransport.Switchable
 
-	// A Notifier is a pipeline that can send requests that get no response.
+	// Notifier is the former name of [rafttransport.Notifier].
+	//
+	// Deprecated: Use [rafttransport.Notifier].
 	Notifier = rafttransport.Notifier
 
-	// Locator is a [Transport] that lets nodes discover each other from their Raft
-	// addresses alone.
+	// Locator is the former name of [rafttransport.Locator].
+	//
+	// Deprecated: Use [rafttransport.Locator].
 	Locator = rafttransport.Locator
 )

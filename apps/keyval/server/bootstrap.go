@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // bootstrapPath is where nodes without a cluster exchange greetings.
@@ -162,7 +162,7 @@ func (s *server) listenForPeers() error {
 	if err != nil {
 		return err
 	}
-	l, ok := t.(transport.Locator)
+	l, ok := t.(rafttransport.Locator)
 	if !ok {
 		return errors.Join(cmdline.Usagef("the transport %s cannot find nodes by Raft address alone: give the HTTP address of a node, as in keyval -join=HOST:PORT", s.cfg.Transport.Name), t.Close())
 	}
@@ -184,7 +184,7 @@ func (s *server) closeForPeers() error {
 func (s *server) locate(ctx context.Context, raftAddr string) (string, error) {
 	l := s.interim
 	if l == nil {
-		l, _ = s.id.transport.(transport.Locator)
+		l, _ = s.id.transport.(rafttransport.Locator)
 	}
 	if l == nil {
 		return "", errors.New("this node is not listening for peers yet")

@@ -22,9 +22,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/wrapped"
-	"github.com/forkbikash/keyval/transport"
 )
 
 // identity holds who the node is, and its state from earlier runs.
@@ -34,10 +34,10 @@ type identity struct {
 	clusterID   string
 	incarnation uint64
 	dir         *datadir.Dir // nil for an in-memory node
-	store       storage.Store
+	store       logstore.Store
 	monitors    wrapped.Monitors // of the store
 	snapshots   raft.SnapshotStore
-	transport   transport.Transport
+	transport   rafttransport.Transport
 	stateful    bool // has Raft state from an earlier run
 	founding    bool // is founding a new cluster
 	joining     bool // is joining an existing cluster
@@ -93,12 +93,12 @@ func (s *server) openMemory() error {
 	return nil
 }
 
-func (s *server) openStore(name, dir string, wrap func(storage.Opener) storage.Opener) (storage.Store, error) {
+func (s *server) openStore(name, dir string, wrap func(logstore.Opener) logstore.Opener) (logstore.Store, error) {
 	open, ok := s.plugs.LogStores[name]
 	if !ok {
 		return nil, fmt.Errorf("%s holds a log store %q, which this binary does not have", s.cfg.Dir, name)
 	}
-	o := storage.Options{Logger: s.log.With("log_store", name)}
+	o := logstore.Options{Logger: s.log.With("log_store", name)}
 	if name == s.cfg.LogStore.Name {
 		o.Arg = s.cfg.LogStore.Arg
 	}
@@ -298,8 +298,8 @@ func (id *identity) markMember(encrypted []string) error {
 	return errors.Join(id.dir.SetMember(true), id.dir.SetEncrypted(encrypted...))
 }
 
-func (s *server) transportConfig() transport.Config {
-	c := transport.Config{
+func (s *server) transportConfig() rafttransport.Config {
+	c := rafttransport.Config{
 		ID: s.id.nodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.clusterID,
 		HTTPAddr: s.cfg.peerHTTPAddr(),
 		Arg:      s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),

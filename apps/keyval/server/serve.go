@@ -29,8 +29,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/ui"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
@@ -111,7 +111,7 @@ type server struct {
 	requests requestWindow
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
-	interim transport.Locator
+	interim rafttransport.Locator
 	reach   peerProber
 	node    *node.Node
 	gate    *gate
@@ -378,11 +378,11 @@ func (s *server) tryTransport() error {
 	if err := t.Close(); err != nil {
 		return err
 	}
-	_, switchable := t.(transport.Switchable)
+	_, switchable := t.(rafttransport.Switchable)
 	return s.security.CheckTransport(s.plugs.Transports[s.cfg.Transport.Name], c, switchable)
 }
 
-func (s *server) startTransport(c transport.Config) (transport.Transport, error) {
+func (s *server) startTransport(c rafttransport.Config) (rafttransport.Transport, error) {
 	t, err := s.plugs.Transports[s.cfg.Transport.Name](c)
 	if err == nil {
 		return t, nil
@@ -402,7 +402,7 @@ func isSystemError(err error) bool {
 
 func logStoreError(flag, name string, err error) error {
 	err = fmt.Errorf("%s=%s: %w", flag, name, err)
-	if errors.As(err, new(*storage.ArgError)) {
+	if errors.As(err, new(*logstore.ArgError)) {
 		return cmdline.Usagef("%w", err)
 	}
 	return err

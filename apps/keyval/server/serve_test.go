@@ -13,14 +13,14 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // A new directory must not record a store that failed to open: the next start may name another.
 func TestFailedLogStoreLeavesNothing(t *testing.T) {
 	broken := errors.New("the disk is on fire")
 	table := plugs.Builtin()
-	table.LogStores["mine"] = func(dir string, _ storage.Options) (storage.Store, error) {
+	table.LogStores["mine"] = func(dir string, _ logstore.Options) (logstore.Store, error) {
 		return nil, errors.Join(broken, os.WriteFile(filepath.Join(dir, "half"), nil, 0o600))
 	}
 	cfg, err := NewFlags(table).Config(func(string) string { return "" })

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/stall"
@@ -20,12 +20,12 @@ import (
 )
 
 // unguarded returns open unchanged.
-func unguarded(open storage.Opener) storage.Opener { return open }
+func unguarded(open logstore.Opener) logstore.Opener { return open }
 
 // openGuarded opens the log store in dir with all its wrappers. The guard mode can change at any
 // start. The marker is updated before the guard is turned on, and after it is turned off, because a
 // guarded store that is opened unguarded would forget its last vote.
-func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
+func (s *server) openGuarded(dir *datadir.Dir) (logstore.Store, error) {
 	m := dir.Marker()
 	mode := cmp.Or(s.cfg.LogGuard, guard.Mode(m.Guard))
 	if was := guard.Mode(m.Guard); was != mode {
@@ -59,9 +59,9 @@ func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
 }
 
 // wrappedBy returns a function that adds the wrappers to an opener and saves their monitors.
-func (s *server) wrappedBy(wrappers wrapped.Options) func(storage.Opener) storage.Opener {
-	return func(open storage.Opener) storage.Opener {
-		return func(dir string, o storage.Options) (store storage.Store, err error) {
+func (s *server) wrappedBy(wrappers wrapped.Options) func(logstore.Opener) logstore.Opener {
+	return func(open logstore.Opener) logstore.Opener {
+		return func(dir string, o logstore.Options) (store logstore.Store, err error) {
 			store, s.id.monitors, err = wrapped.Open(open, dir, o, wrappers)
 			return store, err
 		}
@@ -77,11 +77,11 @@ func (s *server) shadowOptions(dir string) *shadow.Options {
 	log := s.log.With("shadow_log_store", c.Name)
 	return &shadow.Options{
 		Logger: log,
-		Open: func() (storage.Store, error) {
+		Open: func() (logstore.Store, error) {
 			if err := datadir.Empty(dir); err != nil {
 				return nil, err
 			}
-			return s.plugs.LogStores[c.Name](dir, storage.Options{Arg: c.Arg, Logger: log})
+			return s.plugs.LogStores[c.Name](dir, logstore.Options{Arg: c.Arg, Logger: log})
 		},
 	}
 }

@@ -95,7 +95,7 @@ func (c *clusterCA) awaitNode() (*node.Node, error) {
 	}
 }
 
-// CheckPeer implements transport.PeerChecker.
+// CheckPeer implements rafttransport.PeerChecker.
 func (c *clusterCA) CheckPeer(leaf *x509.Certificate) error { return c.Refuse(leaf) }
 
 // standing checks a certificate for the HTTP port.

@@ -17,8 +17,8 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -44,7 +44,7 @@ type Identity struct {
 	Stateful, Founding, Joining bool
 
 	Dir       string // the data directory; empty for an in-memory node
-	Store     storage.Store
+	Store     logstore.Store
 	Snapshots raft.SnapshotStore
 }
 
@@ -147,7 +147,7 @@ func (s *Security) EnsureCertificate(ctx context.Context, id Identity) error {
 }
 
 // UseTransport takes over the encryption of t, which was opened for id.
-func (s *Security) UseTransport(t transport.Transport, id Identity) error {
+func (s *Security) UseTransport(t rafttransport.Transport, id Identity) error {
 	s.id, s.steps.transport = id, t
 	switch step := s.mode().raftPort().step; step {
 	case accepted, sent:

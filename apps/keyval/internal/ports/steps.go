@@ -16,14 +16,14 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/tick"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // steps moves a running node from plaintext to the cluster's CA and back, as the cluster decides.
 type steps struct {
 	*clusterCA
 	listener  *modeListener
-	transport transport.Transport
+	transport rafttransport.Transport
 
 	// Set before the transport is opened.
 	unusable       error // why it must not be switched to TLS

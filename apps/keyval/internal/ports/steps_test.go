@@ -21,17 +21,17 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // switchable is a transport that only records its encryption.
 type switchable struct {
 	*raft.InmemTransport
-	encryption transport.Encryption
+	encryption rafttransport.Encryption
 }
 
-func (s *switchable) SetEncryption(e transport.Encryption) error {
+func (s *switchable) SetEncryption(e rafttransport.Encryption) error {
 	s.encryption = e
 	return nil
 }
@@ -99,10 +99,10 @@ func (n *loneNode) start(founding bool) {
 	n.ConfigureServer(new(http.Server), new(connQueue))
 	n.must(n.EnsureCertificate(ctx, id))
 
-	var opened transport.Config
+	var opened rafttransport.Config
 	n.ConfigureTransport(&opened)
 	_, inner := raft.NewInmemTransport("node0")
-	n.transport = &switchable{inner, transport.Encryption{TLS: opened.TLS}}
+	n.transport = &switchable{inner, rafttransport.Encryption{TLS: opened.TLS}}
 	n.must(n.UseTransport(n.transport, id))
 
 	c := node.Config{

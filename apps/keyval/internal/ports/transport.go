@@ -8,11 +8,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/tlsprobe"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // ConfigureTransport sets the TLS of a transport that is about to be opened.
-func (s *Security) ConfigureTransport(c *transport.Config) {
+func (s *Security) ConfigureTransport(c *rafttransport.Config) {
 	c.TLS = s.mode().raftPort().conf
 	if s.followsCluster() {
 		c.Peers = s.ca
@@ -21,7 +21,7 @@ func (s *Security) ConfigureTransport(c *transport.Config) {
 
 // CheckTransport establishes that the transport encrypts, if the node uses TLS or may be told to.
 // It runs before the transport is open, because some transports can be open only once at a time.
-func (s *Security) CheckTransport(open transport.Opener, c transport.Config, switchable bool) error {
+func (s *Security) CheckTransport(open rafttransport.Opener, c rafttransport.Config, switchable bool) error {
 	name := s.cfg.Transport
 	switchable = switchable && s.followsCluster()
 	if isBuiltin(open) || c.TLS == nil && !switchable {
@@ -44,7 +44,7 @@ func (s *Security) CheckTransport(open transport.Opener, c transport.Config, swi
 }
 
 // isBuiltin reports whether open is one of keyval's transports, whose tests run the same checks.
-func isBuiltin(open transport.Opener) bool {
+func isBuiltin(open rafttransport.Opener) bool {
 	for _, builtin := range plugs.Builtin().Transports {
 		if reflect.ValueOf(open).Pointer() == reflect.ValueOf(builtin).Pointer() {
 			return true
@@ -64,7 +64,7 @@ func (m *member) transportName(step pb.Encryption) string {
 
 // Changeable implements httpapi.Encryption.
 func (s *steps) Changeable() error {
-	if _, ok := s.transport.(transport.Switchable); !ok {
+	if _, ok := s.transport.(rafttransport.Switchable); !ok {
 		return fmt.Errorf("the transport %s cannot change its encryption while it is in use: stop all nodes, and start them with certificates", s.cfg.Transport)
 	}
 	return s.unusable
@@ -75,11 +75,11 @@ func (s *steps) switchTransport(step pb.Encryption) error {
 	if err := s.Changeable(); err != nil {
 		return err
 	}
-	var e transport.Encryption
+	var e rafttransport.Encryption
 	if step != plain {
-		e = transport.Encryption{TLS: s.raftPort().conf, AcceptPlain: step != required, DialPlain: step == accepted}
+		e = rafttransport.Encryption{TLS: s.raftPort().conf, AcceptPlain: step != required, DialPlain: step == accepted}
 	}
-	return s.transport.(transport.Switchable).SetEncryption(e)
+	return s.transport.(rafttransport.Switchable).SetEncryption(e)
 }
 
 // logEncrypted reports that the transport has begun to require TLS.

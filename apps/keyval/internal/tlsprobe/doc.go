@@ -1,5 +1,5 @@
 // Package tlsprobe finds out by observation whether a transport encrypts. It needs nothing from the
-// transport beyond [transport.Opener].
+// transport beyond [rafttransport.Opener].
 //
 // It opens a receiver and a sender with a certificate that nothing else trusts, and sends Raft
 // requests from one to the other. The evidence for TLS is that the certificate's private key signs

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // A layout says where the instances of a trial listen.
 type layout struct {
 	// These set the addresses in the Config of an instance.
-	placeReceiver, placeSender func(c *transport.Config) error
+	placeReceiver, placeSender func(c *rafttransport.Config) error
 
 	single    bool // the receiver is also the sender
 	temporary bool // the receiver has a temporary address, which it may ignore
@@ -30,15 +30,15 @@ var errUnsuitable = errors.New("it does not listen at the address that it is giv
 
 // layouts returns the layouts to try, those first that allow the most trials. Dir is for sockets,
 // and may be empty.
-func layouts(c transport.Config, dir string) []layout {
+func layouts(c rafttransport.Config, dir string) []layout {
 	f := formOf(c.Bind, dir)
-	local := func(c *transport.Config) error {
+	local := func(c *rafttransport.Config) error {
 		c.Advertise = f.local(c.Bind)
 		return nil
 	}
 	own := layout{placeReceiver: local, single: true, form: f}
 	if f.network != "" {
-		temporary := func(c *transport.Config) (err error) {
+		temporary := func(c *rafttransport.Config) (err error) {
 			c.Bind, err = f.unused()
 			c.Advertise = ""
 			return err
@@ -47,13 +47,13 @@ func layouts(c transport.Config, dir string) []layout {
 	}
 	// Nothing is known about these addresses. The second instance is for a transport that does not
 	// call itself.
-	renamed := func(c *transport.Config) error {
+	renamed := func(c *rafttransport.Config) error {
 		c.Bind, c.Advertise = c.Bind+"-check", ""
 		return nil
 	}
 	all := []layout{{placeReceiver: local, placeSender: renamed}, own}
 	if c.Advertise != "" { // Bind may be a wildcard
-		all = append(all, layout{placeReceiver: func(*transport.Config) error { return nil }, single: true})
+		all = append(all, layout{placeReceiver: func(*rafttransport.Config) error { return nil }, single: true})
 	}
 	return all
 }

@@ -8,15 +8,15 @@ import (
 	"os"
 	"time"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // A Probe checks one transport, which must not be open.
 type Probe struct {
-	Open transport.Opener
+	Open rafttransport.Opener
 
 	// Config is that of the node. The probe's certificate gets the names of the one in its TLS.
-	Config transport.Config
+	Config rafttransport.Config
 
 	// Hosts are more names and addresses for the certificate.
 	Hosts []string
@@ -49,7 +49,7 @@ const (
 // Check returns an error unless the transport encrypts when it is opened with Config.TLS.
 func (p Probe) Check() (Result, error) { return p.check(false) }
 
-// CheckSwitch returns an error unless a [transport.Switchable] that has been used in plain text
+// CheckSwitch returns an error unless a [rafttransport.Switchable] that has been used in plain text
 // encrypts after it is switched to TLS.
 func (p Probe) CheckSwitch() (Result, error) { return p.check(true) }
 
@@ -118,8 +118,8 @@ func (t trial) refute() error {
 }
 
 // steps returns the encryptions that a node passes through while its cluster is secured.
-func steps(conf *tls.Config) []transport.Encryption {
-	return []transport.Encryption{
+func steps(conf *tls.Config) []rafttransport.Encryption {
+	return []rafttransport.Encryption{
 		{TLS: conf, AcceptPlain: true, DialPlain: true},
 		{TLS: conf, AcceptPlain: true},
 		{TLS: conf},

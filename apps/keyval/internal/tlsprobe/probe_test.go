@@ -18,8 +18,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
-	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/grpctransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
@@ -90,7 +90,7 @@ type layer struct {
 	conf *tls.Config
 }
 
-func (s stream) open(c transport.Config) (transport.Transport, error) {
+func (s stream) open(c rafttransport.Config) (rafttransport.Transport, error) {
 	if s.dial == nil {
 		s.dial = client
 	}
@@ -135,8 +135,8 @@ func (l layer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, erro
 
 // plainSnapshots sends snapshots over a second transport, which has no TLS.
 type plainSnapshots struct {
-	transport.Transport
-	second transport.Transport
+	rafttransport.Transport
+	second rafttransport.Transport
 }
 
 func (p plainSnapshots) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
@@ -145,18 +145,18 @@ func (p plainSnapshots) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 
 func (p plainSnapshots) Close() error { return errors.Join(p.Transport.Close(), p.second.Close()) }
 
-func openPlainSnapshots(c transport.Config) (transport.Transport, error) {
+func openPlainSnapshots(c rafttransport.Config) (rafttransport.Transport, error) {
 	first, err := stream{}.open(c)
 	if err != nil {
 		return nil, err
 	}
-	second, err := stream{}.open(transport.Config{Bind: "127.0.0.1:0"})
+	second, err := stream{}.open(rafttransport.Config{Bind: "127.0.0.1:0"})
 	return plainSnapshots{first, second}, err
 }
 
 // at returns an opener that listens at addr, whatever Bind says.
-func at(t *testing.T, addr string, open func(transport.Config, net.Listener) (transport.Transport, error)) transport.Opener {
-	return func(c transport.Config) (transport.Transport, error) {
+func at(t *testing.T, addr string, open func(rafttransport.Config, net.Listener) (rafttransport.Transport, error)) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
 			t.Errorf("the transport was opened twice at once: %v", err)
@@ -166,16 +166,16 @@ func at(t *testing.T, addr string, open func(transport.Config, net.Listener) (tr
 	}
 }
 
-func withoutTLS(open transport.Opener) transport.Opener {
-	return func(c transport.Config) (transport.Transport, error) {
+func withoutTLS(open rafttransport.Opener) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.TLS = nil
 		return open(c)
 	}
 }
 
 // exportingKey copies the private key, as a transport on another library's TLS does.
-func exportingKey(open transport.Opener) transport.Opener {
-	return func(c transport.Config) (transport.Transport, error) {
+func exportingKey(open rafttransport.Opener) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
 		if c.TLS != nil {
 			if _, err := x509.MarshalPKCS8PrivateKey(c.TLS.Certificates[0].PrivateKey); err != nil {
 				return nil, err
@@ -201,8 +201,10 @@ func TestCheck(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(sockets) })
 	addrs := freeAddrs(t, 4)
-	node := transport.Config{Bind: addrs[0], Advertise: addrs[1]} // nothing listens at the second
-	onListener := func(c transport.Config, l net.Listener) (transport.Transport, error) { return tcp.OpenOn(c, l, nil) }
+	node := rafttransport.Config{Bind: addrs[0], Advertise: addrs[1]} // nothing listens at the second
+	onListener := func(c rafttransport.Config, l net.Listener) (rafttransport.Transport, error) {
+		return tcp.OpenOn(c, l, nil)
+	}
 	byName := func(name string) (string, string) { return "unix", filepath.Join(sockets, name) }
 	own, err := certs.Unverified("localhost")
 	if err != nil {
@@ -211,8 +213,8 @@ func TestCheck(t *testing.T) {
 	onRaw := func(raw, _ net.Conn) (io.Reader, io.Writer) { return raw, raw }
 	for _, tt := range []struct {
 		name      string
-		open      transport.Opener
-		config    transport.Config
+		open      rafttransport.Opener
+		config    rafttransport.Config
 		want      error
 		anonymous bool
 	}{
@@ -232,11 +234,11 @@ func TestCheck(t *testing.T) {
 		{name: "no client certificates", config: node, anonymous: true, open: stream{adapt: func(c *tls.Config) *tls.Config {
 			return &tls.Config{Certificates: c.Certificates, RootCAs: c.RootCAs, ServerName: "localhost"}
 		}}.open},
-		{name: "socket path", config: transport.Config{Bind: filepath.Join(sockets, "path")}, open: stream{resolve: func(a string) (string, string) { return "unix", a }}.open},
-		{name: "socket name", config: transport.Config{Bind: "one", Advertise: "elsewhere"}, open: stream{resolve: byName}.open},
-		{name: "scheme", config: transport.Config{Bind: "raft://" + addrs[0]}, open: stream{resolve: func(a string) (string, string) { return "tcp", strings.TrimPrefix(a, "raft://") }}.open},
-		{name: "fixed port", config: transport.Config{Bind: addrs[2], Advertise: addrs[1]}, open: at(t, addrs[2], onListener)},
-		{name: "own certificates", config: node, anonymous: true, open: func(c transport.Config) (transport.Transport, error) {
+		{name: "socket path", config: rafttransport.Config{Bind: filepath.Join(sockets, "path")}, open: stream{resolve: func(a string) (string, string) { return "unix", a }}.open},
+		{name: "socket name", config: rafttransport.Config{Bind: "one", Advertise: "elsewhere"}, open: stream{resolve: byName}.open},
+		{name: "scheme", config: rafttransport.Config{Bind: "raft://" + addrs[0]}, open: stream{resolve: func(a string) (string, string) { return "tcp", strings.TrimPrefix(a, "raft://") }}.open},
+		{name: "fixed port", config: rafttransport.Config{Bind: addrs[2], Advertise: addrs[1]}, open: at(t, addrs[2], onListener)},
+		{name: "own certificates", config: node, anonymous: true, open: func(c rafttransport.Config) (rafttransport.Transport, error) {
 			c.TLS = own
 			return stream{}.open(c)
 		}},
@@ -248,13 +250,13 @@ func TestCheck(t *testing.T) {
 		{name: "exports the key and ignores TLS", open: exportingKey(withoutTLS(tcp.Open)), config: node, want: errReadable},
 		{name: "ignores TLS", open: withoutTLS(tcp.Open), config: node, want: errNoHandshake},
 		{name: "grpc ignores TLS", open: withoutTLS(grpctransport.Open), config: node, want: errNoHandshake},
-		{name: "memory ignores TLS", open: withoutTLS(new(memtransport.Network).Open), config: transport.Config{Bind: "one"}, want: errNoHandshake},
-		{name: "fixed port ignores TLS", config: transport.Config{Bind: addrs[3]}, open: withoutTLS(at(t, addrs[3], onListener)), want: errNoHandshake},
+		{name: "memory ignores TLS", open: withoutTLS(new(memtransport.Network).Open), config: rafttransport.Config{Bind: "one"}, want: errNoHandshake},
+		{name: "fixed port ignores TLS", config: rafttransport.Config{Bind: addrs[3]}, open: withoutTLS(at(t, addrs[3], onListener)), want: errNoHandshake},
 		{name: "only accepts TLS", open: stream{dial: plain}.open, config: node, want: errNoHandshake},
 		{name: "only dials TLS", open: stream{accept: plain}.open, config: node, want: errNoHandshake},
 		{name: "accepts both and dials plain", open: stream{dial: plain, accept: either}.open, config: node, want: errNoHandshake},
 		{name: "accepts both", open: stream{accept: either}.open, config: node, want: errAcceptsPlain},
-		{name: "socket name accepts both", open: stream{accept: either, resolve: byName}.open, config: transport.Config{Bind: "two"}, want: errAcceptsPlain},
+		{name: "socket name accepts both", open: stream{accept: either, resolve: byName}.open, config: rafttransport.Config{Bind: "two"}, want: errAcceptsPlain},
 		{name: "falls back", open: stream{fallback: true}.open, config: node, want: errDialsPlain},
 		{name: "plain after the handshake", open: stream{dial: after(client, onRaw), accept: after(server, onRaw)}.open, config: node, want: errReadable},
 		{name: "plain responses", config: node, want: errReadable, open: stream{
@@ -278,11 +280,11 @@ func TestCheck(t *testing.T) {
 
 // altered changes what SetEncryption is told.
 type altered struct {
-	transport.Switchable
-	alter func(*transport.Encryption)
+	rafttransport.Switchable
+	alter func(*rafttransport.Encryption)
 }
 
-func (a altered) SetEncryption(e transport.Encryption) error {
+func (a altered) SetEncryption(e rafttransport.Encryption) error {
 	a.alter(&e)
 	return a.Switchable.SetEncryption(e)
 }
@@ -290,23 +292,23 @@ func (a altered) SetEncryption(e transport.Encryption) error {
 func TestCheckSwitch(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		alter func(*transport.Encryption)
+		alter func(*rafttransport.Encryption)
 		want  error
 	}{
-		{"correct", func(*transport.Encryption) {}, nil},
-		{"ignores it", func(e *transport.Encryption) { e.TLS = nil }, errNoHandshake},
-		{"keeps dialing plain", func(e *transport.Encryption) { e.DialPlain, e.AcceptPlain = true, true }, errNoHandshake},
-		{"keeps accepting plain", func(e *transport.Encryption) { e.AcceptPlain = true }, errAcceptsPlain},
+		{"correct", func(*rafttransport.Encryption) {}, nil},
+		{"ignores it", func(e *rafttransport.Encryption) { e.TLS = nil }, errNoHandshake},
+		{"keeps dialing plain", func(e *rafttransport.Encryption) { e.DialPlain, e.AcceptPlain = true, true }, errNoHandshake},
+		{"keeps accepting plain", func(e *rafttransport.Encryption) { e.AcceptPlain = true }, errAcceptsPlain},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			open := func(c transport.Config) (transport.Transport, error) {
+			open := func(c rafttransport.Config) (rafttransport.Transport, error) {
 				wire, err := tcp.Open(c)
 				if err != nil {
 					return nil, err
 				}
-				return altered{wire.(transport.Switchable), tt.alter}, nil
+				return altered{wire.(rafttransport.Switchable), tt.alter}, nil
 			}
-			p := Probe{Open: open, Config: transport.Config{ID: "node", Bind: freeAddrs(t, 1)[0]}, shortPatience: patience}
+			p := Probe{Open: open, Config: rafttransport.Config{ID: "node", Bind: freeAddrs(t, 1)[0]}, shortPatience: patience}
 			if _, err := p.CheckSwitch(); !errors.Is(err, tt.want) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}

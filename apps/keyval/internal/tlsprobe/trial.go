@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -42,7 +42,7 @@ type observation struct {
 
 // An instance is an open transport.
 type instance struct {
-	transport.Transport
+	rafttransport.Transport
 	id   raft.ServerID
 	addr string      // at which this machine reaches it
 	tls  *tls.Config // nil for plain text
@@ -97,7 +97,7 @@ func (t trial) run() (seen observation, err error) {
 	return seen, within(t.patience, func() error { return t.send(x, sender, receiver) })
 }
 
-func (t trial) open(certs *issuer, id string, place func(*transport.Config) error, plain bool) (*instance, error) {
+func (t trial) open(certs *issuer, id string, place func(*rafttransport.Config) error, plain bool) (*instance, error) {
 	c := t.Config
 	c.ID, c.TLS, c.Peers, c.Logger = id, nil, nil, slog.New(slog.DiscardHandler)
 	err := place(&c)
@@ -153,7 +153,7 @@ func switchToTLS(all ...*instance) error {
 			if in.tls == nil {
 				continue
 			}
-			s, ok := in.Transport.(transport.Switchable)
+			s, ok := in.Transport.(rafttransport.Switchable)
 			if !ok {
 				return errors.New("it has no method SetEncryption")
 			}
