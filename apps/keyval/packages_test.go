@@ -62,7 +62,7 @@ func TestNewPackagesAreInternal(t *testing.T) {
 		}
 	}
 	for _, dir := range allowed {
-		if !slices.Contains(found, dir) && dir != "core/service" { // which is being added
+		if !slices.Contains(found, dir) {
 			t.Errorf("%s lists %s, which does not exist: released packages must stay importable", list, dir)
 		}
 	}
