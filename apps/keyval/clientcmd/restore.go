@@ -92,7 +92,9 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		}
 	}
 	if r.saveTo != "" || s.questions.OnTerminal() && !r.noSave {
-		if err := r.save(ctx); err != nil {
+		if err := r.save(ctx); errors.Is(err, client.ErrForbidden) {
+			return fmt.Errorf("%s; nothing was changed", cause(err))
+		} else if err != nil {
 			return fmt.Errorf("cannot save the present state: %w; nothing was changed: name a new file with -save, or use -no-save", err)
 		}
 	}
@@ -122,7 +124,7 @@ func (r *restorer) ask(ctx context.Context) error {
 		origin = "ANOTHER cluster, " + clusterName(r.backup.ClusterID, r.backup.Members)
 	}
 	if r.access {
-		warning += ", and all users, roles and tokens"
+		warning += ", and all users, roles and tokens, which may end your login"
 	}
 	change, err := r.preview(ctx)
 	if err != nil {
@@ -248,7 +250,7 @@ func (r *restorer) restore(ctx context.Context) error {
 	if err := r.line(fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !r.access || d.Users == 0 {
 		return err
 	}
-	r.note("earlier logins and tokens are no longer valid, and token files from another cluster do not work here: log in with a password from the backup. " +
+	r.note("only the backup's logins and tokens are valid now, and token files from another cluster do not work here: if yours is refused, log in with a password from the backup. " +
 		"If root has none, set one on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
 	return nil
 }

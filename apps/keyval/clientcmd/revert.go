@@ -155,14 +155,18 @@ func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error 
 		return s.line(fmt.Sprintf("reverted %s to %s (%s), revision %d", changed, target, counts, done.Revision))
 	default:
 		return s.line(fmt.Sprintf("would revert %s to %s (%s), as of revision %d; to apply exactly this, run:\n  %s",
-			changed, target, counts, done.Revision, s.applyCommand(cmd, target, done.Revision)))
+			changed, target, counts, done.Revision, s.applyCommand(cmd, target, done)))
 	}
 }
 
 // applyCommand returns the command line that carries out a dry run.
-func (s *session) applyCommand(cmd *command, target string, examined uint64) string {
-	words := append([]string{"keyval", cmd.name}, cmd.givenFlags("to", "dry-run", "expect")...)
-	words = append(words, fmt.Sprintf("-to %s -expect %d", target, examined))
+func (s *session) applyCommand(cmd *command, target string, done api.Reverted) string {
+	except := []string{"to", "dry-run", "expect"}
+	if done.Skipped == 0 && !done.Incomplete { // it must not skip what the history forgets meanwhile
+		except = append(except, "partial")
+	}
+	words := append([]string{"keyval", cmd.name}, cmd.givenFlags(except...)...)
+	words = append(words, fmt.Sprintf("-to %s -expect %d", target, done.Revision))
 	for _, key := range s.args {
 		if strings.HasPrefix(key, "-") {
 			words = append(words, "--")
@@ -223,6 +227,8 @@ func revertFailure(err error) error {
 		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because -to or -expect names a revision that does not exist yet; keyval history lists the revisions")
+	case refused.Code == "value_too_large":
+		return fmt.Errorf("nothing was reverted: %w: raise max_key_bytes or max_value_bytes with keyval settings", err)
 	case refused.Code != "history_incomplete":
 		return err
 	case refused.Count == 0:
