@@ -221,27 +221,27 @@ func (s *State) currentCluster() *cluster { return s.shared.Load() }
 const refoundedGap = 10_000_000_000
 
 // ForceNewCluster turns the state into that of a new cluster with a single member, as of the entry
-// at index. It is not a command, and no other replica applies it.
+// at index and the given time. It is not a command, and no other replica applies it.
 //
 // Revisions continue beyond any that the old cluster can have reached, and the history records that
-// like a restore. A revision thus never denotes two states, fencing tokens keep growing, and watchers of the
-// old cluster are told of the gap. Lease and session ids skip ahead too, so that an id known only
-// to the old cluster is never valid.
-func (s *State) ForceNewCluster(index, term uint64, clusterID, survivor string) {
+// like a restore. A revision thus never denotes two states, fencing tokens keep growing, and watchers
+// of the old cluster are told of the gap. Lease and session ids skip ahead too, so that an id known
+// only to the old cluster is never valid.
+func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, survivor string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
 	s.index, s.term = index, term
-	s.continueAt(s.revision+refoundedGap, time.Now().UnixMilli(), nil) //nolint:forbidigo // no other replica does this
+	s.continueAt(s.revision+refoundedGap, max(0, now.UnixMilli()), nil) //nolint:forbidigo // the history shows wall-clock times
 	s.lastID += refoundedGap
 	s.staged = staged{}
 }
 
-// Refound is the former name of [State.ForceNewCluster].
+// Refound is [State.ForceNewCluster] without a time.
 //
 // Deprecated: Use [State.ForceNewCluster].
 func (s *State) Refound(index, term uint64, clusterID, survivor string) {
-	s.ForceNewCluster(index, term, clusterID, survivor)
+	s.ForceNewCluster(index, term, time.Time{}, clusterID, survivor)
 }
 
 // ClusterID returns the cluster's name, empty before the first InitCluster.

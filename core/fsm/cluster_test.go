@@ -124,7 +124,7 @@ func TestForceNewCluster(t *testing.T) {
 		command.SetMember(reader), command.SetMember(member("node1", 11, 1)), command.SetMember(member("node2", 0, 1)),
 		command.RemoveMember("node3", 13, true), command.GrantLease(time.Minute))
 	before := s.Revision()
-	s.ForceNewCluster(50, 7, "c2", "node0")
+	s.ForceNewCluster(50, 7, epoch, "c2", "node0")
 	sn := s.Snapshot()
 	defer sn.Release()
 	for name, s := range map[string]*State{"itself": s, "restored": writeAndRestore(t, sn)} {

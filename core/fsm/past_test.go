@@ -145,7 +145,7 @@ func TestWatchOfOneKeyIsToldOfRollback(t *testing.T) {
 			if s.State, err = Restore(bytes.NewReader(backup)); err != nil {
 				t.Fatal(err)
 			}
-			s.Refound(1000, 2, "new", "node0")
+			s.ForceNewCluster(1000, 2, s.now.Add(time.Hour), "new", "node0")
 		},
 	} {
 		s := newTimed(t, &pb.Settings{})

@@ -62,12 +62,13 @@ type entry struct {
 // entries, and a lone write does not wait.
 type batcher struct {
 	apply       func(data []byte, timeout time.Duration) raft.ApplyFuture
-	maxCommands int            // per entry
-	version     *atomic.Uint32 // version of new entries
-	pending     *atomic.Int32  // number of entries in flight
-	commits     commits        // commit times, as the state machine sees them
-	done        chan struct{}  // capacity 1: an entry was answered, or the batcher closed
-	ended       chan struct{}  // closed when all entries are answered after close
+	correction  func() time.Duration // of the clock that dates entries; may be nil
+	maxCommands int                  // per entry
+	version     *atomic.Uint32       // version of new entries
+	pending     *atomic.Int32        // number of entries in flight
+	commits     commits              // commit times, as the state machine sees them
+	done        chan struct{}        // capacity 1: an entry was answered, or the batcher closed
+	ended       chan struct{}        // closed when all entries are answered after close
 
 	answered atomic.Pointer[time.Time] // when the last answer arrived
 	paused   atomic.Int64              // idle time before the last entry was sent
@@ -320,6 +321,10 @@ func (b *batcher) suspend(longest time.Duration) (release func()) {
 // take returns the oldest waiting entry, or nil if the batcher is closed. It blocks while
 // maxEntriesInFlight are in flight or sending is suspended.
 func (b *batcher) take() *entry {
+	var correction time.Duration
+	if b.correction != nil {
+		correction = b.correction() // before mu, because it may wait for the state
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for !b.closed && (b.suspended || len(b.inFlight) >= maxEntriesInFlight) {
@@ -333,7 +338,7 @@ func (b *batcher) take() *entry {
 	e := b.waiting[0]
 	b.waiting[0], b.waiting = nil, b.waiting[1:]
 	e.sent = time.Now()
-	e.data = command.AppendTime(e.data, e.sent)
+	e.data = command.AppendTime(e.data, e.sent.Add(correction))
 	b.inFlight = append(b.inFlight, e)
 	b.size = len(e.data)
 	if !b.lateTimerSet {

@@ -100,6 +100,8 @@ type Config struct {
 	// OnChange is called after each log entry that may have changed settings, members, users,
 	// roles or encryption, also when the log is replayed. It must not block. It may be nil.
 	OnChange func(Change)
+
+	clockError time.Duration // is added to the wall clock, for tests
 }
 
 // RaftLogger returns a logger for hashicorp/raft components that writes to l, at l's level.

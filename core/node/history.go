@@ -48,6 +48,9 @@ func HistoryRoom(memory, stateBytes uint64) uint64 { return HistoryCapacity(memo
 // CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
 func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
 
+// clockCorrection returns what to add to this node's clock to date an entry.
+func (n *Node) clockCorrection() time.Duration { return n.raft.ClockCorrection(n.Time) }
+
 // historyNeedsTime reports whether the leader of a quiet cluster must propose an entry for the sake
 // of its time. The history begins with the first one: the state before the first write would
 // otherwise have no time to revert to. And one turns back a history that a wrong clock has left ahead.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -115,6 +117,38 @@ func TestFirstWriteHasATime(t *testing.T) {
 			t.Errorf("got the changes %+v, want one with a time", page.Changes)
 		}
 	})
+}
+
+// No entry gets the time of one wrong clock, whether or not its member leads.
+func TestOneWrongClockDatesNothing(t *testing.T) {
+	for _, wrong := range []time.Duration{5 * 365 * 24 * time.Hour, time.Hour, -time.Hour} {
+		bubble(t, func(t *testing.T, net *network) {
+			nodes := net.clusterOnDisks(3, func(c *Config) {
+				if c.ID == "n1" {
+					c.clockError = wrong
+				}
+			})
+			time.Sleep(2 * time.Second)
+			first := nodes[0].raft.LastIndex()
+			for _, to := range []string{"n1", "n2", "n1", "n0"} {
+				if _, err := net.leader().MoveLeadership(t.Context(), to); err != nil {
+					t.Fatal(err)
+				}
+				net.put(net.leader(), "k", to)
+				time.Sleep(time.Minute)
+			}
+			for i := first; i <= nodes[0].raft.LastIndex(); i++ {
+				var l raft.Log
+				if err := nodes[0].raft.Log.GetLog(i, &l); err != nil {
+					t.Fatal(err)
+				}
+				var d command.Decoder
+				if _, err := d.Decode(l.Data); l.Type == raft.LogCommand && (err != nil || d.Time().Sub(l.AppendedAt).Abs() > time.Second) {
+					t.Errorf("with a clock that is off by %v, entry %d of %v is dated %v, %v", wrong, i, l.AppendedAt, d.Time(), err)
+				}
+			}
+		})
+	}
 }
 
 // The leader of an idle cluster corrects a history whose time an earlier leader's clock has left in the

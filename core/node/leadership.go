@@ -189,7 +189,7 @@ func (n *Node) raiseMinVersion(ctx context.Context, servers map[string]raft.Serv
 	if lowest > n.state().MinVersion() {
 		n.tryPropose(ctx, command.SetMinVersion(lowest))
 	}
-	if historyNeedsTime(n.state(), time.Now()) {
+	if historyNeedsTime(n.state(), time.Now().Add(n.clockCorrection())) {
 		n.tryPropose(ctx, command.Noop())
 	}
 }

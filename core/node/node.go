@@ -107,6 +107,7 @@ func Open(cfg Config) (*Node, error) {
 	n.reportEvents()
 	n.batcher = newBatcher(n.raft.Apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
+	n.batcher.correction = n.clockCorrection
 	n.replica.batcher.Store(n.batcher)
 	n.wg.Go(func() { n.confirmRounds.run(n.ctx) })
 	n.wg.Go(func() { n.askRounds.run(n.ctx) })
@@ -143,9 +144,10 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 				b.noteQuorum()
 			}
 		},
-		Yields:    n.yields,
-		Positions: n.positions,
-		HasSpace:  func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
+		ClockError: cfg.clockError,
+		Yields:     n.yields,
+		Positions:  n.positions,
+		HasSpace:   func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
 		StateBytes: func() uint64 {
 			state := n.state()
 			return state.Size() + state.HistorySize()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -118,7 +119,7 @@ func (st *StoredState) describe(members raft.Configuration) {
 func (st *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
 	// Use a new index, so that this snapshot is strictly the newest.
 	index := st.Index + 1
-	st.state.ForceNewCluster(index, st.Term, clusterID, survivor.ID)
+	st.state.ForceNewCluster(index, st.Term, time.Now(), clusterID, survivor.ID)
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(survivor.ID), Address: raft.ServerAddress(survivor.RaftAddr)}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, st.Term, alone, index, trans)

@@ -44,7 +44,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	t.node.catchUps.noteRequest(id, args)
 	err := t.Transport.AppendEntries(id, target, args, resp)
 	if err == nil && raftguard.IsHeartbeat(args) {
-		t.node.raft.NoteReport(id, sent, resp)
+		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
 	t.node.noteReachability(id, target, err)
 	t.node.requests.noteAnswer(id, err)
@@ -166,8 +166,12 @@ func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 
 // RequestVote implements raft.Transport.
 func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	sent := time.Now()
 	target = t.node.addressOf(id, target)
 	err := t.Transport.RequestVote(id, target, args, resp)
+	if err == nil {
+		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
+	}
 	t.node.noteReachability(id, target, err)
 	t.node.requests.noteAnswer(id, err)
 	return err

@@ -40,12 +40,12 @@ func withMessage(cmd *command) *command {
 
 // requireHistory fails if a member runs a release without the history. Such a node would drop a
 // message, and the others would make the command retry until it times out. A new cluster gets a
-// second to learn the versions of its members. It also refuses moments that are ambiguous in this cluster.
+// second to learn the versions of its members. It also refuses moments that this cluster would misread.
 func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) error {
 	for end := time.Now().Add(time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status := s.anyStatus(ctx)
 		for _, f := range moments {
-			if err := f.checkNumber(status.Revision); err != nil {
+			if err := cmp.Or(f.checkNumber(status.Revision), f.checkClock(status.HistoryTime)); err != nil {
 				return err
 			}
 		}

@@ -70,6 +70,16 @@ func (f *momentFlag) checkNumber(revision uint64) error {
 	return cmdline.Usagef("-%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Name, f.String())
 }
 
+// checkClock refuses a time if the history is ahead of this machine's clock. A node whose own clock
+// is wrong cannot notice that.
+func (f *momentFlag) checkClock(history time.Time) error {
+	if f.time.IsZero() || time.Until(history) <= time.Minute {
+		return nil
+	}
+	return fmt.Errorf("cannot resolve -%s: the history is at %s, but this machine's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
+		f.Name, zonedTime(history), zonedTime(time.Now()))
+}
+
 // utcPattern matches the values of TZ that mean UTC, such as UTC0.
 var utcPattern = regexp.MustCompile(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
 

@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -33,5 +34,17 @@ func TestMomentFlag(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestTimeIsRefusedWhileHistoryIsAhead(t *testing.T) {
+	byTime, byRevision := momentFlag{time: time.Now()}, momentFlag{revision: 1}
+	byTime.setting("at", "")
+	ahead := time.Now().Add(time.Hour)
+	if err := byTime.checkClock(ahead); err == nil || !strings.Contains(err.Error(), "give a revision") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	if err := errors.Join(byRevision.checkClock(ahead), byTime.checkClock(time.Now())); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -134,17 +135,19 @@ func judgeJoining(r *Report, m *Member) {
 	}
 }
 
-// reference returns the member whose clock the others are compared with.
+// reference returns the member whose clock the others are compared with: the leader, unless most
+// clocks disagree with it.
 func (x *Examination) reference() *Member {
-	if l := x.leader(); l != nil && l.clock.known {
+	known := slices.DeleteFunc(slices.Clone(x.Members), func(m *Member) bool { return !m.clock.known })
+	if len(known) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(known, func(a, b *Member) int { return cmp.Compare(a.clock.lower, b.clock.lower) })
+	median := known[len(known)/2]
+	if l := x.leader(); l != nil && l.clock.known && (len(known) < 3 || l.clock.ahead(median.clock).Abs() <= maxClockSkew) {
 		return l
 	}
-	for _, m := range x.Members {
-		if m.clock.known {
-			return m
-		}
-	}
-	return nil
+	return median
 }
 
 func (x *Examination) judgeClocks(r *Report) {

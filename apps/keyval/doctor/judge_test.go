@@ -115,6 +115,7 @@ func faults() []fault {
 			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "no response within 1.5s"}}
 		}, "in about 9s"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
+		{"clock", 3, func(x *Examination) { x.Members[0].clock = clock{true, time.Hour, time.Hour} }, "1h0m0s ahead of node2"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
 		{"clock", 3, func(x *Examination) { x.Members[2].clock = clock{true, -5 * time.Second, -4 * time.Second} }, "4s behind node0"},
 		{"history-ahead", 3, func(x *Examination) {

@@ -119,5 +119,5 @@ func (r *Raft) Disk() (d Disk, writes uint64) {
 // is zero if it has reported nothing, for example because it runs an older release.
 func (r *Raft) DiskOf(id raft.ServerID) (d Disk, asOf time.Time) {
 	f := r.followers.of(id)
-	return f.disk, f.asked
+	return f.disk, f.wall.sent
 }

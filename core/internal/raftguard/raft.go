@@ -58,6 +58,8 @@ type Config struct {
 	Bootstrap     bool  // creates a cluster with this node as its only member
 	LogCache      int   // newest entries held in memory; none below 1
 	SnapshotBytes int64 // bytes of new entries that trigger a snapshot; 0 for the default, negative for no limit
+
+	ClockError time.Duration // is added to the wall clock, for tests
 }
 
 // Raft is a node's hashicorp/raft.
@@ -188,6 +190,7 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		}
 		rpc.Reader = &receivedSnapshot{Reader: rpc.Reader, verify: r.config.Verify}
 	case *raft.RequestVoteRequest:
+		go r.report(divert(rpc))
 		return r.deliverAfter(*rpc, r.untilVote(request), func() {})
 	case *raft.RequestPreVoteRequest:
 		r.noteCandidate(request)

@@ -42,11 +42,12 @@ type follower struct {
 	clock   reading   // from the response that took the least time to arrive
 	arrived time.Time // when that response arrived
 	disk    Disk      // from the last response
-	asked   time.Time // when the last heartbeat was sent
+	wall    wallClock // likewise
 }
 
-// reportBytes is the length of a report: a byte that no address starts with, the clock, and the disk.
-const reportBytes = 1 + readingBytes + diskBytes
+// reportBytes is the length of a report: a byte that no address starts with, the monotonic clock, the
+// disk, and the wall clock.
+const reportBytes = 1 + readingBytes + diskBytes + 8
 
 // maxDrift is the fraction by which one clock may run slower than another: one in a thousand.
 const maxDrift = 1000
@@ -88,7 +89,8 @@ func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
-	known.disk, known.asked = diskIn(report[1+readingBytes:]), sent
+	known.disk = diskIn(report[1+readingBytes:])
+	known.wall = wallClock{int64(binary.BigEndian.Uint64(report[1+readingBytes+diskBytes:])), sent, now}
 	f.m[id] = known
 }
 
@@ -112,13 +114,14 @@ func divert(rpc *raft.RPC) (answer chan raft.RPCResponse, to chan<- raft.RPCResp
 	return answer, to
 }
 
-// report waits for the response to a heartbeat, and passes it on with this node's report.
+// report waits for the response to a heartbeat or a request for a vote, and passes it on with this node's report.
 func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse) {
 	select {
 	case a := <-answer:
 		if resp, ok := a.Response.(*raft.AppendEntriesResponse); ok && resp != nil {
-			disk, _ := r.Disk()
-			resp.Addr = disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes)))
+			resp.Addr = r.newReport()
+		} else if resp, ok := a.Response.(*raft.RequestVoteResponse); ok && resp != nil {
+			resp.Addr = r.newReport()
 		}
 		to <- a
 	case <-r.stopped:
@@ -126,8 +129,15 @@ func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse
 	}
 }
 
-// NoteReport records the report in id's response to a heartbeat that was sent at the given time.
-func (r *Raft) NoteReport(id raft.ServerID, sent time.Time, resp *raft.AppendEntriesResponse) {
+func (r *Raft) newReport() []byte {
+	disk, _ := r.Disk()
+	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes)))
+	return binary.BigEndian.AppendUint64(b, uint64(r.ownClock()))
+}
+
+// NoteReport records the report in id's response to a heartbeat or a request for a vote that was
+// sent at the given time.
+func (r *Raft) NoteReport(id raft.ServerID, sent time.Time, resp raft.RPCHeader) {
 	r.followers.note(id, sent, resp.Addr)
 }
 

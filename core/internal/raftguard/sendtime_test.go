@@ -28,7 +28,7 @@ func TestFollowerClock(t *testing.T) {
 			step.before()
 			sent, report := time.Now(), Disk{}.append(reading{run, time.Since(began)}.append([]byte{0}))
 			time.Sleep(step.back)
-			p.note("n1", sent, report)
+			p.note("n1", sent, append(report, make([]byte, 8)...))
 			got := p.of("n1").clockAt(time.Now())
 			if lag := time.Since(began) - got.since; got.run != run || lag < 0 || lag > step.lag {
 				t.Errorf("after %s: run %d lags by %v, want run %d and 0 to %v", step.name, got.run, lag, run, step.lag)
@@ -64,7 +64,7 @@ func TestSendTime(t *testing.T) {
 func TestNoTimesWithOlderReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Raft{run: 1, began: time.Now()}
-		r.NoteReport("n1", time.Now(), &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{Addr: []byte("node1.example.com:12000")}})
+		r.NoteReport("n1", time.Now(), raft.RPCHeader{Addr: []byte("node1.example.com:12000")})
 		request := &raft.AppendEntriesRequest{PrevLogEntry: 5, LeaderCommitIndex: 9}
 		attachCommit(request)
 		r.Stamp("n1", request)
