@@ -403,7 +403,11 @@ func (g *gaps) add(page api.Keys) {
 func (g *gaps) err() error {
 	switch {
 	case g.count > 0:
-		return fmt.Errorf("the history no longer tells what these keys were at that moment: %s", keyNames(g.unknown, g.count))
+		also := ""
+		if g.incomplete {
+			also = missingDeletions + ", and "
+		}
+		return fmt.Errorf("%sthe history no longer tells what these keys were at that moment: %s", also, keyNames(g.unknown, g.count))
 	case g.incomplete:
 		return errors.New(missingDeletions)
 	}

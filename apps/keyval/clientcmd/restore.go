@@ -2,9 +2,13 @@ package clientcmd
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"path/filepath"
@@ -39,7 +43,7 @@ type restorer struct {
 	dryRun, access, yes, noSave bool
 	saveTo                      string
 
-	file   io.ReadSeeker
+	file   *unchangedFile
 	backup fsm.Description
 }
 
@@ -74,9 +78,9 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		return err
 	}
 	defer f.Close() //nolint:errcheck // read-only
-	r.file = f
+	r.file = &unchangedFile{file: f, hash: sha256.New()}
 	// Reject a corrupt backup before sending anything.
-	if r.backup, err = s.describe(ctx, f, &r.from); err != nil {
+	if r.backup, err = s.describe(ctx, r.file, &r.from); err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
 	}
 	if r.dryRun {
@@ -103,10 +107,39 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 
 // reread returns the backup's plain text from its start.
 func (r *restorer) reread(ctx context.Context) (io.Reader, error) {
-	if _, err := r.file.Seek(0, io.SeekStart); err != nil {
+	if err := r.file.rewind(); err != nil {
 		return nil, err
 	}
 	return r.from.decrypt(ctx, r.session, r.file)
+}
+
+// unchangedFile is a file that is read several times. A pass fails at its end if it differs from the
+// first, so that only what was verified and confirmed is restored.
+type unchangedFile struct {
+	file  io.ReadSeeker
+	hash  hash.Hash // of the current pass
+	first []byte    // nil during the first pass
+}
+
+func (f *unchangedFile) Read(b []byte) (int, error) {
+	n, err := f.file.Read(b)
+	f.hash.Write(b[:n])
+	if errors.Is(err, io.EOF) && f.first != nil && !bytes.Equal(f.hash.Sum(nil), f.first) {
+		return 0, errors.New("the backup has changed since it was verified; nothing was restored")
+	}
+	return n, err
+}
+
+func (f *unchangedFile) rewind() error {
+	if f.first == nil {
+		if _, err := io.Copy(io.Discard, f); err != nil {
+			return err
+		}
+		f.first = f.hash.Sum(nil)
+	}
+	f.hash.Reset()
+	_, err := f.file.Seek(0, io.SeekStart)
+	return err
 }
 
 // ask shows what the restore would do, and asks whether to go on.
@@ -205,7 +238,7 @@ func (r *restorer) save(ctx context.Context) (err error) {
 	}()
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	d, err := r.encryptedBackup(ctx, to, &r.from, nil)
-	if err := errors.Join(err, to.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	file, err := filepath.Abs(f.Name())

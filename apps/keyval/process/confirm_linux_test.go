@@ -110,6 +110,13 @@ func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	}
 	do("restore -no-save "+undo, "this cluster", "yes\n", "code=0")
 	check(n.has("precious", "data"))
+	do("-version; cp "+undo+" latest; \"$KEYVAL\" restore -no-save latest", "this cluster")
+	term.shows("(yes/no): ")
+	other, err := os.ReadFile(file)
+	check(errors.Join(err, os.WriteFile(filepath.Join(production.dir, "latest"), other, 0o600)))
+	term.types("yes\n")
+	term.shows("has changed since it was verified")
+	check(n.has("precious", "data"))
 	do("restore staging.backup </dev/null", "restored 1 key", "code=0")
 	if found := saved(); len(found) != 1 {
 		t.Errorf("got the saved states %v, want none from -no-save or a script", found)
