@@ -40,8 +40,13 @@ const (
 	slowFor       = 5 * time.Second
 	minSlowWrites = 3
 
+	// recoveryWrites is how many writes must follow a transfer before the disk can count as
+	// recovered. A few are for the election, and the rest replace what Disk.Typical is the median of.
+	recoveryWrites = 10
+
 	// A disk that recovers within suspectRecovery of a transfer may be slow only under a leader's
-	// load, as the others would be. Its node then does not count as slow for flapPause.
+	// load, as the others would be. For flapPause, its node then does not give way for the same
+	// reason, unless a write hangs for hungAfter.
 	suspectRecovery = 10 * time.Second
 	flapPause       = 5 * time.Minute
 )
@@ -73,10 +78,10 @@ func (n *Node) watchDisk(ctx context.Context) {
 			continue
 		}
 		able, why := w.checkHung(ctx)
-		drain := time.Duration(0)
+		drain, pause := time.Duration(0), &n.yielded.hung
 		if why == "" {
 			able, why = w.checkSlow()
-			drain = n.cfg.Timing.HeartbeatTimeout / 2
+			drain, pause = n.cfg.Timing.HeartbeatTimeout/2, &n.yielded.slow
 		}
 		if why == "" {
 			continue
@@ -84,7 +89,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		term := n.Term()
 		switch to, err := n.stepAside(ctx, able, drain); {
 		case err == nil:
-			n.noteYield(term, to, why)
+			n.noteYield(term, to, why, pause)
 		case ctx.Err() == nil:
 			n.log.Warn("failed to transfer leadership because of this node's disk", "reason", why, "error", err)
 		}
@@ -113,7 +118,7 @@ func (w *diskWatch) checkSlow() (able []raft.ServerID, why string) {
 		w.slowWrites, w.slowIndex = writes, n.applied().index
 	}
 	var theirs time.Duration
-	if own.Typical >= slowWrite && !n.yielded.tooSoon() && !lacksCPU(own.Typical) {
+	if own.Typical >= slowWrite && !n.yielded.slow.active() && !lacksCPU(own.Typical) {
 		able = n.votersThat(func(id raft.ServerID) bool {
 			disk, asOf := n.raft.DiskOf(id)
 			faster := !asOf.IsZero() && muchSlower(own, disk) && disk.Pending < own.Typical
@@ -165,7 +170,7 @@ func (w *diskWatch) hangs(ctx context.Context) bool {
 			_, _ = n.Propose(ctx, command.Noop()) // only the others' writes matter
 		})
 	}
-	return w.pending >= hungAfter || w.pending >= overtakenAfter && !n.yielded.tooSoon()
+	return w.pending >= hungAfter || w.pending >= overtakenAfter && !n.yielded.hung.active()
 }
 
 // canWrite reports whether a member's disk has kept working since the test began.
@@ -256,20 +261,31 @@ func (n *Node) awaitBriefly(ctx context.Context, longest time.Duration, done fun
 
 // yielded remembers that this node has given up leadership because of its disk.
 type yielded struct {
-	last  atomic.Pointer[Event]     // nil once the disk has recovered
-	until atomic.Pointer[time.Time] // see flapPause
+	last       atomic.Pointer[yield] // nil once the disk has recovered
+	hung, slow yieldPause
 }
 
-func (y *yielded) tooSoon() bool {
-	until := y.until.Load()
+// yield is one such transfer.
+type yield struct {
+	Event
+	writes uint64      // that the disk had completed
+	pause  *yieldPause // of its reason
+}
+
+// yieldPause suspends one reason to give up leadership; see flapPause.
+type yieldPause struct{ until atomic.Pointer[time.Time] }
+
+func (p *yieldPause) active() bool {
+	until := p.until.Load()
 	return until != nil && time.Now().Before(*until)
 }
 
 // noteYield reports that this node has asked another to lead after term.
-func (n *Node) noteYield(term uint64, to, why string) {
+func (n *Node) noteYield(term uint64, to, why string, pause *yieldPause) {
 	n.log.Warn("transferring leadership because of this node's disk", "to", to, "reason", why)
 	e := Event{Kind: LeaderYielded, Member: n.cfg.ID, At: time.Now(), Term: term, Reason: why}
-	n.yielded.last.Store(&e)
+	_, writes := n.raft.Disk()
+	n.yielded.last.Store(&yield{e, writes, pause})
 	if n.cfg.OnEvent != nil {
 		n.cfg.OnEvent(e)
 	}
@@ -281,13 +297,14 @@ func (n *Node) noteRecovery() {
 	if last == nil {
 		return
 	}
-	if disk, _ := n.raft.Disk(); max(disk.Latency(), disk.Typical) >= slowWrite || !n.yielded.last.CompareAndSwap(last, nil) {
+	disk, writes := n.raft.Disk()
+	if writes < last.writes+recoveryWrites || max(disk.Latency(), disk.Typical) >= slowWrite || !n.yielded.last.CompareAndSwap(last, nil) {
 		return
 	}
 	n.log.Info("this node's disk has recovered")
 	if time.Since(last.At) < suspectRecovery {
 		until := time.Now().Add(flapPause)
-		n.yielded.until.Store(&until)
+		last.pause.until.Store(&until)
 	}
 }
 

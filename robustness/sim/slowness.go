@@ -159,7 +159,7 @@ func (e *episode) slowStorage() string {
 	}
 	delay := e.between(20*time.Millisecond, 500*time.Millisecond)
 	e.sync = delay
-	e.latency += 6 * delay // a write may wait for the previous one, and for a truncation
+	e.latency += 8 * delay // a write may wait for a truncation, which takes three syncs, and for the requests before it
 	what, _ := setDisks(e.machines, delay)
 	return what
 }
