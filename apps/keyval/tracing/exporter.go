@@ -1,27 +1,20 @@
 package tracing
 
 import (
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
-	"net/url"
 	"os"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
-	spans "go.opentelemetry.io/proto/otlp/trace/v1"
-	"google.golang.org/protobuf/proto"
 )
 
 // exporter logs once when the collector stops accepting spans, and once when it recovers. The SDK
@@ -51,67 +44,34 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	return nil
 }
 
-// collector is an otlptrace client that sends spans with OTLP over HTTP. OpenTelemetry's
-// otlptracehttp does the same, but depends on grpc-gateway, whose requirements conflict with
-// pebble's: programs that use keyval as a library would not build until they resolved that.
-type collector struct {
-	url    string
-	header http.Header
-	gzip   bool
-	client *http.Client
-}
+const sendTimeout = 10 * time.Second
 
-const (
-	sendTimeout = 10 * time.Second
-	// maxResponseBytes limits how much of a response is read.
-	maxResponseBytes = 64 << 10
-)
-
-// newCollector returns a client for the collector at endpoint, configured by the standard
-// environment variables.
-func newCollector(endpoint string, getenv func(string) string) (*collector, error) {
+// newSender returns an exporter to the collector at endpoint, configured by the standard environment
+// variables. It has its own HTTP client, because the default one follows redirects with headers that
+// may hold secrets, and goes on without a certificate file that it cannot read.
+func newSender(ctx context.Context, endpoint string) (_ sdk.SpanExporter, err error) {
 	lookup := func(name string) string {
-		return cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
+		return cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name))
 	}
-	c := &collector{url: endpoint, gzip: lookup("COMPRESSION") == "gzip", client: &http.Client{
-		Timeout: sendTimeout,
-		// Headers may hold secrets that only the collector should see.
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	client := &http.Client{
+		Transport: transport, Timeout: sendTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}
-	var err error
-	if c.header, err = parseHeaders(lookup("HEADERS")); err != nil {
-		return nil, err
 	}
 	if ms := lookup("TIMEOUT"); ms != "" {
 		n, err := strconv.ParseUint(ms, 10, 31)
 		if err != nil || n == 0 {
 			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT=%q is not a number of milliseconds", ms)
 		}
-		c.client.Timeout = time.Duration(n) * time.Millisecond
+		client.Timeout = time.Duration(n) * time.Millisecond
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if transport.TLSClientConfig, err = tlsFromEnv(lookup); err != nil {
 		return nil, err
 	}
-	c.client.Transport = transport
-	return c, nil
-}
-
-// parseHeaders parses a list such as api-key=a,tenant=b%20c. Errors do not include the values.
-func parseHeaders(list string) (http.Header, error) {
-	header := http.Header{}
-	for one := range strings.SplitSeq(list, ",") {
-		if strings.TrimSpace(one) == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(one, "=")
-		value, err := url.PathUnescape(strings.TrimSpace(value))
-		if name = strings.TrimSpace(name); !ok || name == "" || err != nil {
-			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is not a list such as api-key=secret,tenant=a")
-		}
-		header.Set(name, value)
-	}
-	return header, nil
+	return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHTTPClient(client),
+		otlptracehttp.WithTLSClientConfig(nil),               // or certificates in the environment would rule out http://
+		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}), // spans are dropped instead
+	)
 }
 
 func tlsFromEnv(lookup func(string) string) (*tls.Config, error) {
@@ -134,48 +94,4 @@ func tlsFromEnv(lookup func(string) string) (*tls.Config, error) {
 		conf.Certificates = []tls.Certificate{own}
 	}
 	return conf, nil
-}
-
-// Start implements otlptrace.Client.
-func (c *collector) Start(context.Context) error { return nil }
-
-// Stop implements otlptrace.Client.
-func (c *collector) Stop(context.Context) error {
-	c.client.CloseIdleConnections()
-	return nil
-}
-
-// UploadTraces implements otlptrace.Client.
-func (c *collector) UploadTraces(ctx context.Context, all []*spans.ResourceSpans) error {
-	body, err := proto.Marshal(&spans.TracesData{ResourceSpans: all}) // same wire format as an export request
-	if err != nil {
-		return err
-	}
-	if c.gzip {
-		var smaller bytes.Buffer
-		z := gzip.NewWriter(&smaller)
-		_, _ = z.Write(body) // into memory
-		_ = z.Close()
-		body = smaller.Bytes()
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	r.Header = c.header.Clone()
-	r.Header.Set("Content-Type", "application/x-protobuf")
-	if c.gzip {
-		r.Header.Set("Content-Encoding", "gzip")
-	}
-	r.Header["Idempotency-Key"] = nil // lets net/http retry, without sending the header
-	resp, err := c.client.Do(r)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
-	answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answered %s %.200q", c.url, resp.Status, answer)
-	}
-	return nil
 }

@@ -2,12 +2,17 @@ package tracing
 
 import (
 	"bytes"
+	"encoding/pem"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/forkbikash/keyval/core/httpapi"
 )
@@ -58,5 +63,26 @@ func TestCollectorIsAway(t *testing.T) {
 	}
 	if err := tracer.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// Headers may hold secrets that only the collector should see.
+func TestRedirectIsNotFollowed(t *testing.T) {
+	other := httptest.NewTLSServer(http.NotFoundHandler())
+	defer other.Close()
+	ca := filepath.Join(t.TempDir(), "ca.crt")
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", ca) // it does not rule out a collector without TLS
+	collector := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusFound))
+	defer collector.Close()
+	sender, err := newSender(t.Context(), collector.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = sender.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "span"}}.Snapshots())
+	if err == nil || !strings.Contains(err.Error(), "302") {
+		t.Errorf("got %v, want the redirect as an error", err)
 	}
 }

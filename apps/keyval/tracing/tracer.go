@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -35,11 +34,7 @@ func New(c Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err 
 		return nil, "", err
 	}
 	ctx := context.Background()
-	to, err := newCollector(c.Endpoint, os.Getenv)
-	if err != nil {
-		return nil, "", err
-	}
-	sender, err := otlptrace.New(ctx, to)
+	sender, err := newSender(ctx, c.Endpoint)
 	if err != nil {
 		return nil, "", err
 	}
