@@ -118,9 +118,9 @@ func deriveKey(secret string) (*ecdsa.PrivateKey, error) {
 	}
 }
 
-// Meantime returns the TLS configuration for a server that has no certificate yet. No client can
+// InterimTLS returns the TLS configuration for a server that has no certificate yet. No client can
 // verify it, but liveness probes get an answer.
-func Meantime() (*tls.Config, error) {
+func InterimTLS() (*tls.Config, error) {
 	a, err := New()
 	if err != nil {
 		return nil, err
@@ -143,6 +143,11 @@ func Meantime() (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(encodePEM(blockCert, der), text)
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}, err
 }
+
+// Meantime is the former name of [InterimTLS].
+//
+// Deprecated: Use [InterimTLS].
+func Meantime() (*tls.Config, error) { return InterimTLS() }
 
 // Fingerprint identifies the CA to a party that knows nothing else about it.
 func (a *Authority) Fingerprint() string { return pinned.Fingerprint(a.cert) }

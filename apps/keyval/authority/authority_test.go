@@ -12,7 +12,7 @@ import (
 
 // Nodes that start together derive the same CA from one secret, whatever release each runs, so this
 // fingerprint must never change.
-func TestTheSameAuthorityOnEachMachine(t *testing.T) {
+func TestDerivedAuthorityIsStable(t *testing.T) {
 	const want = "vyvphi5h6mxp225aym7mbvwa2bjvy3uhtgwjkhwbynsbqmggeudq"
 	token := pinned.Token{Authority: want, Secret: secretPrefix + "correct horse battery staple"}
 	for range 2 {
@@ -45,7 +45,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-func TestNeeds(t *testing.T) {
+func TestNeedForNewCertificate(t *testing.T) {
 	f := Folder(t.TempDir() + "/security")
 	self := nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 7}
 	hosts := []string{"localhost", "10.0.0.1"}
@@ -84,7 +84,7 @@ func TestNeeds(t *testing.T) {
 }
 
 // A certificate is renewed if it has expired or is about to.
-func TestEnds(t *testing.T) {
+func TestExpiringCertificateNeedsRenewal(t *testing.T) {
 	for name, tt := range map[string]struct {
 		left time.Duration
 		want Need
@@ -117,7 +117,7 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-func TestOthersAnswersAreNotKept(t *testing.T) {
+func TestAcceptRejectsInvalidAnswers(t *testing.T) {
 	ours, theirs := Folder(t.TempDir()+"/ours"), Folder(t.TempDir()+"/theirs")
 	a, err := New()
 	if err != nil {
@@ -138,7 +138,7 @@ func TestOthersAnswersAreNotKept(t *testing.T) {
 		"for another key": {Certificate: text, Authorities: text}, "nothing": {}, "no PEM": {Certificate: "x", Authorities: "y"},
 	} {
 		if err := ours.Accept(answer); err == nil || ours.Exists() {
-			t.Errorf("%s: got %v, and that the node is secured is %v", name, err, ours.Exists())
+			t.Errorf("%s: got the error %v, and a secured folder: %v", name, err, ours.Exists())
 		}
 	}
 }

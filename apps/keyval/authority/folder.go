@@ -86,8 +86,13 @@ func (f Folder) Finished() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// GiveUp undoes Begin, for a node that joins a cluster instead.
-func (f Folder) GiveUp() error { return f.remove(unfinished) }
+// Finish ends Begin: the cluster has its first user, or the node joins a cluster instead.
+func (f Folder) Finish() error { return f.remove(unfinished) }
+
+// GiveUp is the former name of [Folder.Finish].
+//
+// Deprecated: Use [Folder.Finish].
+func (f Folder) GiveUp() error { return f.Finish() }
 
 // remove succeeds if the file does not exist.
 func (f Folder) remove(name string) error {

@@ -8,7 +8,7 @@ import (
 )
 
 // The keys of a killed node are removed, and those of a running node are kept.
-func TestLeftFoldersAreRemoved(t *testing.T) {
+func TestStaleTemporaryFoldersAreRemoved(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("TMP", os.Getenv("TMPDIR"))
 	killed, lock, err := Temporary()

@@ -80,7 +80,7 @@ func (f Folder) Secure(ctx context.Context, n Leader) error {
 	if _, err := do(command.Enforce(true)); err != nil {
 		return err
 	}
-	return f.GiveUp()
+	return f.Finish()
 }
 
 // TooEarly reports whether [Folder.Secure] failed because the cluster does not know yet that all

@@ -32,7 +32,7 @@ func (a *Authority) Successor() (*Authority, error) {
 // next is trusted. CAs left by an interrupted rotation stay trusted until the last step.
 //
 // Members take the authorities of the first step with [Folder.Prepare], and the other steps with
-// [Folder.KeepKey], the second with the certificate of [Authority.Certify].
+// [Folder.KeepKey], the second with the certificate of [Authority.IssueMember].
 func (f Folder) Rotation(next *Authority) ([]Key, error) {
 	now, err := f.Authority()
 	if err != nil {
@@ -93,14 +93,21 @@ func (f Folder) Prepare(authorities string, node nodecert.Node, hosts []string) 
 	return Request{string(encodePEM(blockRequest, r.Raw))}, nil
 }
 
-// Certify returns the certificate that a member has asked for with [Folder.Prepare], in PEM.
-func (a *Authority) Certify(r Request, member nodecert.Node) (string, error) {
+// IssueMember returns the certificate that a member has asked for with [Folder.Prepare], in PEM.
+func (a *Authority) IssueMember(r Request, member nodecert.Node) (string, error) {
 	request, _, err := r.parse()
 	if err != nil {
 		return "", err
 	}
 	chain, err := a.sign(request, member, Origin{})
 	return string(chain), err
+}
+
+// Certify is the former name of [Authority.IssueMember].
+//
+// Deprecated: Use [Authority.IssueMember].
+func (a *Authority) Certify(r Request, member nodecert.Node) (string, error) {
+	return a.IssueMember(r, member)
 }
 
 // KeepKey installs the CAs and the key that another node has sent. The key belongs to the first CA.

@@ -12,7 +12,7 @@ import (
 
 // Nodes trust each other whatever step each has taken, also when a rotation is cut short at any step and
 // any node begins another one.
-func TestRotationCanBeCutShort(t *testing.T) {
+func TestInterruptedRotationKeepsTrust(t *testing.T) {
 	for done := range 3 { // steps that all have taken
 		for more := range 2 { // nodes that have taken one more
 			for begins := range 2 {
@@ -77,7 +77,8 @@ func twoNodes(t *testing.T) (nodes []Folder) {
 
 var anyNode = nodecert.Node{ID: "node", Incarnation: 1}
 
-// rotate has the node at begins rotate: all take the first steps, and some the one that follows.
+// rotate starts a rotation at nodes[begins]. All nodes take the given number of steps, and
+// nodes[:more] take one more.
 func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
 	t.Helper()
 	now, err := nodes[begins].Authority()
@@ -98,12 +99,12 @@ func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
 			if i > steps || i == steps && at >= more {
 				return
 			}
-			talk(t, nodes[begins], f)
+			handshake(t, nodes[begins], f)
 			switch i {
 			case 0:
 				requests[at], err = f.Prepare(step.Authorities, anyNode, nil)
 			case 1:
-				if step.Certificate, err = next.Certify(requests[at], anyNode); err != nil {
+				if step.Certificate, err = next.IssueMember(requests[at], anyNode); err != nil {
 					t.Fatal(err)
 				}
 				fallthrough
@@ -120,14 +121,14 @@ func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
 				t.Fatalf("%s after step %d: %v", f, i, err)
 			}
 			for _, other := range nodes {
-				talk(t, f, other)
+				handshake(t, f, other)
 			}
 		}
 	}
 }
 
-// talk checks that two nodes accept each other's certificates.
-func talk(t *testing.T, a, b Folder) {
+// handshake checks that two nodes accept each other's certificates.
+func handshake(t *testing.T, a, b Folder) {
 	t.Helper()
 	for _, way := range [][2]Folder{{a, b}, {b, a}} {
 		trusted, err := way[0].authorities()

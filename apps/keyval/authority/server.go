@@ -134,7 +134,7 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 		return nil, refuse(http.StatusGone, "removed", "this node was removed from the cluster: give it an empty data directory to join again")
 	}
 	if r.URL.Path == CertificatePath {
-		return s.certify(r, body, authority)
+		return s.issue(r, body, authority)
 	}
 	if _, voter := s.IsMember(caller); !voter || !isNode || expired {
 		return nil, refuse(http.StatusForbidden, "forbidden", "only voters may have the cluster's CA key")
@@ -155,8 +155,8 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 	return nil, refuse(http.StatusNotFound, "not_found", "there is nothing at this path")
 }
 
-// certify answers a request for a certificate. The authority is nil at a node that cannot sign.
-func (s *Server) certify(r *http.Request, body []byte, authority *Authority) (any, error) {
+// issue answers a request for a certificate. The authority is nil at a node that cannot sign.
+func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any, error) {
 	var asked Request
 	if err := strictjson.Decode(body, &asked); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's request for a certificate")

@@ -17,7 +17,7 @@ import (
 )
 
 // An expired certificate is good only for its own renewal, and only while its node is a member.
-func TestEndedCertificateOnlyRenewsItself(t *testing.T) {
+func TestExpiredCertificateOnlyRenewsItself(t *testing.T) {
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func newIssuing(t *testing.T) *issuing {
 	return s
 }
 
-// holder returns a folder with a certificate of a for anyNode.
+// holder returns a folder with a certificate that a issued to anyNode.
 func holder(t *testing.T, a *Authority, origin Origin) Folder {
 	t.Helper()
 	f := Folder(t.TempDir())
@@ -187,7 +187,7 @@ func TestKeyIsNotGivenForAnotherAuthority(t *testing.T) {
 	}
 }
 
-// The leader of an older release brings no certificate. A non-voter could not get one afterwards.
+// The leader of an older release sends no certificate. A non-voter could not get one afterwards.
 func TestRotationOfAnOlderReleaseIsRefused(t *testing.T) {
 	s := newIssuing(t)
 	next, err := s.authority.Successor()

@@ -12,7 +12,7 @@ import (
 
 const day = 24 * time.Hour
 
-// issue makes a certificate for hosts in dir and returns where all its files are.
+// issue creates a certificate for hosts in dir, and returns its files.
 func issue(t *testing.T, dir, name string, valid time.Duration, hosts ...string) Files {
 	t.Helper()
 	a, err := OpenAuthority(dir)
@@ -35,7 +35,7 @@ func newAuthority(t *testing.T) string {
 	return dir
 }
 
-func TestKeysAreSecret(t *testing.T) {
+func TestKeyFilesArePrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows has no such permissions")
 	}
@@ -54,7 +54,7 @@ func TestKeysAreSecret(t *testing.T) {
 	}
 }
 
-func TestNothingIsOverwritten(t *testing.T) {
+func TestExistingFilesAreNotOverwritten(t *testing.T) {
 	dir := newAuthority(t)
 	f := issue(t, dir, "node", day, "localhost")
 	before, err := read(f)
@@ -71,7 +71,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 	if _, err := a.Issue(f.Cert, f.Key, day, "localhost"); !errors.Is(err, os.ErrExist) {
 		t.Errorf("another certificate in the same place: got %v", err)
 	}
-	// With half a pair there, the other half is not made.
+	// If one file of a pair exists, the other is not created.
 	other := filepath.Join(dir, "other.key")
 	if _, err := a.Issue(f.Cert, other, day, "localhost"); !errors.Is(err, os.ErrExist) {
 		t.Errorf("a new key for a certificate that is there: got %v", err)
@@ -96,7 +96,7 @@ func TestNoCertificateOutlivesItsAuthority(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoAuthority(t *testing.T) {
+func TestOpenAuthorityRejectsInvalidFiles(t *testing.T) {
 	dir := newAuthority(t)
 	node := issue(t, dir, "node", day, "localhost")
 	posing := t.TempDir()

@@ -51,10 +51,10 @@ func checkValidity(c *x509.Certificate) error {
 	return nil
 }
 
-// WhyNot explains why a TLS connection to a node failed, and how to fix it. It returns "" for
+// ExplainError explains why a TLS connection to a node failed, and how to fix it. It returns "" for
 // errors that have nothing to do with certificates. commandLine reports whether different
 // command-line arguments would help.
-func WhyNot(err error) (words string, commandLine bool) {
+func ExplainError(err error) (words string, commandLine bool) {
 	var header tls.RecordHeaderError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
@@ -74,3 +74,8 @@ func WhyNot(err error) (words string, commandLine bool) {
 	}
 	return "", false
 }
+
+// WhyNot is the former name of [ExplainError].
+//
+// Deprecated: Use [ExplainError].
+func WhyNot(err error) (words string, commandLine bool) { return ExplainError(err) }

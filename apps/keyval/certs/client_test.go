@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// In a bubble it is the year 2000.
-func TestForClientGoesByTheClock(t *testing.T) {
+// The clock of testing/synctest starts in the year 2000.
+func TestForClientChecksValidityPeriod(t *testing.T) {
 	later := issue(t, newAuthority(t), "later", day, "alice")
 	synctest.Test(t, func(t *testing.T) {
 		if _, err := ForClient(later); err == nil || !strings.Contains(err.Error(), "is this machine's clock correct?") {

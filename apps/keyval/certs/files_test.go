@@ -53,7 +53,7 @@ func TestBundlesAreReadWhole(t *testing.T) {
 	}
 }
 
-func TestKeyPairsAsTheyAreSaved(t *testing.T) {
+func TestKeyPairFileFormats(t *testing.T) {
 	f := issue(t, newAuthority(t), "node", day, "localhost")
 	cert, key := readText(t, f.Cert), readText(t, f.Key)
 	block, _ := pem.Decode([]byte(key))

@@ -270,16 +270,21 @@ type verifyCache struct {
 // maxCached limits the cache. It is larger than any cluster.
 const maxCached = 1000
 
-// TellsNodes reports whether certificates distinguish nodes from clients.
-func (h *HTTPS) TellsNodes() bool { return h.current.Load().tellsNodes() }
+// IdentifiesNodes reports whether certificates distinguish nodes from clients.
+func (h *HTTPS) IdentifiesNodes() bool { return h.current.Load().identifiesNodes() }
 
-func (s *httpsSettings) tellsNodes() bool { return s.trust.nodes != nil && !s.trust.shared }
+// TellsNodes is the former name of [HTTPS.IdentifiesNodes].
+//
+// Deprecated: Use [HTTPS.IdentifiesNodes].
+func (h *HTTPS) TellsNodes() bool { return h.IdentifiesNodes() }
+
+func (s *httpsSettings) identifiesNodes() bool { return s.trust.nodes != nil && !s.trust.shared }
 
 // Node returns the peer's certificate if the peer is a node, and nil otherwise. Nodes can be told
 // from clients only if Raft uses certificates from a separate CA.
 func (h *HTTPS) Node(state *tls.ConnectionState) *x509.Certificate {
 	s := h.current.Load()
-	if !s.tellsNodes() || state == nil || len(state.PeerCertificates) == 0 {
+	if !s.identifiesNodes() || state == nil || len(state.PeerCertificates) == 0 {
 		return nil
 	}
 	cert, now := state.PeerCertificates[0], time.Now()
@@ -328,10 +333,10 @@ func (h *HTTPS) Issuer(leaf *x509.Certificate) *x509.Certificate {
 	return s.trust.nodes[at]
 }
 
-// EndedNode is like [HTTPS.Node], for a certificate that was valid but has expired.
-func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate {
+// ExpiredNode is like [HTTPS.Node], for a certificate that was valid but has expired.
+func (h *HTTPS) ExpiredNode(state *tls.ConnectionState) *x509.Certificate {
 	s := h.current.Load()
-	if !s.tellsNodes() || state == nil || len(state.PeerCertificates) == 0 {
+	if !s.identifiesNodes() || state == nil || len(state.PeerCertificates) == 0 {
 		return nil
 	}
 	cert := state.PeerCertificates[0]
@@ -340,6 +345,11 @@ func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate {
 	}
 	return cert
 }
+
+// EndedNode is the former name of [HTTPS.ExpiredNode].
+//
+// Deprecated: Use [HTTPS.ExpiredNode].
+func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate { return h.ExpiredNode(state) }
 
 // User returns the common name in a client's certificate, if a client CA is configured.
 func (h *HTTPS) User(state *tls.ConnectionState) (name string, ok bool) {

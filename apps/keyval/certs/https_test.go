@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// issueClient makes a certificate that is for clients alone.
+// issueClient creates a certificate that is valid only for clients.
 func issueClient(t *testing.T, dir string) Files {
 	t.Helper()
 	authority, err := OpenAuthority(dir)
@@ -20,7 +20,7 @@ func issueClient(t *testing.T, dir string) Files {
 	return f
 }
 
-func TestOpenHTTPSRefusesWhatOthersWould(t *testing.T) {
+func TestOpenHTTPSRejectsUnusableCertificates(t *testing.T) {
 	nodes, clients := newAuthority(t), newAuthority(t)
 	raft := issue(t, nodes, "raft", day, "node.example")
 	web := issue(t, clients, "web", day, "node.example")
@@ -68,7 +68,7 @@ func TestOpenHTTPSRefusesWhatOthersWould(t *testing.T) {
 }
 
 // A node that was found by name may have a certificate for that name only.
-func TestHTTPSByOtherNames(t *testing.T) {
+func TestHTTPSClientAcceptsAlternativeNames(t *testing.T) {
 	f := issue(t, newAuthority(t), "node", day, "node.example")
 	h, err := OpenHTTPS(HTTPSFiles{Cert: f.Cert, Key: f.Key, Nodes: f}, "", nil)
 	if err != nil {
@@ -86,15 +86,15 @@ func TestHTTPSByOtherNames(t *testing.T) {
 		{"10.0.0.1", []string{"other.example"}, "other.example"},
 	} {
 		conf := h.Client(tt.name, tt.others...)
-		dialer, _ := talkAs(conf, h.Server())
+		dialer, _ := handshakeWith(conf, h.Server())
 		if (dialer == nil) != (tt.want == "") || dialer != nil && !strings.Contains(dialer.Error(), tt.want) {
 			t.Errorf("%s, %v: got %v, want %q", tt.name, tt.others, dialer, tt.want)
 		}
 	}
 }
 
-// Not even one that the nodes' own authority has issued.
-func TestClientPassesForNoNode(t *testing.T) {
+// A client certificate does not identify a node, even if the nodes' CA issued it.
+func TestClientCertificateIsNotAcceptedAsNode(t *testing.T) {
 	dir := newAuthority(t)
 	for _, how := range []Verify{VerifyName, VerifyCA} {
 		node := open(t, issue(t, dir, "node"+string(how), day, "node.example"), Options{Verify: how})
@@ -103,7 +103,7 @@ func TestClientPassesForNoNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		conf.ServerName = "node.example"
-		if _, acceptor := talkAs(conf, node.TLS()); acceptor == nil {
+		if _, acceptor := handshakeWith(conf, node.TLS()); acceptor == nil {
 			t.Errorf("with -raft-verify=%s a client is let in", how)
 		}
 	}

@@ -40,52 +40,52 @@ type state[C comparable] struct {
 }
 
 // start loads the files, and watches them until close.
-func (f *reloader[C]) start() error {
-	if f.log == nil {
-		f.log = slog.New(slog.DiscardHandler)
+func (r *reloader[C]) start() error {
+	if r.log == nil {
+		r.log = slog.New(slog.DiscardHandler)
 	}
-	found, err := f.read()
+	found, err := r.read()
 	if err != nil {
 		return err
 	}
-	own, err := f.use(found)
+	own, err := r.use(found)
 	if err != nil {
 		return err
 	}
-	f.markInUse(state[C]{contents: found}, own)
+	r.markInUse(state[C]{contents: found}, own)
 	ctx, stop := context.WithCancel(context.Background())
-	f.stop, f.asked = stop, make(chan chan struct{})
-	f.running.Go(func() { f.watch(ctx) })
+	r.stop, r.asked = stop, make(chan chan struct{})
+	r.running.Go(func() { r.watch(ctx) })
 	return nil
 }
 
-func (f *reloader[C]) close() {
-	f.stop()
-	f.running.Wait()
+func (r *reloader[C]) close() {
+	r.stop()
+	r.running.Wait()
 }
 
-func (f *reloader[C]) watch(ctx context.Context) {
+func (r *reloader[C]) watch(ctx context.Context) {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case done := <-f.asked:
-			f.check()
+		case done := <-r.asked:
+			r.check()
 			close(done)
 		case <-tick.C:
-			f.check()
-			f.warnExpiry()
+			r.check()
+			r.warnExpiry()
 		}
 	}
 }
 
 // refresh returns once the current files are in use, or ctx is done.
-func (f *reloader[C]) refresh(ctx context.Context) error {
+func (r *reloader[C]) refresh(ctx context.Context) error {
 	done := make(chan struct{})
 	select {
-	case f.asked <- done:
+	case r.asked <- done:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -95,44 +95,44 @@ func (f *reloader[C]) refresh(ctx context.Context) error {
 
 // check reloads files that have changed. It often sees them half-written, or the new certificate
 // with the old key, so it logs an error only if nothing has changed since the previous check.
-func (f *reloader[C]) check() {
+func (r *reloader[C]) check() {
 	var found state[C]
 	var err error
-	if found.contents, err = f.read(); err != nil {
+	if found.contents, err = r.read(); err != nil {
 		found.err = err.Error()
 	}
-	settled := found == f.seen
-	f.seen = found
-	if found == f.inUse {
-		f.refused = state[C]{}
+	settled := found == r.seen
+	r.seen = found
+	if found == r.inUse {
+		r.refused = state[C]{}
 		return
 	}
 	var own *x509.Certificate
 	if err == nil {
-		own, err = f.use(found.contents)
+		own, err = r.use(found.contents)
 	}
 	if err == nil {
-		f.markInUse(found, own)
-		f.log.Info("new certificates are in use for new connections", "cert", f.cert, "expires", own.NotAfter)
+		r.markInUse(found, own)
+		r.log.Info("new certificates are in use for new connections", "cert", r.cert, "expires", own.NotAfter)
 		return
 	}
-	if settled && found != f.refused {
-		f.refused = found
-		f.log.Error("new certificates cannot be used; keeping the previous ones", "error", err)
+	if settled && found != r.refused {
+		r.refused = found
+		r.log.Error("new certificates cannot be used; keeping the previous ones", "error", err)
 	}
 }
 
-func (f *reloader[C]) markInUse(found state[C], own *x509.Certificate) {
-	f.inUse, f.own, f.warnedAt = found, own, time.Time{}
+func (r *reloader[C]) markInUse(found state[C], own *x509.Certificate) {
+	r.inUse, r.own, r.warnedAt = found, own, time.Time{}
 }
 
-// remind warns once a day in the last tenth of the certificate's life.
-func (f *reloader[C]) warnExpiry() {
+// warnExpiry warns once a day in the last tenth of the certificate's life.
+func (r *reloader[C]) warnExpiry() {
 	now := time.Now()
-	left := f.own.NotAfter.Sub(now)
-	if left > f.own.NotAfter.Sub(f.own.NotBefore)/10 || now.Sub(f.warnedAt) < 24*time.Hour {
+	left := r.own.NotAfter.Sub(now)
+	if left > r.own.NotAfter.Sub(r.own.NotBefore)/10 || now.Sub(r.warnedAt) < 24*time.Hour {
 		return
 	}
-	f.warnedAt = now
-	f.log.Warn(f.whose+" expires soon; after that, "+f.refuse, "cert", f.cert, "expires", f.own.NotAfter)
+	r.warnedAt = now
+	r.log.Warn(r.whose+" expires soon; after that, "+r.refuse, "cert", r.cert, "expires", r.own.NotAfter)
 }

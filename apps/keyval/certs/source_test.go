@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-func TestOpenRefusesWhatPeersWould(t *testing.T) {
+func TestOpenRejectsUnusableCertificates(t *testing.T) {
 	dir, other := newAuthority(t), newAuthority(t)
 	good := issue(t, dir, "good", day, "localhost", "127.0.0.1")
 	foreign := issue(t, other, "foreign", day, "localhost")
@@ -63,14 +63,14 @@ func TestOpenRefusesWhatPeersWould(t *testing.T) {
 	}
 }
 
-// talk makes a node with one configuration dial another at host, and returns the result at each
+// handshake makes a node with one configuration dial another at host, and returns the result at each
 // end.
-func talk(from, to *tls.Config, host string) (dialer, acceptor error) {
+func handshake(from, to *tls.Config, host string) (dialer, acceptor error) {
 	if now, err := from.GetConfigForClient(nil); err == nil {
 		from = now.Clone()
 	}
 	from.ServerName = host
-	return talkAs(from, to)
+	return handshakeWith(from, to)
 }
 
 // wholeReads consumes everything that the other end of a pipe writes at once. Otherwise that end
@@ -82,8 +82,8 @@ type wholeReads struct {
 
 func (r wholeReads) Read(p []byte) (int, error) { return r.in.Read(p) }
 
-// talkAs makes one end dial the other.
-func talkAs(from, to *tls.Config) (dialer, acceptor error) {
+// handshakeWith makes one end dial the other.
+func handshakeWith(from, to *tls.Config) (dialer, acceptor error) {
 	a, b := net.Pipe()
 	answered := make(chan error)
 	go func() {
@@ -96,7 +96,7 @@ func talkAs(from, to *tls.Config) (dialer, acceptor error) {
 		answered <- err
 	}()
 	client := tls.Client(wholeReads{a, bufio.NewReaderSize(a, 64<<10)}, from)
-	// In TLS 1.3 the dialer hears only with the first byte that it was refused.
+	// In TLS 1.3 the dialer learns of a refusal only when it reads.
 	_, dialer = client.Read(make([]byte, 1))
 	a.Close()
 	return dialer, <-answered
@@ -116,7 +116,7 @@ func open(t *testing.T, f Files, o Options) *Source {
 	return s
 }
 
-func TestWhoIsTalkedTo(t *testing.T) {
+func TestPeerVerification(t *testing.T) {
 	dir, other := newAuthority(t), newAuthority(t)
 	a := open(t, issue(t, dir, "a", day, "a.example"), Options{})
 	b := open(t, issue(t, dir, "b", day, "b.example", "127.0.0.1"), Options{})
@@ -137,7 +137,7 @@ func TestWhoIsTalkedTo(t *testing.T) {
 		{"from another authority", stray, lax, "b.example", "unknown authority", "bad certificate"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			dialer, acceptor := talk(tt.from.TLS(), tt.to.TLS(), tt.host)
+			dialer, acceptor := handshake(tt.from.TLS(), tt.to.TLS(), tt.host)
 			for want, got := range map[string]error{tt.dialer: dialer, tt.acceptor: acceptor} {
 				if (got == nil) != (want == "") || got != nil && !strings.Contains(got.Error(), want) {
 					t.Errorf("got %v, want %q", got, want)
@@ -147,14 +147,14 @@ func TestWhoIsTalkedTo(t *testing.T) {
 	}
 }
 
-// TestFilesThatChange renews a node's certificate and then the CA as an operator would: one file
+// TestChangedFilesAreReloaded renews a node's certificate and then the CA as an operator would: one file
 // after another, one of them half-written, while the other nodes keep running.
-func TestFilesThatChange(t *testing.T) {
+func TestChangedFilesAreReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, next := newAuthority(t), newAuthority(t)
 		used := issue(t, dir, "node", 5*day, "old.example")
 		peer := open(t, issue(t, dir, "peer", day, "peer.example"), Options{})
-		var log logBook
+		var log syncBuffer
 		s := open(t, used, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		node := s.TLS() // as a transport has it: once
 		soon := func() {
@@ -164,10 +164,10 @@ func TestFilesThatChange(t *testing.T) {
 		reaches := func(host string) {
 			t.Helper()
 			soon()
-			if dialer, acceptor := talk(peer.TLS(), node, host); dialer != nil || acceptor != nil {
+			if dialer, acceptor := handshake(peer.TLS(), node, host); dialer != nil || acceptor != nil {
 				t.Errorf("%s is not reached: %v, %v", host, dialer, acceptor)
 			}
-			if dialer, acceptor := talk(node, peer.TLS(), "peer.example"); dialer != nil || acceptor != nil {
+			if dialer, acceptor := handshake(node, peer.TLS(), "peer.example"); dialer != nil || acceptor != nil {
 				t.Errorf("%s does not reach its peer: %v, %v", host, dialer, acceptor)
 			}
 		}
@@ -216,19 +216,19 @@ func TestFilesThatChange(t *testing.T) {
 	})
 }
 
-// logBook can be read while it is written to.
-type logBook struct {
+// syncBuffer can be read while it is written to.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (b *logBook) Write(p []byte) (int, error) {
+func (b *syncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.Write(p)
 }
 
-func (b *logBook) String() string {
+func (b *syncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()

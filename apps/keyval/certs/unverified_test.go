@@ -14,12 +14,12 @@ func TestUnverified(t *testing.T) {
 	if errA != nil || errB != nil {
 		t.Fatal(errA, errB)
 	}
-	if dialer, acceptor := talkAs(a, b); dialer != nil || acceptor != nil {
+	if dialer, acceptor := handshakeWith(a, b); dialer != nil || acceptor != nil {
 		t.Errorf("between nodes: got %v, %v", dialer, acceptor)
 	}
 	proven := open(t, issue(t, newAuthority(t), "node", day, "b.example"), Options{}).TLS()
 	a.ServerName = "b.example"
-	if _, acceptor := talkAs(a, proven); acceptor == nil {
+	if _, acceptor := handshakeWith(a, proven); acceptor == nil {
 		t.Error("a node that checks the others let in one that has made its own certificate")
 	}
 
@@ -27,13 +27,13 @@ func TestUnverified(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if dialer, acceptor := talkAs(web.Client("whoever", "else"), web.Server()); dialer != nil || acceptor != nil {
+	if dialer, acceptor := handshakeWith(web.Client("whoever", "else"), web.Server()); dialer != nil || acceptor != nil {
 		t.Errorf("over HTTPS: got %v, %v", dialer, acceptor)
 	}
-	if dialer, _ := talkAs(&tls.Config{ServerName: "a.example", RootCAs: x509.NewCertPool()}, web.Server()); dialer == nil {
+	if dialer, _ := handshakeWith(&tls.Config{ServerName: "a.example", RootCAs: x509.NewCertPool()}, web.Server()); dialer == nil {
 		t.Error("a client that checks the node took its certificate")
 	}
-	if web.TellsNodes() {
+	if web.IdentifiesNodes() {
 		t.Error("an unverified certificate was accepted as a node's")
 	}
 	if err := web.Close(); err != nil {
@@ -60,7 +60,7 @@ func TestSharedAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 		conf.ServerName = "node.example"
-		if dialer, acceptor := talkAs(conf, h.Server()); dialer != nil || acceptor != nil {
+		if dialer, acceptor := handshakeWith(conf, h.Server()); dialer != nil || acceptor != nil {
 			t.Errorf("got %v, %v", dialer, acceptor)
 		}
 		own, err := tls.LoadX509KeyPair(f.Cert, f.Key)
@@ -68,11 +68,11 @@ func TestSharedAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 		shown := h.Node(&tls.ConnectionState{PeerCertificates: []*x509.Certificate{own.Leaf}})
-		if h.TellsNodes() == shared || (shown == nil) != shared {
+		if h.IdentifiesNodes() == shared || (shown == nil) != shared {
 			t.Errorf("with an authority that is shared=%v, a certificate of a node tells %v", shared, shown != nil)
 		}
 		conf.MaxVersion = tls.VersionTLS12
-		if dialer, _ := talkAs(conf, h.Server()); dialer == nil {
+		if dialer, _ := handshakeWith(conf, h.Server()); dialer == nil {
 			t.Error("TLS 1.2 is taken where 1.3 is the least")
 		}
 	}

@@ -333,7 +333,7 @@ func (d *nodeDialer) explainTLSError(addr string, err error) (words string, comm
 	case d.login && errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP":
 		return "it serves plain HTTP, where logging in is neither needed nor possible: remove the saved login with keyval logout", true
 	}
-	words, commandLine = certs.WhyNot(err)
+	words, commandLine = certs.ExplainError(err)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		words += ", or log in with keyval login https://" + addr
 	}

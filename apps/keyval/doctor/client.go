@@ -119,7 +119,7 @@ func FailureReason(err error) string {
 		reason, _, _ := strings.Cut(refused.Detail, "; log in with ")
 		return reason
 	}
-	if reason, _ := certs.WhyNot(err); reason != "" {
+	if reason, _ := certs.ExplainError(err); reason != "" {
 		return reason
 	}
 	return address.PlainError(err).Error()

@@ -268,6 +268,6 @@ func tlsAdvice(err error) string {
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return "it serves plain HTTP: omit -ca, -cert and -key"
 	}
-	words, _ := certs.WhyNot(err)
+	words, _ := certs.ExplainError(err)
 	return words
 }

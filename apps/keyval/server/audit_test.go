@@ -36,7 +36,7 @@ func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) 
 	return out.String()
 }
 
-func TestWhereTheAuditLogIs(t *testing.T) {
+func TestAuditLogDestination(t *testing.T) {
 	open := &access.Rules{}
 	withRoot, _, err := open.Change(&commandpb.ChangeAccess{Change: &commandpb.ChangeAccess_AddUser{AddUser: &commandpb.User{Name: "root"}}}, 1)
 	if err != nil {

@@ -49,7 +49,7 @@ func TestHostsInTheCertificate(t *testing.T) {
 }
 
 // hashicorp/raft logs the time since it last heard from a peer as "time".
-func TestLogKeepsTheTime(t *testing.T) {
+func TestLogKeepsTimestampKey(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		var out bytes.Buffer
 		Config{LogFormat: format}.Logger(&out).Warn("failed to contact", "time", 150*time.Millisecond)

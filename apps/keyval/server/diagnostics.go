@@ -214,11 +214,11 @@ type reachable interface {
 }
 
 // others probes every other member over HTTP and Raft.
-func (r *peerProber) others(n reachable) []api.PeerReach {
-	r.asking.Lock()
-	defer r.asking.Unlock()
-	if r.last != nil && time.Since(r.at) < reachEvery {
-		return r.last
+func (p *peerProber) others(n reachable) []api.PeerReach {
+	p.asking.Lock()
+	defer p.asking.Unlock()
+	if p.last != nil && time.Since(p.at) < reachEvery {
+		return p.last
 	}
 	all := []api.PeerReach{}
 	for _, m := range n.Cluster().Members {
@@ -230,12 +230,12 @@ func (r *peerProber) others(n reachable) []api.PeerReach {
 	defer cancel()
 	var work sync.WaitGroup
 	for i := range all {
-		p := &all[i]
-		work.Go(func() { p.HTTPError = errorText(r.byHTTP(ctx, p)) })
-		work.Go(func() { p.RaftError = errorText(r.byRaft(ctx, n, p.ID)) })
+		peer := &all[i]
+		work.Go(func() { peer.HTTPError = errorText(p.byHTTP(ctx, peer)) })
+		work.Go(func() { peer.RaftError = errorText(p.byRaft(ctx, n, peer.ID)) })
 	}
 	work.Wait()
-	r.last, r.at = all, time.Now()
+	p.last, p.at = all, time.Now()
 	return all
 }
 
@@ -250,21 +250,21 @@ func errorText(err error) string {
 }
 
 // byHTTP requests /healthz, which needs no authentication.
-func (r *peerProber) byHTTP(ctx context.Context, p *api.PeerReach) error {
-	if p.HTTPAddr == "" {
+func (p *peerProber) byHTTP(ctx context.Context, peer *api.PeerReach) error {
+	if peer.HTTPAddr == "" {
 		return errors.New("its HTTP address is unknown")
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.HTTPAddr+"/healthz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+peer.HTTPAddr+"/healthz", nil)
 	if err != nil {
 		return err
 	}
-	answer, err := r.http.RoundTrip(request)
+	answer, err := p.http.RoundTrip(request)
 	if err != nil {
 		return err
 	}
 	_ = answer.Body.Close() // only the header matters
 	switch id := answer.Header.Get(api.HeaderNode); id {
-	case p.ID:
+	case peer.ID:
 		return nil
 	case "":
 		return errors.New("the server at that address is not a keyval node")
@@ -273,9 +273,9 @@ func (r *peerProber) byHTTP(ctx context.Context, p *api.PeerReach) error {
 	}
 }
 
-func (r *peerProber) byRaft(ctx context.Context, n reachable, id string) error {
+func (p *peerProber) byRaft(ctx context.Context, n reachable, id string) error {
 	answered := make(chan error, 1)
-	if r.begin(id, func() { answered <- reachRaft(n, id) }) {
+	if p.begin(id, func() { answered <- reachRaft(n, id) }) {
 		select {
 		case err := <-answered:
 			return err
@@ -298,29 +298,29 @@ func reachRaft(n reachable, id string) (err error) {
 }
 
 // begin starts probing a member, unless the previous probe is still in flight.
-func (r *peerProber) begin(id string, ask func()) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.over || r.busy[id] {
+func (p *peerProber) begin(id string, ask func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over || p.busy[id] {
 		return false
 	}
-	if r.busy == nil {
-		r.busy = make(map[string]bool)
+	if p.busy == nil {
+		p.busy = make(map[string]bool)
 	}
-	r.busy[id] = true
-	r.work.Go(func() {
+	p.busy[id] = true
+	p.work.Go(func() {
 		ask()
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.busy, id)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.busy, id)
 	})
 	return true
 }
 
-func (r *peerProber) close() error {
-	r.mu.Lock()
-	r.over = true
-	r.mu.Unlock()
-	r.work.Wait()
+func (p *peerProber) close() error {
+	p.mu.Lock()
+	p.over = true
+	p.mu.Unlock()
+	p.work.Wait()
 	return nil
 }

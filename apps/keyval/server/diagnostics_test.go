@@ -73,7 +73,7 @@ func (m *members) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // A node reports whether it can reach each other member, in time, however often it is asked.
-func TestReachOthers(t *testing.T) {
+func TestPeerProberReportsEachMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(members)
 		r := peerProber{http: m}

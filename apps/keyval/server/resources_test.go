@@ -11,10 +11,10 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func TestConnsWithin(t *testing.T) {
+func TestConnectionLimitFitsFileLimit(t *testing.T) {
 	for files, want := range map[uint64]int{64: 8, 256: 128, 1024: 704, 1 << 20: 3<<18 - 64, 1<<64 - 1: 1610612669} {
 		if got := connsWithin(files); got != want {
-			t.Errorf("of %d files %d are for clients, want %d", files, got, want)
+			t.Errorf("with a limit of %d files: got %d connections, want %d", files, got, want)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-func TestNoWebPageHasProfilesMade(t *testing.T) {
+func TestProfilesRefuseCrossSiteRequests(t *testing.T) {
 	for site, want := range map[string]int{"cross-site": 403, "same-site": 403, "same-origin": 200, "none": 200} {
 		r := httptest.NewRequest(http.MethodGet, "/debug/pprof/heap", nil)
 		r.Header.Set("Sec-Fetch-Site", site)

@@ -75,7 +75,7 @@ func TestStandardVariables(t *testing.T) {
 	}
 }
 
-// environment has the variables of a line such as A=1 B=2.
+// environment returns a getenv for a line such as A=1 B=2.
 func environment(line string) func(string) string {
 	return func(name string) string {
 		for one := range strings.FieldsSeq(line) {

@@ -18,7 +18,7 @@ import (
 )
 
 // A failing collector is logged once, and once more when it recovers.
-func TestCollectorIsAway(t *testing.T) {
+func TestFailingCollectorIsLoggedOnce(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=the%20secret")
 	t.Setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
 	var status atomic.Int32

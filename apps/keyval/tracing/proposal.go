@@ -132,15 +132,15 @@ func (d *disks) follow(index uint64, notify func(member string, at time.Time)) {
 
 // since returns when the disk stored index. known is false if it has not yet, and at is zero if
 // that was too long ago.
-func (m *disk) since(index uint64) (at time.Time, known bool) {
-	for i := m.next - 1; i >= max(0, m.next-historySize); i-- {
-		s := m.stored[i%historySize]
+func (d *disk) since(index uint64) (at time.Time, known bool) {
+	for i := d.next - 1; i >= max(0, d.next-historySize); i-- {
+		s := d.stored[i%historySize]
 		if s.index < index {
 			return at, known
 		}
 		at, known = s.at, true
 	}
-	if m.next > historySize {
+	if d.next > historySize {
 		return time.Time{}, known
 	}
 	return at, known

@@ -9,7 +9,7 @@ import (
 
 // An entry's time is that of the first acknowledgement that has it, whether that came before
 // or after the entry was applied.
-func TestDisks(t *testing.T) {
+func TestEntryIsTimedByFirstAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		told := map[string]time.Duration{}

@@ -46,7 +46,7 @@ func TestTraceparent(t *testing.T) {
 	}
 }
 
-// A tracestate waits in memory with its spans.
+// A tracestate is queued with each span, so a long one would waste memory.
 func TestLongTracestateIsLeftOut(t *testing.T) {
 	h := http.Header{}
 	h.Set("traceparent", "00-"+traceID+"-"+spanID+"-01")
@@ -61,7 +61,7 @@ func TestLongTracestateIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestWhatIsTraced(t *testing.T) {
+func TestSamplingDecision(t *testing.T) {
 	const sampled, not = "00-" + traceID + "-" + spanID + "-01", "00-" + traceID + "-" + spanID + "-00"
 	for _, c := range []struct {
 		name        string

@@ -72,7 +72,7 @@ func (c *clusterCA) open() (err error) {
 		return cmdline.Usagef("invalid join token: %w", err)
 	}
 	c.current.Store(int32(required))
-	c.interim, err = authority.Meantime()
+	c.interim, err = authority.InterimTLS()
 	return err
 }
 
@@ -173,7 +173,7 @@ func (c *clusterCA) enableAuth(ctx context.Context) error {
 		return nil
 	}
 	if c.id.Joining {
-		return c.folder.GiveUp()
+		return c.folder.Finish()
 	}
 	for {
 		if c.node.CaughtUp() {

@@ -201,13 +201,13 @@ func (c *clusterCA) recordedAddrs() (addrs []string) {
 	if !c.id.Stateful {
 		return nil
 	}
-	remains, err := c.id.remains()
+	stored, err := c.id.storedState()
 	if err != nil {
 		c.log.Warn("cannot read the other members' addresses from the data directory", "error", err)
 		return nil
 	}
 	named := c.cfg.JoinAddrs
-	for _, m := range remains.Members {
+	for _, m := range stored.Members {
 		if m.ID != c.id.ID && m.HTTPAddr != "" && !slices.Contains(named, m.HTTPAddr) {
 			addrs = append(addrs, m.HTTPAddr)
 		}
@@ -215,8 +215,8 @@ func (c *clusterCA) recordedAddrs() (addrs []string) {
 	return addrs
 }
 
-// remains reads the newest intact snapshot and the log after it.
-func (id *Identity) remains() (*node.StoredState, error) {
+// storedState reads the newest intact snapshot and the log after it.
+func (id *Identity) storedState() (*node.StoredState, error) {
 	list, err := id.Snapshots.List()
 	if err != nil {
 		return nil, err
@@ -228,11 +228,11 @@ func (id *Identity) remains() (*node.StoredState, error) {
 	for _, listed := range list {
 		meta, state, err := id.Snapshots.Open(listed.ID)
 		if err == nil {
-			var remains *node.StoredState
-			remains, err = node.ReadStoredState(meta, state, id.Store)
+			var stored *node.StoredState
+			stored, err = node.ReadStoredState(meta, state, id.Store)
 			_ = state.Close() // it was only read
 			if err == nil {
-				return remains, nil
+				return stored, nil
 			}
 		}
 		errs = append(errs, err)
@@ -289,9 +289,9 @@ const (
 	fetchEvery = time.Second
 )
 
-// keepCertificate renews this node's certificate before it expires, and fetches the CA key once the
+// renewLoop renews this node's certificate before it expires, and fetches the CA key once the
 // node votes. It runs until ctx is done.
-func (c *clusterCA) keepCertificate(ctx context.Context) {
+func (c *clusterCA) renewLoop(ctx context.Context) {
 	failed := "" // the last error logged, to avoid repeating it
 	for {
 		wait := renewEvery

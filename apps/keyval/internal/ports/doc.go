@@ -1,6 +1,6 @@
 // Package ports secures a node's two ports, for Raft and for HTTP. It holds the node's listeners and
 // certificates, checks those of its peers, and rotates the cluster's CA. Package server opens a
-// [Security], and calls its methods in the order in which they are declared.
+// [Security], and calls its methods in the order of security.go.
 //
 // # Modes
 //

@@ -123,7 +123,7 @@ func (f *files) Close() (err error) {
 
 // configureAPI lets the API identify nodes and users, if their certificates can tell.
 func (f *files) configureAPI(o *httpapi.Options) {
-	if f.web != nil && f.web.TellsNodes() {
+	if f.web != nil && f.web.IdentifiesNodes() {
 		o.PeerNode = f.peerNode
 	}
 	if f.web != nil && f.cfg.Files.HTTP.Clients != "" {

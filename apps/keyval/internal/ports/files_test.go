@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 )
 
-// A node that strangers can reach logs one warning about what they could do.
-func TestOpenPortIsWarnedOf(t *testing.T) {
+// A node logs one warning if its HTTP port is on a remote address and admits any client.
+func TestOpenWarnsOfUnprotectedHTTPPort(t *testing.T) {
 	dir := t.TempDir()
 	ca, err := certs.CreateAuthority(dir, time.Hour)
 	if err != nil {
@@ -34,7 +34,7 @@ func TestOpenPortIsWarnedOf(t *testing.T) {
 	for _, tt := range []struct {
 		addr  string
 		files certs.HTTPSFiles
-		want  string // empty for no word
+		want  string // empty for no warning
 	}{
 		{"127.0.0.1:11000", certs.HTTPSFiles{}, ""},
 		{"127.0.0.1:11000", certs.HTTPSFiles{Cert: cert, Key: key, Clients: clients}, ""},
@@ -55,7 +55,7 @@ func TestOpenPortIsWarnedOf(t *testing.T) {
 		}
 		lines := strings.Count(log.String(), "\n")
 		if tt.want == "" && lines != 0 || tt.want != "" && (lines != 1 || !strings.Contains(log.String(), tt.want)) {
-			t.Errorf("%s with %+v: it said %q, want %q", tt.addr, tt.files, log.String(), tt.want)
+			t.Errorf("%s with %+v: got the log %q, want %q", tt.addr, tt.files, log.String(), tt.want)
 		}
 	}
 }

@@ -230,23 +230,23 @@ type connQueue struct {
 }
 
 // Accept implements net.Listener.
-func (l *connQueue) Accept() (net.Conn, error) {
+func (q *connQueue) Accept() (net.Conn, error) {
 	select {
-	case c := <-l.all:
+	case c := <-q.all:
 		return c, nil
-	case <-l.ctx.Done():
+	case <-q.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (l *connQueue) Close() error {
-	l.stop()
+func (q *connQueue) Close() error {
+	q.stop()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (l *connQueue) Addr() net.Addr { return l.addr }
+func (q *connQueue) Addr() net.Addr { return q.addr }
 
 // sniffConn detects plain HTTP from the first bytes of a connection, and tells the client what to do.
 type sniffConn struct {

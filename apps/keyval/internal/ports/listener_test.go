@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-func TestListenAtSeveral(t *testing.T) {
+func TestListenAcceptsOnAllAddresses(t *testing.T) {
 	addrs, err := fleet.FreeAddrs(2) // not reused by others after Close
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestListenAtSeveral(t *testing.T) {
 	}
 }
 
-func TestListenAtNamesWhatFails(t *testing.T) {
+func TestListenErrorNamesAddress(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -79,8 +79,8 @@ func TestListenAtNamesWhatFails(t *testing.T) {
 }
 
 // At each step the port accepts the right connections. A silent client blocks no others.
-func TestDoor(t *testing.T) {
-	conf, err := authority.Meantime()
+func TestListenerFollowsStep(t *testing.T) {
+	conf, err := authority.InterimTLS()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,11 +106,11 @@ func TestDoor(t *testing.T) {
 		})
 	}
 	defer serving.Wait()
-	defer web.Close() //nolint:errcheck // it ends with the test
+	defer web.Close() //nolint:errcheck // the test is over
 	ask := func(scheme string) string {
 		client := &http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true,
-			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // whose the certificate is does not matter here
+			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // the certificate does not matter here
 		}}
 		resp, err := client.Get(scheme + "://" + l.Addr().String())
 		if err != nil {
@@ -147,8 +147,8 @@ func TestDoor(t *testing.T) {
 	}
 }
 
-// Plaintext connections are closed on demand, and TLS connections stay open.
-func TestDoorClosesPlain(t *testing.T) {
+// The listener forgets closed connections, and closePlain closes the others.
+func TestClosePlainClosesOpenConnections(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -176,11 +176,11 @@ func TestDoorClosesPlain(t *testing.T) {
 	}
 	d.closePlain()
 	if n, err := all[1].Read(make([]byte, 1)); n != 0 || err == nil {
-		t.Errorf("a connection that was cut read %d bytes, %v", n, err)
+		t.Errorf("a closed connection read %d bytes, %v", n, err)
 	}
 }
 
-func TestPlainHTTPNamesLogin(t *testing.T) {
+func TestPlainHTTPErrorSuggestsLogin(t *testing.T) {
 	for header, want := range map[string]string{
 		"Host: node0:11000\r\n": "keyval login https://node0:11000,",
 		"host:[::1]:11000\r\n":  "keyval login https://[::1]:11000,",

@@ -135,7 +135,7 @@ func (c *clusterCA) nodeCertificate(r *http.Request) (leaf *x509.Certificate, ex
 	if leaf = c.https().Node(r.TLS); leaf != nil {
 		return leaf, false
 	}
-	return c.https().EndedNode(r.TLS), true
+	return c.https().ExpiredNode(r.TLS), true
 }
 
 // caller returns the member or the removed node whose certificate came with r, and whether that has

@@ -202,7 +202,7 @@ func (r *rotation) prepare(ctx context.Context) error {
 func (r *rotation) replace(ctx context.Context) error {
 	err := r.each(func(m node.Member) (err error) {
 		step, member := r.steps[1], nodecert.Node{Cluster: r.ca.id.Cluster, ID: m.ID, Incarnation: m.Incarnation}
-		if step.Certificate, err = r.next.Certify(r.requests[m.ID], member); err != nil {
+		if step.Certificate, err = r.next.IssueMember(r.requests[m.ID], member); err != nil {
 			return err
 		}
 		return r.give(ctx, m, step)

@@ -56,7 +56,7 @@ func either(raw net.Conn, conf *tls.Config) net.Conn {
 	})}
 }
 
-// after makes the handshake of s, and then uses what choose returns.
+// after performs the handshake of s, and then uses what choose returns.
 func after(s side, choose func(raw, encrypted net.Conn) (io.Reader, io.Writer)) side {
 	return func(raw net.Conn, conf *tls.Config) net.Conn {
 		return lazy{raw, sync.OnceValue(func() io.ReadWriter {
@@ -278,7 +278,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// altered changes what SetEncryption is told.
+// altered changes the argument of SetEncryption.
 type altered struct {
 	rafttransport.Switchable
 	alter func(*rafttransport.Encryption)
