@@ -254,19 +254,19 @@ func (j *journal) forgot(key string, after uint64) bool {
 	return j.lost[groupOf(key)] > after || j.leaseEnds.after(Single(key), after)
 }
 
-// narrow excludes the revisions from a span that the edits show to be before or after a time.
-func (j *journal) narrow(span Span, t int64) Span {
+// narrow shortens the pause around a time to the nearest edits.
+func (j *journal) narrow(p pause, t int64) pause {
 	for c := range classes {
 		q := &j.classes[c]
 		i := q.search(func(e *edit) bool { return e.time > t })
 		if i > 0 {
-			span.First = max(span.First, q.at(i-1).revision)
+			p.First, p.since = max(p.First, q.at(i-1).revision), max(p.since, q.at(i-1).time)
 		}
 		if i < q.len {
-			span.Last = min(span.Last, q.at(i).revision-1)
+			p.Last, p.until = min(p.Last, q.at(i).revision-1), min(p.until, q.at(i).time)
 		}
 	}
-	return span
+	return p
 }
 
 // edits returns the selected edits with revisions in (after, upTo], in no particular order. They

@@ -70,6 +70,26 @@ func TestThinnedMarksOfVersion8(t *testing.T) {
 	}
 }
 
+// The minute that follows the correction of a clock is no part of its jump, even if only the journal
+// has its changes.
+func TestTimeJustAfterAClockWasCorrected(t *testing.T) {
+	s := forgetful(t, 1<<20)
+	at := func(d time.Duration, key string) uint64 {
+		s.now = epoch.Add(d)
+		return s.set(key, "")
+	}
+	at(0, "a")
+	at(-72*time.Hour, "misdated")
+	want := at(10*time.Second, "b")
+	at(20*time.Second, "c")
+	at(-time.Hour, "misdated too")
+	at(30*time.Second, "d")
+	at(40*time.Second, "e")
+	if got := s.spanAt(epoch.Add(15 * time.Second)); got.First > want || got.Last < want {
+		t.Errorf("got %+v, want it to include revision %d", got, want)
+	}
+}
+
 func TestClockThatWasYearsAhead(t *testing.T) {
 	s := newTimed(t, &pb.Settings{})
 	s.set("k", "first")

@@ -254,6 +254,5 @@ func (s *State) pauseInStamps(t int64) pause {
 	if p.First >= c.thinned && t/minute < p.until/minute { // the revisions up to the next mark share its minute
 		p.Last = p.First
 	}
-	p.Span = s.journal.narrow(p.Span, t)
-	return p
+	return s.journal.narrow(p, t)
 }
