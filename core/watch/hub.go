@@ -209,7 +209,7 @@ func (s *eventScan) Changes() (changed iter.Seq[fsm.Changed], revision uint64) {
 }
 
 func (s *eventScan) NearCompaction(uint64) bool { return false }
-func (s *eventScan) End()               {}
+func (s *eventScan) End()                       {}
 
 // scanLoop ends the quiet periods of the ranges that change, until the last watch has left.
 func (h *Hub) scanLoop(left <-chan struct{}) {
