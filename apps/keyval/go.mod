@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
+	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039
 	github.com/gofrs/flock v0.13.2

@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
-	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
+	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.27.1

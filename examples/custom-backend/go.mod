@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
 	github.com/forkbikash/keyval/bench v0.0.0-20261226173711-a4023481dc36
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 )
@@ -43,9 +43,9 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
