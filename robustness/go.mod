@@ -9,9 +9,9 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226164439-71a7d753f461
-	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
-	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
+	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024
+	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	go.etcd.io/etcd/api/v3 v3.7.4

@@ -44,8 +44,8 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

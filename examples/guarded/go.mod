@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
-	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039
+	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024
+	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
