@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
 	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
-	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
+	github.com/forkbikash/keyval/core v0.0.0-20261226194316-eed3c973757a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
