@@ -2,8 +2,8 @@
 // and verifies the clients' history with package check.
 //
 // [Run] starts the nodes and the clients of package workload, then injects overlapping
-// faults chosen by a seed. Processes are killed, paused or restarted; links become slow or
-// lossy, or are cut in one or both directions; disks fail, fill up or lose power; files
+// faults chosen by a seed. Processes are killed, paused or restarted; links become slow, thin
+// or lossy, or are cut in one or both directions; disks fail, fill up or lose power; files
 // are damaged while a node is down; members are replaced; and logs are migrated to another
 // store. Then all faults end, and the cluster must recover by itself.
 //

@@ -80,20 +80,22 @@ func (inj *injector) partition(ctx context.Context) {
 	})
 }
 
-// badLinks makes each direction of each link slow, lossy, cut or healthy.
+// badLinks makes each direction of each link slow, thin, lossy, cut or healthy.
 func (inj *injector) badLinks(ctx context.Context) {
 	if !inj.c.links.TryLock() {
 		return
 	}
 	defer inj.c.links.Unlock()
 	inj.degrade(ctx, "bad links", "all", func(*node, *node) Link {
-		switch inj.rand.IntN(4) {
+		switch inj.rand.IntN(5) {
 		case 0:
 			return Link{}
 		case 1:
 			return Link{Cut: true}
 		case 2:
 			return Link{Delay: inj.between(time.Millisecond, 300*time.Millisecond)}
+		case 3:
+			return Link{BytesPerSecond: 16 << 10 << inj.rand.IntN(6)}
 		default:
 			return Link{Delay: inj.between(0, 20*time.Millisecond), Loss: inj.rand.Float64() / 2}
 		}

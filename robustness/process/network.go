@@ -29,6 +29,8 @@ type Link struct {
 	Delay time.Duration
 	// Loss is the fraction of packets that must be retransmitted.
 	Loss float64
+	// BytesPerSecond limits all connections of the link together, unless it is 0.
+	BytesPerSecond int
 }
 
 // resend is TCP's minimum retransmission timeout.
@@ -42,7 +44,8 @@ type Network struct {
 
 	mu      sync.Mutex
 	links   map[[2]string]Link
-	changed chan struct{} // closed when links has changed
+	changed chan struct{}           // closed when links has changed
+	busy    map[[2]string]time.Time // until when each limited link is transmitting
 	open    map[*proxyConn]struct{}
 
 	ended     context.Context
@@ -94,7 +97,7 @@ func (n *Network) Door(at, node, target string) error { return n.Proxy(at, node,
 func (n *Network) Set(links map[[2]string]Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links = links
+	n.links, n.busy = links, make(map[[2]string]time.Time)
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
@@ -185,6 +188,7 @@ func (n *Network) carry(dst, src *net.TCPConn, from, to string) {
 		}
 	})
 	for p := range inFlight {
+		n.transmit(from, to, len(p.data))
 		err := n.pass(from, to, p.sent)
 		if err == nil {
 			_, err = dst.Write(p.data)
@@ -197,6 +201,25 @@ func (n *Network) carry(dst, src *net.TCPConn, from, to string) {
 	}
 	if n.pass(from, to, time.Now()) == nil {
 		_ = dst.CloseWrite() // it may be closed
+	}
+}
+
+// transmit blocks until a link with a limit has carried size more bytes, or has changed.
+func (n *Network) transmit(from, to string, size int) {
+	link := [2]string{from, to}
+	n.mu.Lock()
+	rate, changed := n.links[link].BytesPerSecond, n.changed
+	if rate == 0 {
+		n.mu.Unlock()
+		return
+	}
+	takes := max(0, time.Until(n.busy[link])) + time.Duration(size)*time.Second/time.Duration(rate)
+	n.busy[link] = time.Now().Add(takes)
+	n.mu.Unlock()
+	select {
+	case <-time.After(takes):
+	case <-changed:
+	case <-n.ended.Done():
 	}
 }
 

@@ -5,7 +5,10 @@ package process
 import (
 	"net"
 	"os"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // A link's faults are those of the node that a connection comes from.
@@ -41,4 +44,20 @@ func TestOwnerOfAConnection(t *testing.T) {
 	if socket, err := otherEnd(far.(*net.TCPConn)); socket != "" || err != nil {
 		t.Errorf("of a connection that was reset: got %q and error %v", socket, err)
 	}
+}
+
+func TestConnectionsShareAThinLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(nil)
+		defer n.Close()
+		n.Set(map[[2]string]Link{{"a", "b"}: {BytesPerSecond: 1000}})
+		began := time.Now()
+		var senders sync.WaitGroup
+		for _, to := range []string{"b", "b", "c"} {
+			senders.Go(func() { n.transmit("a", to, 1500) })
+		}
+		if senders.Wait(); time.Since(began) != 3*time.Second {
+			t.Errorf("it took %v, want 3s", time.Since(began))
+		}
+	})
 }
