@@ -184,6 +184,8 @@ const (
 	maxStreamedMessage = 256 << 10
 	// writeTimeout is how long a client may leave a response unread before it is disconnected.
 	writeTimeout = 10 * time.Second
+	// drainTimeout is how long the rest of a request may take to arrive once its stream has ended.
+	drainTimeout = 100 * time.Millisecond
 )
 
 // jsonStream is a bidirectional stream of JSON messages. It implements grpc.ServerStream.
@@ -237,6 +239,14 @@ func (j *jsonStream) end() {
 	j.over = true
 	if j.leaving != nil {
 		j.leaving()
+		return
+	}
+	// net/http panics if it reaches the end of a full-duplex body only after the handler has returned.
+	if j.request.ProtoMajor == 1 {
+		_ = j.control.SetReadDeadline(time.Now().Add(drainTimeout))
+		if j.request.Body.Close() == nil {
+			_ = j.control.SetReadDeadline(time.Time{})
+		}
 	}
 }
 
@@ -312,6 +322,9 @@ func (j *jsonStream) fail(err error) {
 	if !j.begun {
 		j.begun = true
 		j.w.Header()["Content-Type"] = typeJSON
+		if j.request.ProtoMajor == 1 { // the body may not have arrived yet
+			j.w.Header().Set("Connection", "close")
+		}
 		j.w.WriteHeader(httpStatus(err))
 	}
 	_ = j.send("error", status.Convert(err).Proto()) // the client may have left

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -179,6 +180,30 @@ func TestJSONStreamIsBidirectional(t *testing.T) {
 	rest, err := io.ReadAll(lines)
 	if err != nil || !strings.Contains(string(rest), `{"error":{"code":3,`) {
 		t.Errorf("malformed request: got %s, %v", rest, err)
+	}
+}
+
+// A stream that fails before its request is read to the end either announces that the connection
+// closes, or leaves it usable.
+func TestFailedJSONStreamKeepsConnectionConsistent(t *testing.T) {
+	open := startNodes(t, 1)[0]
+	for n, body := range map[*testNode]string{enforced(t): `{"ID":1}`, open: `{"ID":1}{"ID":[]}` + strings.Repeat(" ", 2000)} {
+		conn, err := net.Dial("tcp", n.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close() //nolint:errcheck // nothing is lost
+		responses := bufio.NewReader(conn)
+		for i, closes := 0, false; i < 3 && !closes; i++ {
+			_, _ = fmt.Fprintf(conn, "POST /v3/lease/keepalive HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.addr, len(body), body)
+			resp, err := http.ReadResponse(responses, nil)
+			if err != nil {
+				t.Fatalf("request %d with %.20s: %v", i+1, body, err)
+			}
+			_, _ = io.Copy(io.Discard, resp.Body) // a failure shows in the next request
+			closes = resp.Close
+			_ = resp.Body.Close()
+		}
 	}
 }
 
