@@ -23,6 +23,7 @@
 //
 // # Security
 //
+//   - internal/ports: the listeners, their TLS modes, and rotation
 //   - certs: certificate files, reloaded when they change
 //   - authority: the cluster's own certificate authority
 //   - hostcheck: protection against DNS rebinding
