@@ -160,7 +160,14 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 		_ = s.barrier(ctx, false)
 	}
 	answer := s.methods[name].answer.New().Interface()
-	return answer, proto.Unmarshal(reply, answer)
+	if err := proto.Unmarshal(reply, answer); err != nil {
+		return nil, err
+	}
+	// Clients learn from the header which member they have asked. Talos removes that member.
+	if a, ok := answer.(interface{ GetHeader() *pb.ResponseHeader }); ok && a.GetHeader().GetMemberId() != 0 {
+		a.GetHeader().MemberId = s.member
+	}
+	return answer, nil
 }
 
 // Call serves a call that a follower has forwarded: see [service.Calls].

@@ -125,6 +125,22 @@ func TestStatus(t *testing.T) {
 	}
 }
 
+func TestForwardedResponsesNameTheFollower(t *testing.T) {
+	n, ctx := startNodes(t, 2)[1], t.Context()
+	put := &pb.PutRequest{Key: []byte("k")}
+	txn := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}
+	for call, header := range map[string]*pb.ResponseHeader{
+		"Put":        must[*pb.PutResponse](t)(n.Put(ctx, put)).Header,
+		"Txn":        must[*pb.TxnResponse](t)(n.Txn(ctx, txn)).Header,
+		"LeaseGrant": must[*pb.LeaseGrantResponse](t)(n.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})).Header,
+		"Alarm":      must[*pb.AlarmResponse](t)(n.Alarm(ctx, &pb.AlarmRequest{})).Header,
+	} {
+		if header.MemberId != idOf(n.ID()) {
+			t.Errorf("%s: got the member %x, want %x", call, header.MemberId, idOf(n.ID()))
+		}
+	}
+}
+
 // Only the leader can transfer leadership, and only to a voting member.
 func TestMoveLeader(t *testing.T) {
 	nodes := startNodes(t, 2)
