@@ -158,6 +158,9 @@ func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 			return err
 		}
 		s.revision = max(s.revision, main)
+		if len(value) == 0 { // the mark of etcdutl snapshot restore --bump-revision
+			return nil
+		}
 		key, err := keyIn(value)
 		switch {
 		case err != nil:

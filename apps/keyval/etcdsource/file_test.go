@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"go.etcd.io/bbolt"
 )
 
 // snapshot was saved by etcd 3.7.4 after writes of every kind and a compaction, and has users.
@@ -106,6 +109,32 @@ lease 571291528653036043 of 1m40s`; got != want {
 		if want := map[string]string{"root": "[root] true false", "anna": "[app] true false", "carl": "[all] false true"}[u.Name]; fmt.Sprint(u.Roles, has, u.NoPassword) != want {
 			t.Errorf("it has the user %+v, want %s", u, want)
 		}
+	}
+}
+
+// etcdutl snapshot restore --bump-revision adds a row without a value at the new revision.
+func TestSnapshotWithBumpedRevision(t *testing.T) {
+	name, saved := filepath.Join(t.TempDir(), "db"), snapshot(t)
+	if err := os.WriteFile(name, saved[:len(saved)-sha256.Size], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	db, err := bbolt.Open(name, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := binary.BigEndian.AppendUint64(append(binary.BigEndian.AppendUint64(nil, 1012), '_'), 0)
+	err = errors.Join(db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketKeys).Put(row, nil) }), db.Close())
+	bumped, readErr := os.ReadFile(name)
+	if err := errors.Join(err, readErr); err != nil {
+		t.Fatal(err)
+	}
+	sum := sha256.Sum256(bumped)
+	s, err := open(t, append(bumped, sum[:]...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := told(t, s, ""), "revision 1011, 6 keys\n"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %s, want it to begin with %s", got, want)
 	}
 }
 
