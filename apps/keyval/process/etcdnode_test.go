@@ -144,6 +144,8 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 		metrics + "/health?serializable=true": `"health":"true"`,
 		metrics + "/livez":                    "ok\n",
 		metrics + "/readyz":                   "ok\n",
+		metrics + "/readyz/linearizable_read": "ok\n",
+		metrics + "/livez/serializable_read":  "ok\n",
 		metrics + "/metrics":                  "keyval_",
 		also + "/status":                      `"id":"` + n.id + `"`,
 	} {
@@ -155,6 +157,17 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 		_ = resp.Body.Close() // read-only
 		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(got), want) {
 			t.Errorf("GET %s: got %s %s, %v, want %s", url, resp.Status, got, err, want)
+		}
+	}
+	n.put("large", strings.Repeat("x", 1<<20))
+	c.keyval("settings", "quota_bytes=1048576")
+	for query, want := range map[string]int{"": http.StatusServiceUnavailable, "?exclude=NOSPACE&serializable=true": http.StatusOK} {
+		resp, err := c.http.Get("http://" + metrics + "/health" + query)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("GET /health%s without space: got %s, want %d", query, resp.Status, want)
 		}
 	}
 }

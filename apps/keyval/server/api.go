@@ -36,6 +36,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
 		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
 	})
+	s.etcd.Store(etcd)
 	served := etcd.Handler(h)
 	web.RegisterOnShutdown(h.EndStreams)
 	s.openGate(served, o.Credentials, h.ReadBarrier, h.Reconnect)

@@ -98,8 +98,8 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 // addHealth adds etcd's health endpoints, which probes expect next to the metrics.
 func (s *server) addHealth(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
-		why := ""
-		if r.URL.Query().Get("serializable") != "true" { // a serializable probe checks only this node
+		why := s.alarm(r)
+		if why == "" && r.URL.Query().Get("serializable") != "true" { // a serializable probe checks only this node
 			why = s.unready()
 		}
 		status, health := http.StatusOK, "true"
@@ -116,13 +116,38 @@ func (s *server) addHealth(mux *http.ServeMux) {
 		}
 		_, _ = io.WriteString(w, "ok\n")
 	})
+	oneCheck := func(w http.ResponseWriter, r *http.Request) {
+		if etcd := s.etcd.Load(); etcd != nil {
+			etcd.Handler(http.NotFoundHandler()).ServeHTTP(w, r)
+			return
+		}
+		http.Error(w, startingText, http.StatusServiceUnavailable)
+	}
+	mux.HandleFunc("GET /livez/{check}", oneCheck)
+	mux.HandleFunc("GET /readyz/{check}", oneCheck)
+}
+
+const startingText = "the node is starting"
+
+// alarm returns the reason for which a serializable GET /health of etcd's API fails, or "".
+func (s *server) alarm(r *http.Request) string {
+	etcd := s.etcd.Load()
+	if etcd == nil {
+		return ""
+	}
+	r = r.Clone(r.Context())
+	r.Method, r.URL.RawQuery = http.MethodGet, "serializable=true&"+r.URL.RawQuery
+	_, body := reply.Record(etcd.Handler(http.NotFoundHandler()), r)
+	var health struct{ Reason string }
+	_ = json.Unmarshal(body, &health) // the API has encoded it
+	return health.Reason
 }
 
 // unready returns why the API's GET /readyz fails, or "" if the node is ready.
 func (s *server) unready() string {
 	h := s.api.Load()
 	if h == nil {
-		return "the node is starting"
+		return startingText
 	}
 	r, err := http.NewRequest(http.MethodGet, "/readyz", nil) //nolint:noctx // served in process, without blocking
 	if err != nil {
