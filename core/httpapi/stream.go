@@ -31,6 +31,9 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
 	h.setCommon(header)
 	common := header.Clone()
+	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
+		header.Set("Connection", "close")
+	}
 	// Otherwise net/http reads an HTTP/1.1 request to its end before it responds.
 	_ = conn.control.EnableFullDuplex() // other protocols do not need it
 	w.WriteHeader(http.StatusOK)

@@ -297,3 +297,16 @@ func TestStreamOutlastsServerTimeouts(t *testing.T) {
 		}
 	})
 }
+
+// If the node ends a stream, the rest of its body must not be served as another request.
+func TestStreamIsTheLastRequestOfItsConnection(t *testing.T) {
+	s := serve(t, newFake("n1"), Options{})
+	resp, err := s.Client().Post(s.URL+pathStream, mux.Type, http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // read-only
+	if resp.StatusCode != http.StatusOK || !resp.Close {
+		t.Errorf("got %s with the header %v, want 200 and Connection: close", resp.Status, resp.Header)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -184,8 +185,6 @@ const (
 	maxStreamedMessage = 256 << 10
 	// writeTimeout is how long a client may leave a response unread before it is disconnected.
 	writeTimeout = 10 * time.Second
-	// drainTimeout is how long the rest of a request may take to arrive once its stream has ended.
-	drainTimeout = 100 * time.Millisecond
 )
 
 // jsonStream is a bidirectional stream of JSON messages. It implements grpc.ServerStream.
@@ -200,7 +199,8 @@ type jsonStream struct {
 	begun   bool // something was sent
 
 	reading sync.Mutex
-	body    *io.LimitedReader
+	source  endReader
+	body    *io.LimitedReader // of source
 	from    *json.Decoder
 	over    bool        // the body must no longer be read
 	leaving func() bool // stops watching for a disconnect; nil until that has started
@@ -209,7 +209,8 @@ type jsonStream struct {
 var _ grpc.ServerStream = (*jsonStream)(nil)
 
 func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *jsonCall) {
-	stream := &jsonStream{request: r, call: c, w: w, control: http.NewResponseController(w), body: &io.LimitedReader{R: r.Body}}
+	stream := &jsonStream{request: r, call: c, w: w, control: http.NewResponseController(w)}
+	stream.source.r, stream.body = r.Body, &io.LimitedReader{R: &stream.source}
 	stream.ctx, stream.cancel = context.WithCancel(grpcContext(r))
 	defer stream.cancel()
 	stream.from = json.NewDecoder(stream.body)
@@ -239,14 +240,6 @@ func (j *jsonStream) end() {
 	j.over = true
 	if j.leaving != nil {
 		j.leaving()
-		return
-	}
-	// net/http panics if it reaches the end of a full-duplex body only after the handler has returned.
-	if j.request.ProtoMajor == 1 {
-		_ = j.control.SetReadDeadline(time.Now().Add(drainTimeout))
-		if j.request.Body.Close() == nil {
-			_ = j.control.SetReadDeadline(time.Time{})
-		}
 	}
 }
 
@@ -294,14 +287,38 @@ func wrapJSON(field string, text []byte) []byte {
 	return object.Bytes()
 }
 
+// begin writes the header. If a stream ends before its request does, net/http reads the rest as
+// another request, or panics. So a request that has not ended yet is its connection's last.
+func (j *jsonStream) begin(status int) {
+	j.begun = true
+	j.w.Header()["Content-Type"] = typeJSON
+	if j.request.ProtoMajor == 1 && !j.source.ended.Load() {
+		j.w.Header().Set("Connection", "close")
+	}
+	j.w.WriteHeader(status)
+}
+
+// endReader notes when r has ended.
+type endReader struct {
+	r     io.Reader
+	ended atomic.Bool
+}
+
+func (e *endReader) Read(b []byte) (int, error) {
+	n, err := e.r.Read(b)
+	if errors.Is(err, io.EOF) {
+		e.ended.Store(true)
+	}
+	return n, err
+}
+
 func (j *jsonStream) send(as string, m proto.Message) error {
 	text, err := encodeJSON(m)
 	if err != nil {
 		return err
 	}
 	if !j.begun {
-		j.begun = true
-		j.w.Header()["Content-Type"] = typeJSON
+		j.begin(http.StatusOK)
 	}
 	_ = j.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := j.w.Write(append(wrapJSON(as, text), '\n')); err != nil {
@@ -320,12 +337,7 @@ func (j *jsonStream) fail(err error) {
 		return // the client has left
 	}
 	if !j.begun {
-		j.begun = true
-		j.w.Header()["Content-Type"] = typeJSON
-		if j.request.ProtoMajor == 1 { // the body may not have arrived yet
-			j.w.Header().Set("Connection", "close")
-		}
-		j.w.WriteHeader(httpStatus(err))
+		j.begin(httpStatus(err))
 	}
 	_ = j.send("error", status.Convert(err).Proto()) // the client may have left
 }
