@@ -151,7 +151,18 @@ func (f Folder) Authority() (*Authority, error) {
 	if a.cert != nil {
 		return a, nil
 	}
-	return nil, fmt.Errorf("%s is not the key of an authority in %s", f.file(caKey), f.CA())
+	return nil, fmt.Errorf("%s %w in %s", f.file(caKey), errForeignKey, f.CA())
+}
+
+var errForeignKey = errors.New("is not the key of an authority")
+
+// DropForeignKey removes the CA key if it belongs to no trusted CA. That happens to a leader that
+// fails while it secures a cluster, because its successor creates another CA.
+func (f Folder) DropForeignKey() error {
+	if _, err := f.Authority(); errors.Is(err, errForeignKey) {
+		return f.remove(caKey)
+	}
+	return nil
 }
 
 func (f Folder) authorities() ([]*x509.Certificate, error) {
@@ -261,15 +272,11 @@ func (f Folder) SetProgress(p Progress) error {
 
 // Remove deletes the folder, which makes the node unsecured again.
 func (f Folder) Remove() error {
-	// Without this file the others mean nothing.
-	if err := os.Remove(f.CA()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if _, err := os.Stat(string(f)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err := datadir.SyncDir(string(f)); err != nil {
-		return err
+	// Without the first file the others mean nothing, and without the second it is not missed.
+	for _, name := range []string{caCert, nodeCert} {
+		if err := f.remove(name); err != nil {
+			return err
+		}
 	}
 	return os.RemoveAll(string(f))
 }

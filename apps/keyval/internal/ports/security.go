@@ -110,7 +110,7 @@ func Open(cfg Config) (_ *Security, err error) {
 func (s *Security) Load(id Identity, waiting func(reason string)) error {
 	s.id, s.ca.waiting = id, waiting
 	if !s.cfg.Secured {
-		return nil
+		return s.steps.checkNeverSecured()
 	}
 	if s.Invited() && !id.Stateful {
 		s.cfg.Peers.BeforeTry = s.ca.renewJoinCertificate

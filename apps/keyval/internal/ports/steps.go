@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
@@ -48,6 +49,20 @@ func (s *steps) restore() (err error) {
 	s.ready.Store(s.progress.Step != required) // authentication is not required before that
 	s.current.Store(int32(s.progress.Step))
 	return s.folder.Repair()
+}
+
+// checkNeverSecured refuses to start in plaintext if the node has used TLS, and has only lost the CA
+// certificate by which it would know.
+func (s *steps) checkNeverSecured() error {
+	if !s.id.Stateful || s.id.Dir == "" || !s.followsCluster() {
+		return nil
+	}
+	f := authority.Folder(datadir.SecurityDir(s.id.Dir))
+	cert, _ := f.Certificate() // what cannot be read proves nothing
+	if p, _ := f.Progress(); cert == nil || p.Step < sent || f.Exists() {
+		return nil
+	}
+	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or join again with an empty data directory", f.CA())
 }
 
 // startRenewal starts renewing certificates, fetching the CA key and recording the members' keys.
@@ -176,6 +191,11 @@ func (s *steps) apply(ctx context.Context, a action, fingerprint string) error {
 	if err := s.change(to.Step); err != nil {
 		return err
 	}
+	if to.Step == accepted {
+		if err := s.folder.DropForeignKey(); err != nil {
+			return err
+		}
+	}
 	if to.Step >= sent {
 		s.startRenewal()
 	}
@@ -270,6 +290,9 @@ func (s *steps) getCertificate(ctx context.Context, fingerprint, leader string) 
 		if err := f.Keep(s.fresh); err != nil {
 			return err
 		}
+	}
+	if err := f.DropForeignKey(); err != nil {
+		return err
 	}
 	own, err := f.Authority()
 	switch {

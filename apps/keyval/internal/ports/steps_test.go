@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -304,4 +305,33 @@ func TestTemporaryFolderIsKeptUntilTheNodeStops(t *testing.T) {
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
 		t.Errorf("the node left %v, %v", left, err)
 	}
+}
+
+// A former leader still has the key of the CA that it created, after it has accepted its successor's.
+func TestKeyOfReplacedCAIsDropped(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(accepted, nil)
+		successor, err := authority.New()
+		n.must(err)
+		other := authority.Folder(t.TempDir())
+		n.must(other.Keep(successor))
+		n.must(os.WriteFile(n.ca.folder.CA(), []byte(other.AuthoritiesPEM()), 0o600))
+		n.must(n.steps.apply(n.t.Context(), action{verb: applyStep, to: n.steps.progress}, successor.Fingerprint()))
+		if own, err := n.ca.folder.Authority(); own != nil || err != nil {
+			n.t.Errorf("got the key %v and the error %v, want neither", own != nil, err)
+		}
+	})
+}
+
+func TestSecuredNodeWithoutCACertificateDoesNotStart(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(required, nil)
+		n.must(os.Remove(n.ca.folder.CA()))
+		log := slog.New(slog.DiscardHandler)
+		s, err := Open(Config{Peers: membership.New(log), Logger: log})
+		n.must(err)
+		if err := s.Load(Identity{Stateful: true, Dir: n.dir}, nil); err == nil || !strings.Contains(err.Error(), "ca.crt is missing") {
+			n.t.Errorf("got %v, want a refusal to start in plaintext", err)
+		}
+	})
 }
