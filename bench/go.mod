@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226194317-619d2e9930f0
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226200356-5fd842416ec0
 	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/core v0.0.0-20261226200355-2f0fef82c378
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

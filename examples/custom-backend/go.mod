@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226194317-619d2e9930f0
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226200356-5fd842416ec0
 	github.com/forkbikash/keyval/bench v0.0.0-20261226194318-d4d3b38bcb71
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
