@@ -146,9 +146,28 @@ func prompt(text string) step {
 }
 
 // until waits for a condition on the picture.
-func until(cond func(g *guide, p *recording.Picture) bool) step {
+func until(cond func(g *guide, p *recording.Picture) bool) step { return within(maxTimeouts, cond) }
+
+// repeatUntil takes a step again and again, until a condition holds soon after it.
+func repeatUntil(do step, cond func(g *guide, p *recording.Picture) bool) step {
+	const timeouts = 4
 	return func(g *guide) error {
-		for waited := time.Duration(0); waited < maxTimeouts*g.electionTimeout(); waited += pollInterval {
+		for range maxTimeouts / timeouts {
+			if err := do(g); err != nil {
+				return err
+			}
+			if err := within(timeouts, cond)(g); !errors.Is(err, errTimeout) {
+				return err
+			}
+		}
+		return errTimeout
+	}
+}
+
+// within waits for a condition for a number of election timeouts.
+func within(timeouts int, cond func(g *guide, p *recording.Picture) bool) step {
+	return func(g *guide) error {
+		for waited := time.Duration(0); waited < time.Duration(timeouts)*g.electionTimeout(); waited += pollInterval {
 			holds := false
 			g.record.View(func(p *recording.Picture) { holds = cond(g, p) })
 			if holds {

@@ -62,15 +62,15 @@ func snapshot() Scene {
 		steps: []step{
 			narrate("Three nodes start and elect a leader."),
 			pick("leader", leads), pick("away", another),
-			prompt("A log that only grows would eventually fill the disk. Next, we stop {away} and write 30 times."),
+			prompt("A log that only grows would eventually fill the disk. Next, we stop {away} and write many times."),
 			kill("away"),
-			startWrites("leader", many...),
 			narrate("{away} has stopped, and clients write to {leader}."),
-			until(hasSnapshot("leader")),
-			until(func(g *guide, p *recording.Picture) bool {
+			// A snapshot leaves the log in place for a follower that has not confirmed its entries yet.
+			repeatUntil(startWrites("leader", many...), func(g *guide, p *recording.Picture) bool {
 				leader, away := logOf(p, g.names["leader"]), logOf(p, g.names["away"])
 				return len(leader) > 0 && len(away) > 0 && leader[0].Index > away[len(away)-1].Index+1
 			}),
+			until(hasSnapshot("leader")),
 			prompt("{leader} has taken a snapshot of its keys, and dropped all but the last few entries that it covers. The entries that {away} needs are gone from the log. Next, we restart {away}."),
 			start("away"),
 			narrate("{away} is back. {leader} cannot send the missing entries, so it will send the snapshot instead."),
