@@ -61,7 +61,7 @@ func (n *Node) proposeNow(ctx context.Context, c *pb.Command) (fsm.Result, error
 // Each succeeds or fails independently and has its own result. A returned error applies to all of
 // them.
 func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
-	if n.raft.State() != raft.Leader {
+	if n.raft.State() != raft.Leader || n.replaced() {
 		return nil, n.notLeader(ctx)
 	}
 	if slices.ContainsFunc(commands, sheddable) {

@@ -155,7 +155,7 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 // that has applied this index reflects every write acknowledged before the call. Other nodes than
 // the leader return a *[NotLeaderError] or [ErrNoLeader].
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	if n.raft.State() != raft.Leader {
+	if n.raft.State() != raft.Leader || n.replaced() {
 		return 0, n.notLeader(ctx)
 	}
 	return n.confirmRounds.join(ctx, n.confirm)

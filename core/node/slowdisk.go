@@ -251,6 +251,21 @@ func (n *Node) replaced() bool {
 	return n.handedOver.Load() == n.Term() && time.Since(n.contacts.lastQuorum().at) > n.cfg.Timing.HeartbeatTimeout && !n.leadsAlone()
 }
 
+// presumedLeader returns the member that this node has asked to lead because of its disk. Raft learns of
+// that leader only once the disk has saved its term, and renewals of leases cannot wait so long.
+func (n *Node) presumedLeader() (Peer, bool) {
+	last := n.yielded.last.Load()
+	if last == nil || n.Term() > last.Term+1 || n.raft.State() == raft.Candidate {
+		return Peer{}, false
+	}
+	for _, s := range n.servers() {
+		if string(s.ID) == last.to {
+			return n.peer(last.to, string(s.Address)), true
+		}
+	}
+	return Peer{}, false
+}
+
 // awaitBriefly waits until done returns true, for at most the given time.
 func (n *Node) awaitBriefly(ctx context.Context, longest time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, longest)
@@ -268,6 +283,7 @@ type yielded struct {
 // yield is one such transfer.
 type yield struct {
 	Event
+	to     string
 	writes uint64      // that the disk had completed
 	pause  *yieldPause // of its reason
 }
@@ -285,7 +301,7 @@ func (n *Node) noteYield(term uint64, to, why string, pause *yieldPause) {
 	n.log.Warn("transferring leadership because of this node's disk", "to", to, "reason", why)
 	e := Event{Kind: LeaderYielded, Member: n.cfg.ID, At: time.Now(), Term: term, Reason: why}
 	_, writes := n.raft.Disk()
-	n.yielded.last.Store(&yield{e, writes, pause})
+	n.yielded.last.Store(&yield{e, to, writes, pause})
 	if n.cfg.OnEvent != nil {
 		n.cfg.OnEvent(e)
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -62,8 +63,9 @@ func TestHungLeaderYields(t *testing.T) {
 				if got := leader.Term(); got != term+1 {
 					t.Errorf("the term went from %d to %d, want one election", term, got)
 				}
-				if known, ok := nodes[0].Leader(); ok && known.ID == nodes[0].ID() {
-					t.Error("the former leader still claims to lead")
+				_, err := nodes[0].Propose(t.Context(), command.Noop())
+				if moved, ok := errors.AsType[*NotLeaderError](err); !ok || moved.Leader.ID != leader.ID() {
+					t.Errorf("a write at the former leader: got %v, want it referred to %s", err, leader.ID())
 				}
 				setSync(0, nodes[0])
 				net.awaitKey(nodes[0], "last", "v")

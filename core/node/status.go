@@ -151,7 +151,7 @@ type Check struct {
 func (n *Node) Leader() (Peer, bool) {
 	addr, id := n.raft.LeaderWithID()
 	if id == "" || id == n.raftID() && n.replaced() {
-		return Peer{}, false
+		return n.presumedLeader()
 	}
 	return n.peer(string(id), string(addr)), true
 }
