@@ -123,8 +123,8 @@ func (s *server) addHealth(mux *http.ServeMux) {
 		}
 		http.Error(w, startingText, http.StatusServiceUnavailable)
 	}
-	mux.HandleFunc("GET /livez/{check}", oneCheck)
-	mux.HandleFunc("GET /readyz/{check}", oneCheck)
+	mux.HandleFunc("GET /livez/", oneCheck)
+	mux.HandleFunc("GET /readyz/", oneCheck)
 }
 
 const startingText = "the node is starting"
