@@ -192,7 +192,7 @@ func TestFailedJSONStreamKeepsConnectionConsistent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer conn.Close() //nolint:errcheck // nothing is lost
+		defer conn.Close()
 		responses := bufio.NewReader(conn)
 		for i, closes := 0, false; i < 3 && !closes; i++ {
 			_, _ = fmt.Fprintf(conn, "POST /v3/lease/keepalive HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.addr, len(body), body)
