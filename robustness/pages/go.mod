@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226202751-1ef44ae359b0
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226203715-400a6b1e27f5
 )
 
 require (
