@@ -89,8 +89,8 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	case ReadStale:
 		return n.readStale(ctx, o.MaxStale)
 	case ReadLeader:
-		if n.hasLeaderLease() {
-			return 0, nil
+		if n.hasLeaderLease() { // a follower may already have served a committed entry
+			return 0, n.awaitApplied(ctx, n.readIndex())
 		}
 		err = n.readLinearizable(ctx, nil)
 	case ReadLinearizable:
@@ -144,6 +144,10 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 	if err != nil {
 		return err
 	}
+	return n.awaitApplied(ctx, index)
+}
+
+func (n *Node) awaitApplied(ctx context.Context, index uint64) error {
 	return n.awaitState(ctx, func(s *fsm.State) bool {
 		applied, _ := s.Index()
 		return applied >= index
