@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226203715-400a6b1e27f5
 	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
-	github.com/forkbikash/keyval/core v0.0.0-20261226201543-c1d204405a09
+	github.com/forkbikash/keyval/core v0.0.0-20261226211312-9d32374f929a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
