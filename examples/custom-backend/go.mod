@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226211313-3768ed4e7950
-	github.com/forkbikash/keyval/bench v0.0.0-20261226203716-5cf5c735d5f5
+	github.com/forkbikash/keyval/bench v0.0.0-20261226211314-f0025b434373
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
