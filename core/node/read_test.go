@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
@@ -510,4 +511,36 @@ func TestMaxStaleWhileCatchingUp(t *testing.T) {
 			return err == nil
 		})
 	})
+}
+
+// A follower can serve a committed entry before the leader has applied it. A later read on the
+// leader must not return an older state.
+func TestReadsWaitForASlowApply(t *testing.T) {
+	for _, level := range []Consistency{ReadLeader, ReadLinearizable, ReadStrong} {
+		t.Run(level.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				var delay atomic.Int64
+				nodes := net.clusterOnDisks(3, func(c *Config) {
+					if c.Bootstrap {
+						c.OnChange = func(Change) { time.Sleep(time.Duration(delay.Swap(0))) }
+					}
+				})
+				leader, follower := net.leader(), nodes[1]
+				var writes sync.WaitGroup
+				defer writes.Wait()
+				delay.Store(int64(3 * time.Second))
+				writes.Go(func() { net.apply(leader, command.Configure(&pb.Settings{MaxValueBytes: new(uint64(1 << 20))})) })
+				time.Sleep(100 * time.Millisecond)
+				writes.Go(func() { net.put(leader, "k", "v") })
+				net.awaitKey(follower, "k", "v")
+				if leader.Get([]byte("k")).Found || !leader.hasLeaderLease() {
+					t.Fatal("the leader has already applied the write, or has lost its lease")
+				}
+				_, err := leader.read(t, time.Minute, ReadOptions{Consistency: level})
+				if got := leader.Get([]byte("k")); err != nil || !got.Found {
+					t.Errorf("got %+v, %v, after a follower served the key", got, err)
+				}
+			})
+		})
+	}
 }
