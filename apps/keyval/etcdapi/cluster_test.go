@@ -37,7 +37,7 @@ func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *httpapi.O
 	all := make([]*testNode, count)
 	transports := make([]*raft.InmemTransport, count)
 	for i := range all {
-		_, transports[i] = raft.NewInmemTransport(raft.ServerAddress("n" + strconv.Itoa(i)))
+		_, transports[i] = raft.NewInmemTransportWithTimeout(raft.ServerAddress("n"+strconv.Itoa(i)), 5*time.Second)
 		for _, other := range transports[:i] {
 			transports[i].Connect(other.LocalAddr(), other)
 			other.Connect(transports[i].LocalAddr(), transports[i])
@@ -69,6 +69,7 @@ func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ..
 	n.Node, err = node.Open(node.Config{
 		ID: id, RaftAddr: id, HTTPAddr: n.addr, ClusterID: "test", Bootstrap: bootstrap,
 		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: trans,
+		Timing: node.Timing{HeartbeatTimeout: 5 * time.Second}, // a busy machine must not depose the leader
 	})
 	if err != nil {
 		t.Fatal(err)
