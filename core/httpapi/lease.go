@@ -70,18 +70,11 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 	if err != nil {
 		return refusedCommand(err)
 	}
-	u, err := w.caller.User(r.Context())
-	switch {
-	case err != nil:
+	if keys, err = w.caller.VisibleKeys(r.Context(), l, keys); err != nil {
 		return err
-	case !l.IsFor(u):
-		return fsm.ErrNotOwner
 	}
 	lease := wireLease(l)
 	for _, k := range keys {
-		if !u.MayRead([]byte(k)) {
-			continue
-		}
 		if read := h.node.Get([]byte(k)); read.Found {
 			lease.Keys = append(lease.Keys, wireKeyOf(k, lease.ID, read))
 		}
@@ -91,15 +84,13 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 
 func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInfo) error {
 	h.setStateHeaders(w, info)
-	u, err := w.caller.User(r.Context())
+	leases, err := w.caller.VisibleLeases(r.Context(), h.node.Leases())
 	if err != nil {
 		return err
 	}
 	all := api.Leases{Leases: []api.Lease{}}
-	for _, l := range h.node.Leases() {
-		if l.IsFor(u) {
-			all.Leases = append(all.Leases, wireLease(l))
-		}
+	for _, l := range leases {
+		all.Leases = append(all.Leases, wireLease(l))
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }

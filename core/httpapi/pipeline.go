@@ -242,7 +242,7 @@ func read[A any](
 // referred to the leader instead.
 func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (age time.Duration, here bool, err error) {
 	switch {
-	case o.Consistency == node.ReadLeader, o.Consistency == node.ReadStrong:
+	case service.NeedsLeader(o):
 		c := leaderCall{timeout: h.opts.RequestTimeout, referable: true}
 		err = h.onLeader(w, withLevel(r, o.Consistency), c, func(ctx context.Context) error {
 			_, err := h.service.ReadBarrier(ctx, o)

@@ -68,20 +68,13 @@ func (h *Handler) parseGetTokens(r *http.Request, _ string) (allUsers bool, o no
 func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info readInfo) error {
 	h.setStateHeaders(w, info)
 	rules := h.rules()
-	if allUsers {
-		if err := w.caller.Allow(r.Context(), access.NeedsRoot.Check); err != nil {
-			return err
-		}
-	}
-	u, err := w.caller.User(r.Context())
+	tokens, err := w.caller.VisibleTokens(r.Context(), rules, allUsers)
 	if err != nil {
 		return err
 	}
 	all := api.Tokens{Tokens: []api.Token{}}
-	for _, t := range rules.Tokens() {
-		if allUsers || u == access.Anonymous || t.GetUser() == u.ID() {
-			all.Tokens = append(all.Tokens, wireToken(rules, t))
-		}
+	for _, t := range tokens {
+		all.Tokens = append(all.Tokens, wireToken(rules, t))
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }

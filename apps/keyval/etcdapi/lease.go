@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
-	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -65,15 +64,14 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	case !l.Known:
 		return nil, node.ErrNoLeader // it has just lost leadership
 	}
-	u, err := callerIn(ctx).User(ctx)
-	switch {
-	case err != nil:
+	if keys, err = callerIn(ctx).VisibleKeys(ctx, l, keys); err != nil {
 		return nil, err
-	case !l.IsFor(u):
-		return nil, fsm.ErrNotOwner
 	}
 	answer.TTL = int64(max(0, l.Remaining-1) / time.Second) // some time has always passed
-	answer.GrantedTTL, answer.Keys = int64(l.TTL/time.Second), keysFor(u, keys)
+	answer.GrantedTTL = int64(l.TTL / time.Second)
+	for _, k := range keys {
+		answer.Keys = append(answer.Keys, []byte(k))
+	}
 	return answer, nil
 }
 
@@ -100,31 +98,18 @@ func (s *Server) leaseWith(id uint64, withKeys bool) (l node.Lease, keys []strin
 	return l, nil, nil
 }
 
-// keysFor filters keys down to those that the user may read.
-func keysFor(u *access.User, keys []string) [][]byte {
-	var all [][]byte
-	for _, k := range keys {
-		if key := []byte(k); u.MayRead(key) {
-			all = append(all, key)
-		}
-	}
-	return all
-}
-
 // LeaseLeases implements pb.LeaseServer.
 func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	if err := s.barrier(ctx, false); err != nil {
 		return nil, err
 	}
-	u, err := callerIn(ctx).User(ctx)
+	leases, err := callerIn(ctx).VisibleLeases(ctx, s.node.Leases())
 	if err != nil {
 		return nil, err
 	}
 	answer := &pb.LeaseLeasesResponse{Header: s.header(s.node.Revision())}
-	for _, l := range s.node.Leases() {
-		if l.IsFor(u) {
-			answer.Leases = append(answer.Leases, &pb.LeaseStatus{ID: int64(l.ID)})
-		}
+	for _, l := range leases {
+		answer.Leases = append(answer.Leases, &pb.LeaseStatus{ID: int64(l.ID)})
 	}
 	return answer, nil
 }
