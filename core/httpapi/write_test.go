@@ -336,6 +336,24 @@ func TestUnreadableBody(t *testing.T) {
 	}
 }
 
+// The rest of a broken body is not served as a request, even if the response came before it.
+func TestBrokenBodyAfterResponse(t *testing.T) {
+	n := newFake("n1")
+	conn, err := net.Dial("tcp", addr(serve(t, n, Options{})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close() //nolint:errcheck // the server has closed it
+	const inner = "POST /key HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 9\r\n\r\n{\"a\":\"b\"}"
+	if _, err := io.WriteString(conn, "POST /missing HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"+inner); err != nil {
+		t.Fatal(err)
+	}
+	received, err := io.ReadAll(conn)
+	if responses := strings.Count(string(received), "HTTP/1.1 "); responses != 1 || n.proposed() != 0 {
+		t.Errorf("got %d responses and %d proposals (%v), want 1 and 0", responses, n.proposed(), err)
+	}
+}
+
 // step is one request with headers, and its expected response.
 type step struct {
 	method, target, headers, body string // headers as "Name: value", one a line
