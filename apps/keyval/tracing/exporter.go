@@ -5,11 +5,14 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +68,9 @@ func newSender(ctx context.Context, endpoint string) (_ sdk.SpanExporter, err er
 		}
 		client.Timeout = time.Duration(n) * time.Millisecond
 	}
+	if !validHeaders(lookup("HEADERS")) { // the library would go on without them
+		return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is not a list such as api-key=secret,tenant=a")
+	}
 	if transport.TLSClientConfig, err = tlsFromEnv(lookup); err != nil {
 		return nil, err
 	}
@@ -72,6 +78,17 @@ func newSender(ctx context.Context, endpoint string) (_ sdk.SpanExporter, err er
 		otlptracehttp.WithTLSClientConfig(nil),               // or certificates in the environment would rule out http://
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}), // spans are dropped instead
 	)
+}
+
+func validHeaders(list string) bool {
+	for header := range strings.SplitSeq(list, ",") {
+		name, value, ok := strings.Cut(header, "=")
+		_, err := url.PathUnescape(value)
+		if strings.TrimSpace(header) != "" && (!ok || strings.TrimSpace(name) == "" || err != nil) {
+			return false
+		}
+	}
+	return true
 }
 
 func tlsFromEnv(lookup func(string) string) (*tls.Config, error) {

@@ -86,3 +86,13 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 		t.Errorf("got %v, want the redirect as an error", err)
 	}
 }
+
+func TestMalformedHeadersAreRefused(t *testing.T) {
+	for _, list := range []string{"secret", "=secret", "a=b,key=secret%zz"} {
+		t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", list)
+		_, err := newSender(t.Context(), "http://127.0.0.1:4318")
+		if err == nil || !strings.Contains(err.Error(), "OTEL_EXPORTER_OTLP_HEADERS") || strings.Contains(err.Error(), "%zz") {
+			t.Errorf("%s: got %v, want an error that names the variable and not its value", list, err)
+		}
+	}
+}
