@@ -45,7 +45,38 @@ func (s *Server) newCaller(ctx context.Context) *Caller {
 			break
 		}
 	}
+	if info := connInfoOf(ctx); info.http2 != nil && info.opener == nil {
+		proof := &connProof{info.http2, authorization}
+		return s.HTTP.Service().NewCaller(service.Origin{Addr: info.http2.remoteAddr, Encrypted: true, Proof: proof})
+	}
 	return s.HTTP.CallerOn(carrierOf(ctx), authorization)
+}
+
+// connProof is the [service.Proof] of a call on a connection from [RouteHTTP2].
+type connProof struct {
+	conn          *http2Conn
+	authorization string
+}
+
+func (*connProof) Node() (id string, ok bool) { return "", false }
+
+func (p *connProof) CertificateUser() (name string) {
+	if p.conn.user != nil {
+		if name, ok := p.conn.user(&p.conn.state); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+func (p *connProof) Credentials() service.Credentials {
+	return service.Credentials{Authorization: p.authorization}
+}
+
+// overTLS reports whether the client of a call uses TLS.
+func overTLS(ctx context.Context) bool {
+	r := carrierOf(ctx)
+	return connInfoOf(ctx).http2 != nil || r != nil && r.TLS != nil || callerIn(ctx).Encrypted()
 }
 
 type carrierKey struct{}
@@ -56,7 +87,7 @@ func withCarrier(r *http.Request) context.Context {
 }
 
 // carrierOf returns the request that carries a call, or that opened its connection. It is nil for a
-// forwarded call.
+// forwarded call, and on a connection from [RouteHTTP2].
 func carrierOf(ctx context.Context) *http.Request {
 	if r := connInfoOf(ctx).opener; r != nil {
 		return r

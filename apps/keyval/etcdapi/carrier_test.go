@@ -6,8 +6,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -15,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// The hooks for certificates get a whole request, however a call arrives. The server's hook reads its
-// path.
+// The HTTP API's hooks for certificates get a whole request, because the server's hook reads its path.
+// A connection from RouteHTTP2 has no request, and its own hook.
 func TestCertificateHooksGetTheCarrier(t *testing.T) {
 	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) {
 		o.CertificateUser = func(r *http.Request) (string, bool) {
@@ -31,15 +30,27 @@ func TestCertificateHooksGetTheCarrier(t *testing.T) {
 			t.Fatal(err, r.Err)
 		}
 	}
-	overTLS := func(perRequest bool) pb.KVClient {
-		_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(h http.Handler) *http.Server {
-			web := httpapi.NewServer(h, httpapi.Options{})
-			ConfigureHTTP2(web, func(*tls.ConnectionState) bool { return perRequest })
-			return web
-		})
-		return pb.NewKVClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
+	connectThrough := func(newServer func(*Server) *http.Server) pb.KVClient {
+		_, web := serveTLSWith(t, n.Node, n.server.HTTP, newServer)
+		return pb.NewKVClient(connectTLS(t, web))
 	}
-	for name, kv := range map[string]pb.KVClient{"plain text": n.KVClient, "gRPC's transport": overTLS(false), "net/http": overTLS(true)} {
+	certificateOf := func(name string, ok bool) pb.KVClient {
+		return connectThrough(routed(HTTP2Routes{CertificateUser: func(*tls.ConnectionState) (string, bool) { return name, ok }}))
+	}
+	for name, kv := range map[string]pb.KVClient{"no hook": connectThrough(routed(HTTP2Routes{})), "refused certificate": certificateOf("root", false)} {
+		_, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("a")})
+		wantError(t, name, err, rpctypes.ErrGRPCUserEmpty)
+	}
+	for name, kv := range map[string]pb.KVClient{
+		"plain text":       n.KVClient,
+		"gRPC's transport": certificateOf("root", true),
+		"net/http":         connectThrough(routed(HTTP2Routes{PerRequest: func(*tls.ConnectionState) bool { return true }})),
+		"ConfigureHTTP2": connectThrough(func(s *Server) *http.Server {
+			web := httpapi.NewServer(s.Handler(s.HTTP), httpapi.Options{})
+			ConfigureHTTP2(web, nil)
+			return web
+		}),
+	} {
 		if _, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("a")}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"time"
@@ -18,16 +17,31 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// ConfigureHTTP2 makes web hand TLS connections that come directly from a gRPC library to the
-// gRPC transport of the [Server] behind web's handler. Other clients, which may mix gRPC with other
-// requests, stay with net/http. Call it once web is configured, and before it serves.
-//
-// The calls on such a connection bypass the middleware in front of [Server.Handler]. Instead, the
-// connection passes through it once, as the request "PRI *". If the middleware's decision about a
-// client can change later, perRequest must report true, which keeps the connection with net/http.
-// It may be nil.
-func ConfigureHTTP2(web *http.Server, perRequest func(*tls.ConnectionState) bool) {
-	r := &router{perRequest: perRequest, inner: newInnerServer(web)}
+// HTTP2Routes makes the decisions about a TLS connection that middleware makes about a request.
+type HTTP2Routes struct {
+	// Server returns the server for a client, or nil to leave its calls to the middleware, for
+	// example because the node is starting or the client lacks a certificate.
+	Server func(*tls.ConnectionState) *Server
+	// PerRequest reports whether the middleware's decision about a client can change later, or the
+	// client is a node. Its connection then stays with net/http. It may be nil.
+	PerRequest func(*tls.ConnectionState) bool
+	// CertificateUser returns the user that a client's certificate names. It is called for each
+	// call that needs it. It is nil if clients have no certificates.
+	CertificateUser func(*tls.ConnectionState) (name string, ok bool)
+}
+
+// RouteHTTP2 makes web hand TLS connections that come directly from gRPC for Go to the gRPC
+// transport of a [Server]. Their calls bypass web's handler. Other clients, which may mix gRPC with
+// other requests, stay with net/http. Call it once web is configured, and before it serves.
+func RouteHTTP2(web *http.Server, routes HTTP2Routes) {
+	route(web, routes.PerRequest, func(c *http2Conn) *Server {
+		c.user = routes.CertificateUser
+		return routes.Server(&c.state)
+	})
+}
+
+func route(web *http.Server, perRequest func(*tls.ConnectionState) bool, serverFor func(*http2Conn) *Server) {
+	r := &router{perRequest: perRequest, serverFor: serverFor, inner: newInnerServer(web)}
 	web.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": r.serve}
 	// This returns when the connections have ended, which web's Shutdown and Close see to.
 	web.RegisterOnShutdown(func() { _ = r.inner.Shutdown(context.Background()) })
@@ -36,6 +50,7 @@ func ConfigureHTTP2(web *http.Server, perRequest func(*tls.ConnectionState) bool
 // router serves the connections that have negotiated HTTP/2.
 type router struct {
 	perRequest func(*tls.ConnectionState) bool
+	serverFor  func(*http2Conn) *Server
 	inner      *http.Server
 }
 
@@ -51,13 +66,13 @@ func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
 		r.serveHTTP(c)
 		return
 	}
-	var isGRPC bool
-	var err error
-	if c.read, isGRPC, err = sniff(conn, web.ReadHeaderTimeout, web.IdleTimeout); err != nil {
+	replay, isGRPC, err := sniff(conn, web.ReadHeaderTimeout, web.IdleTimeout)
+	if err != nil {
 		return
 	}
+	c.read, c.write = replay, replay
 	if isGRPC {
-		if s := c.offer(); s != nil {
+		if s := r.serverFor(c); s != nil {
 			c.setState(http.StateActive) // a new connection cannot become idle directly
 			c.setState(http.StateIdle)
 			s.tlsConns.add(c)
@@ -152,7 +167,11 @@ type http2Conn struct {
 	ctx     context.Context // web's for this connection, with the value of http2ConnKey
 	state   tls.ConnectionState
 	closed  chan struct{}
-	refused bool // it is from a gRPC library, but the middleware refused the offer
+	refused bool // it is from gRPC for Go, but no server would take it
+
+	write      io.Writer
+	remoteAddr string
+	user       func(*tls.ConnectionState) (name string, ok bool) // see HTTP2Routes; may be nil
 
 	mu    sync.Mutex
 	calls int // in flight on gRPC's transport
@@ -163,6 +182,7 @@ type http2ConnKey struct{}
 func newHTTP2Conn(web *http.Server, conn *tls.Conn, h http.Handler) *http2Conn {
 	c := &http2Conn{web: web, handler: h, state: conn.ConnectionState(), closed: make(chan struct{})}
 	c.replayConn = replayConn{Conn: conn, read: conn, free: sync.OnceFunc(func() { close(c.closed) })}
+	c.write, c.remoteAddr = conn, conn.RemoteAddr().String()
 	ctx := context.Background()
 	if base, ok := h.(interface{ BaseContext() context.Context }); ok { // as net/http passes it
 		ctx = base.BaseContext()
@@ -170,6 +190,9 @@ func newHTTP2Conn(web *http.Server, conn *tls.Conn, h http.Handler) *http2Conn {
 	c.ctx = context.WithValue(ctx, http2ConnKey{}, c)
 	return c
 }
+
+// Write implements net.Conn.
+func (c *http2Conn) Write(p []byte) (int, error) { return c.write.Write(p) }
 
 // setState tells web whether the connection is idle. At its limit, web closes idle connections.
 func (c *http2Conn) setState(state http.ConnState) {
@@ -190,31 +213,9 @@ func (c *http2Conn) addCalls(n int) {
 	}
 }
 
-// offer passes the connection's preface through the middleware. It returns the server behind it, or nil if
-// the middleware refused.
-func (c *http2Conn) offer() *Server {
-	c.opener = &http.Request{
-		Method: "PRI", RequestURI: "*", URL: &url.URL{Path: "*"}, Proto: "HTTP/2.0", ProtoMajor: 2,
-		Header: http.Header{}, Body: http.NoBody, TLS: &c.state, RemoteAddr: c.RemoteAddr().String(),
-	}
-	var taken *Server
-	c.handler.ServeHTTP(discardResponse{}, c.opener.WithContext(context.WithValue(c.ctx, offerKey{}, &taken)))
-	return taken
-}
-
-// offerKey is the context key for where [Server.Handler] stores the server that takes a connection.
-type offerKey struct{}
-
-// wasRefused reports whether gRPC's transport would have the connection of r if the middleware had
-// not refused it, as it does while the node starts.
+// wasRefused reports whether gRPC's transport would have the connection of r if a server had taken
+// it. None does while the node starts.
 func wasRefused(r *http.Request) bool {
 	c, _ := r.Context().Value(http2ConnKey{}).(*http2Conn)
 	return c != nil && c.refused
 }
-
-// discardResponse is the ResponseWriter of an offer.
-type discardResponse struct{}
-
-func (discardResponse) Header() http.Header         { return http.Header{} }
-func (discardResponse) WriteHeader(int)             {}
-func (discardResponse) Write(b []byte) (int, error) { return len(b), nil }

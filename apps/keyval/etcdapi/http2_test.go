@@ -33,6 +33,7 @@ import (
 type middleware struct {
 	refuse atomic.Bool
 	calls  atomic.Int32
+	offers bool // use ConfigureHTTP2
 }
 
 func (m *middleware) wrap(next http.Handler) http.Handler {
@@ -41,7 +42,7 @@ func (m *middleware) wrap(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		if isGRPCType(r.Header.Get("Content-Type")) {
+		if isGRPCType(r.Header.Get("Content-Type")) || r.Method == "PRI" && !m.offers {
 			m.calls.Add(1)
 		}
 		next.ServeHTTP(w, r)
@@ -52,9 +53,18 @@ func (m *middleware) wrap(next http.Handler) http.Handler {
 func serveBehind(t *testing.T, m *middleware, o httpapi.Options, perRequest func(*tls.ConnectionState) bool) *httptest.Server {
 	t.Helper()
 	n := startNodes(t, 1)[0]
-	_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(h http.Handler) *http.Server {
-		web := httpapi.NewServer(m.wrap(h), o)
-		ConfigureHTTP2(web, perRequest)
+	_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(s *Server) *http.Server {
+		web := httpapi.NewServer(m.wrap(s.Handler(s.HTTP)), o)
+		if m.offers {
+			ConfigureHTTP2(web, perRequest)
+			return web
+		}
+		RouteHTTP2(web, HTTP2Routes{PerRequest: perRequest, Server: func(*tls.ConnectionState) *Server {
+			if m.refuse.Load() {
+				return nil
+			}
+			return s
+		}})
 		return web
 	})
 	return web
@@ -143,7 +153,12 @@ func TestTLSProhibitedCipherSuites(t *testing.T) {
 
 // Middleware can reject a client. Once it accepts the client, the client moves to gRPC's transport.
 func TestTLSMiddlewareCanRejectClient(t *testing.T) {
-	var m middleware
+	t.Run("RouteHTTP2", func(t *testing.T) { testMiddlewareRejects(t, false) })
+	t.Run("ConfigureHTTP2", func(t *testing.T) { testMiddlewareRejects(t, true) })
+}
+
+func testMiddlewareRejects(t *testing.T, offers bool) {
+	m := middleware{offers: offers}
 	m.refuse.Store(true)
 	conn := connectTLS(t, serveBehind(t, &m, httpapi.Options{}, nil))
 	for range 2 {
@@ -191,6 +206,60 @@ func TestTLSMixedConnection(t *testing.T) {
 	}
 }
 
+// Like Node.js, this proxy sends no settings, and waits for their acknowledgment. It forwards a call
+// with all headers in their order.
+func TestTLSMixedConnectionWithoutSettings(t *testing.T) {
+	web := serveBehind(t, new(middleware), httpapi.Options{}, nil)
+	c := trusting(web)
+	c.NextProtos = []string{"h2"}
+	conn, err := tls.Dial("tcp", web.Listener.Addr().String(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close() //nolint:errcheck // the test is over
+	f := http2.NewFramer(conn, conn)
+	f.ReadMetaHeaders = hpack.NewDecoder(initialTableSize, nil)
+	_, err = io.WriteString(conn, http2.ClientPreface)
+	if err := errors.Join(err, f.WriteSettings(), conn.SetDeadline(time.Now().Add(time.Minute))); err != nil {
+		t.Fatal(err)
+	}
+	acks := 0
+	next := func() http2.Frame {
+		frame, err := f.ReadFrame()
+		if settings, ok := frame.(*http2.SettingsFrame); ok && settings.IsAck() {
+			acks++
+		} else if ok {
+			err = f.WriteSettingsAck()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return frame
+	}
+	for acks == 0 {
+		next()
+	}
+	for i, block := range [][]byte{
+		proxied(callHeaders("application/grpc", "grpc-go/1.86.0")),
+		proxied([]string{":method", "GET", ":scheme", "https", ":path", "/healthz", ":authority", "node"}),
+	} {
+		id := uint32(2*i + 1)
+		if err := f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block, EndHeaders: true, EndStream: true}); err != nil {
+			t.Fatal(err)
+		}
+		var response *http2.MetaHeadersFrame
+		for response == nil || response.StreamID != id {
+			response, _ = next().(*http2.MetaHeadersFrame)
+		}
+		if got := response.PseudoValue("status"); got != "200" {
+			t.Errorf("request %d: got status %s, want 200", i, got)
+		}
+	}
+	if acks != 1 {
+		t.Errorf("got %d acknowledgments of the settings, want 1", acks)
+	}
+}
+
 // At the connection limit, an idle connection is closed to admit a new one. A connection with an active
 // call is not.
 func TestTLSConnectionLimit(t *testing.T) {
@@ -232,13 +301,35 @@ func clientFrames(write func(*http2.Framer) error) []byte {
 	return b.Bytes()
 }
 
-func headersFrame(contentType, userAgent string) []byte {
+// callHeaders returns names and values, in the order of gRPC for Go.
+func callHeaders(contentType, userAgent string) []string {
+	return []string{
+		":method", "POST", ":scheme", "https", ":path", healthpb.Health_Check_FullMethodName, ":authority", "node",
+		"content-type", contentType, "user-agent", userAgent, "te", "trailers",
+	}
+}
+
+// compressed encodes headers as Go does.
+func compressed(headers []string) []byte {
 	var block bytes.Buffer
 	e := hpack.NewEncoder(&block)
-	_ = e.WriteField(hpack.HeaderField{Name: "content-type", Value: contentType})
-	_ = e.WriteField(hpack.HeaderField{Name: "user-agent", Value: userAgent})
+	for h := range slices.Chunk(headers, 2) {
+		_ = e.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]})
+	}
+	return block.Bytes()
+}
+
+// proxied encodes short headers as literals that are not indexed, as nghttp2 does with the path.
+func proxied(headers []string) (block []byte) {
+	for h := range slices.Chunk(headers, 2) {
+		block = slices.Concat(block, []byte{0, byte(len(h[0]))}, []byte(h[0]), []byte{byte(len(h[1]))}, []byte(h[1]))
+	}
+	return block
+}
+
+func headersFrame(block []byte) []byte {
 	return clientFrames(func(f *http2.Framer) error {
-		return f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndHeaders: true})
+		return f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block, EndHeaders: true})
 	})
 }
 
@@ -252,28 +343,36 @@ func TestSniff(t *testing.T) {
 		pong     = clientFrames(func(f *http2.Framer) error { return f.WritePing(true, [8]byte{1}) })
 		goAway   = clientFrames(func(f *http2.Framer) error { return f.WriteGoAway(0, http2.ErrCodeNo, nil) })
 		data     = clientFrames(func(f *http2.Framer) error { return f.WriteData(1, false, ack) })
-		call     = headersFrame("application/grpc", "grpc-go/1.86.0")
-		other    = headersFrame("application/json", "grpc-go/1.86.0")
-		byHand   = headersFrame("application/grpc", "node")
-		large    = headersFrame("application/grpc", strings.Repeat("~", maxSniffed))
-		many     = bytes.Repeat(settings, maxSniffed/len(settings))
+		window   = clientFrames(func(f *http2.Framer) error { return f.WriteWindowUpdate(0, 1) })
+		call     = headersFrame(compressed(callHeaders("application/grpc", "grpc-go/1.86.0")))
+		passedOn = headersFrame(proxied(callHeaders("application/grpc", "grpc-go/1.86.0")))
+		other    = headersFrame(compressed(callHeaders("application/json", "grpc-go/1.86.0")))
+		byHand   = headersFrame(compressed(callHeaders("application/grpc", "node")))
+		short    = headersFrame(compressed([]string{":method", "GET"}))
+		large    = headersFrame(compressed(callHeaders("application/grpc", strings.Repeat("~", maxSniffed))))
+		many     = bytes.Repeat(window, maxSniffed/len(window))
+		served   = slices.Concat(settings, data, ack, ack) // what the server writes
 	)
 	type frames = [][]byte
+	exchanged := frames{settings, ack, settings, data, ack}
 	for _, test := range []struct {
 		name                  string
 		sent, replay, answers frames // no replay means a timeout
 		isGRPC                bool
 	}{
-		{"gRPC library", frames{magic, settings, ack, call, data, ack}, frames{magic, settings, call, data, ack}, frames{settings}, true},
-		{"idle at first", frames{magic, settings, ack, ping, call, ping}, frames{magic, settings, call, ping}, frames{settings, pong}, true},
-		{"proxy", frames{magic, noPush, call, ack}, frames{magic, noPush, call, ack}, nil, false},
-		{"late acknowledgment", frames{magic, settings, other, data, ack, ack}, frames{magic, settings, other, data, ack}, frames{settings}, false},
-		{"gRPC without a library", frames{magic, settings, ack, byHand}, frames{magic, settings, byHand}, frames{settings}, false},
-		{"large headers", frames{magic, settings, large, ack}, frames{magic, settings, large}, frames{settings}, false},
-		{"many frames", frames{magic, many, ack, call}, frames{magic, many, call}, frames{settings}, false},
-		{"not HTTP/2", frames{call, call}, frames{call, call}, nil, false},
+		{"gRPC for Go", frames{magic, settings, ack, call, data, ack}, frames{magic, settings, call, data, ack}, exchanged, true},
+		{"idle at first", frames{magic, settings, ack, ping, call, ping}, frames{magic, settings, call, ping}, frames{settings, ack, pong, settings, data, ack}, true},
+		{"proxy", frames{magic, noPush, call, ack}, frames{magic, noPush, call, ack}, frames{served}, false},
+		{"proxy without settings", frames{magic, settings, ack, passedOn}, frames{magic, settings, passedOn}, exchanged, false},
+		{"more settings", frames{magic, settings, noPush, ack, call}, frames{magic, settings, noPush, call}, exchanged, false},
+		{"late acknowledgment", frames{magic, settings, other, data, ack, ack}, frames{magic, settings, other, data, ack}, exchanged, false},
+		{"gRPC without a library", frames{magic, settings, ack, byHand}, frames{magic, settings, byHand}, exchanged, false},
+		{"few headers", frames{magic, settings, ack, short}, frames{magic, settings, short}, exchanged, false},
+		{"large headers", frames{magic, settings, large, ack}, frames{magic, settings, large}, exchanged, false},
+		{"many frames", frames{magic, settings, many, ack, call}, frames{magic, settings, many, call}, exchanged, false},
+		{"not HTTP/2", frames{call, call}, frames{call, call}, frames{served}, false},
 		{"no settings", frames{magic}, nil, frames{goAway}, false},
-		{"no request", frames{magic, settings, ack}, nil, frames{settings, goAway}, false},
+		{"no request", frames{magic, settings, ack}, nil, frames{settings, ack, goAway}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -290,6 +389,11 @@ func TestSniff(t *testing.T) {
 				}
 				if err == nil {
 					time.Sleep(time.Hour) // no deadline remains
+					for piece := range slices.Chunk(served, 4) {
+						if n, err := replay.Write(piece); n != len(piece) || err != nil {
+							t.Errorf("wrote %d of %d bytes: %v", n, len(piece), err)
+						}
+					}
 					time.AfterFunc(time.Second, func() { _ = client.Close() })
 					got, err := io.ReadAll(iotest.OneByteReader(replay))
 					if want := slices.Concat(test.replay...); err != nil || !bytes.Equal(got, want) {

@@ -33,10 +33,10 @@ func (s *Server) members(ctx context.Context) []*pb.Member {
 // urlsOf returns an address as a URL with the scheme that the client used for this node. An
 // unknown address has no URL, like an etcd member that has not started.
 func urlsOf(ctx context.Context, addr string) []string {
-	switch r := carrierOf(ctx); {
+	switch {
 	case addr == "":
 		return nil
-	case r != nil && r.TLS != nil, callerIn(ctx).Encrypted():
+	case overTLS(ctx):
 		return []string{"https://" + addr}
 	}
 	return []string{"http://" + addr}

@@ -108,7 +108,7 @@ type Server struct {
 	grpc     *grpc.Server // serves conns
 	conns    *listener    // hijacked connections
 	tls      *grpc.Server // serves tlsConns
-	tlsConns *listener    // connections from ConfigureHTTP2
+	tlsConns *listener    // connections from RouteHTTP2
 	http2    *grpc.Server // serves calls on connections that net/http owns
 
 	anonymous *Caller // shared by all calls without authentication and limits
@@ -353,7 +353,7 @@ type replayConn struct {
 	read io.Reader
 	free func() // releases its slot in the HTTP port's connection limit
 
-	opener *http.Request // its HTTP/2 preface, once gRPC has the connection
+	opener *http.Request // its HTTP/2 preface; nil for a connection from RouteHTTP2
 }
 
 // Read implements net.Conn.

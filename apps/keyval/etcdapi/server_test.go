@@ -29,18 +29,24 @@ import (
 // serveTLS serves a node over HTTPS as well, and returns the gRPC server and the HTTPS server.
 func serveTLS(t *testing.T, n Node, h *httpapi.Handler) (s *Server, web *httptest.Server) {
 	t.Helper()
-	return serveTLSWith(t, n, h, func(h http.Handler) *http.Server {
-		web := httpapi.NewServer(h, httpapi.Options{})
-		ConfigureHTTP2(web, nil)
-		return web
-	})
+	return serveTLSWith(t, n, h, routed(HTTP2Routes{}))
 }
 
-func serveTLSWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(http.Handler) *http.Server) (s *Server, web *httptest.Server) {
+// routed returns an argument for serveTLSWith. It sets routes.Server.
+func routed(routes HTTP2Routes) func(*Server) *http.Server {
+	return func(s *Server) *http.Server {
+		web := httpapi.NewServer(s.Handler(s.HTTP), httpapi.Options{})
+		routes.Server = func(*tls.ConnectionState) *Server { return s }
+		RouteHTTP2(web, routes)
+		return web
+	}
+}
+
+func serveTLSWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(*Server) *http.Server) (s *Server, web *httptest.Server) {
 	t.Helper()
 	s = New(Config{Node: n, HTTP: h})
 	web = httptest.NewUnstartedServer(nil)
-	web.Config = newServer(s.Handler(h))
+	web.Config = newServer(s)
 	web.EnableHTTP2 = true
 	web.StartTLS()
 	t.Cleanup(func() {
@@ -94,11 +100,7 @@ func TestDrainOverHTTPS(t *testing.T) {
 func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 	n := startNodes(t, 1)[0]
 	slow := slowNode{n.Node, make(chan struct{}), make(chan struct{})}
-	s, web := serveTLSWith(t, slow, n.server.HTTP, func(h http.Handler) *http.Server {
-		web := httpapi.NewServer(h, httpapi.Options{})
-		ConfigureHTTP2(web, func(*tls.ConnectionState) bool { return perRequest })
-		return web
-	})
+	s, web := serveTLSWith(t, slow, n.server.HTTP, routed(HTTP2Routes{PerRequest: func(*tls.ConnectionState) bool { return perRequest }}))
 	kv := pb.NewKVClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
 	written := make(chan error, 1)
 	go func() {

@@ -100,5 +100,5 @@ func (s *server) identifyPeers(o *httpapi.Options) { s.security.ConfigureAPI(o) 
 
 // openGate serves h behind the checks of node certificates.
 func (s *server) openGate(h http.Handler, checker *credentials.Checker, barrier func(context.Context, node.ReadOptions) error, reconnect func()) {
-	s.gate.serve(s.security.Protect(h, ports.API{Starting: s.gate.refuse, Credentials: checker, ReadBarrier: barrier, Reconnect: reconnect}))
+	s.gate.serve(s.security.Protect(h, ports.API{Starting: s.gate.refuse, Credentials: checker, ReadBarrier: barrier, Reconnect: reconnect, GRPC: s.etcd.Load()}))
 }

@@ -232,7 +232,7 @@ func (c *clusterCA) serve(w http.ResponseWriter, r *http.Request, next http.Hand
 			return
 		}
 	}
-	if !c.ready.Load() && !c.mayServe(r) {
+	if !c.mayServe(r) {
 		c.api.Starting(w, r)
 		return
 	}
@@ -314,12 +314,19 @@ func (c *clusterCA) checkJoinToken(text string) error {
 // mayServe reports whether a node that has just started can serve r. While the node is behind, it
 // cannot know whether authentication is required, so it admits only other nodes and probes.
 func (c *clusterCA) mayServe(r *http.Request) bool {
-	if c.node.Access().Enforced() || c.node.CaughtUp() {
-		c.ready.Store(true)
+	if c.admitsClients() {
 		return true
 	}
 	_, isNode := c.peerNode(r)
 	return isNode || slices.Contains([]string{"/healthz", reply.LivePath, "/readyz"}, r.URL.Path)
+}
+
+// admitsClients reports whether the node knows if authentication is required. It then stays true.
+func (c *clusterCA) admitsClients() bool {
+	if !c.ready.Load() && (c.node.Access().Enforced() || c.node.CaughtUp()) {
+		c.ready.Store(true)
+	}
+	return c.ready.Load()
 }
 
 // maxPassedOn limits a forwarded response to a joining node, in bytes.

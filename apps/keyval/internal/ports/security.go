@@ -2,11 +2,11 @@ package ports
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -53,7 +53,8 @@ type API struct {
 	Starting    http.HandlerFunc // answers a request that the node cannot serve yet
 	Credentials *credentials.Checker
 	ReadBarrier func(context.Context, node.ReadOptions) error
-	Reconnect   func() // replaces the stream to the leader
+	Reconnect   func()          // replaces the stream to the leader
+	GRPC        *etcdapi.Server // takes the connections that carry only gRPC; may be nil
 }
 
 // member is the node whose ports are secured.
@@ -78,6 +79,7 @@ type Security struct {
 	base  mode // plaintext or files: the mode unless ca is in use
 	ca    *clusterCA
 	steps *steps
+	grpc  atomic.Pointer[etcdapi.Server] // nil until Protect
 }
 
 func (s *Security) mode() mode {
@@ -129,8 +131,7 @@ func (s *Security) ConfigureServer(web *http.Server, l net.Listener) []net.Liste
 		web.Handler = requireClientCert(web.Handler)
 	}
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
-	// A certificate from the cluster's CA is checked again for each request.
-	etcdapi.ConfigureHTTP2(web, func(c *tls.ConnectionState) bool { return s.followsCluster() && len(c.PeerCertificates) > 0 })
+	etcdapi.RouteHTTP2(web, s.grpcRoutes())
 	s.steps.listener = newModeListener(l, s.id.ID, func() port { return s.mode().httpPort() })
 	return []net.Listener{s.steps.listener, s.steps.listener.sorted}
 }
@@ -206,6 +207,7 @@ func (s *Security) ConfigureAPI(o *httpapi.Options) {
 // Protect returns next behind the checks of the current mode.
 func (s *Security) Protect(next http.Handler, api API) http.Handler {
 	s.ca.api = api
+	s.grpc.Store(api.GRPC)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.mode().serve(w, r, next) })
 }
 
