@@ -167,13 +167,19 @@ func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, fi
 			return nil, 0, fmt.Errorf("encode command: %w", err)
 		}
 	}
+	if n := len(b.waiting); n == 0 || b.waiting[n-1] != e {
+		if b.waiting = append(b.waiting, e); n == 0 {
+			b.entriesReady <- struct{}{}
+		}
+	}
 	first = e.commands
 	e.data, e.commands, e.fraction = data, first+len(commands), e.fraction+part
 	return e, first, nil
 }
 
-// openEntry returns an entry with space for size more bytes, or nil if there is none. A caller that
-// has seen the cluster use a version gets an entry of that version or a newer one.
+// openEntry returns the last waiting entry if it has space for size more bytes, or else a new one that
+// the caller must queue, or nil if too many are waiting. A caller that has seen the cluster use a
+// version gets an entry of that version or a newer one.
 func (b *batcher) openEntry(size int) *entry {
 	n, version := len(b.waiting), byte(b.version.Load())
 	if n > 0 {
@@ -187,9 +193,6 @@ func (b *batcher) openEntry(size int) *entry {
 	// Expect about the size of the previous entry.
 	e := &entry{data: make([]byte, 1, max(1+size+timeBytes, b.size*5/4)), begun: time.Now(), answered: make(chan struct{})}
 	e.data[0] = version
-	if b.waiting = append(b.waiting, e); n == 0 {
-		b.entriesReady <- struct{}{}
-	}
 	return e
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -490,6 +491,7 @@ func TestNonvotersWaitForTheUpgrade(t *testing.T) {
 				t.Errorf("%s: got %v, want %v", what, err, command.ErrTooNew)
 			}
 		}
+		synctest.Wait()
 		if after := n.raft.LastIndex(); after != before {
 			t.Errorf("entries %d to %d were written", before+1, after)
 		}
