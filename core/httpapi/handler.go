@@ -324,7 +324,6 @@ type response struct {
 	status   int             // valid once started
 	code     string          // problem code, if the request failed
 	body     []byte          // request body, if it is needed for the audit log
-	bodyRead bool            // the request body was read to its end
 	readOnly bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
 	route    string          // empty if no route matched
 	probe    *probe          // checks whether the client is still connected; may be nil

@@ -223,7 +223,6 @@ func (h *Handler) readUpTo(w *response, r *http.Request, limit int, tooLarge fun
 	case err != nil:
 		return nil, unreadable(err)
 	}
-	w.bodyRead = true
 	h.memory.release(w, int64(body.Len()))
 	return body.Bytes(), nil
 }
@@ -341,17 +340,22 @@ const (
 // response, to discard the body. Many clients read nothing until they have sent everything, and
 // would otherwise see a broken connection instead of the error.
 func respondEarly(w *response, r *http.Request) (finish func()) {
-	if w.bodyRead || r.ProtoMajor != 1 || r.ContentLength >= 0 && r.ContentLength < leftToServer || r.Header["Expect"] != nil {
+	if r.ProtoMajor != 1 || r.ContentLength >= 0 && r.ContentLength < leftToServer || r.Header["Expect"] != nil {
 		return func() {} // a client that waits for 100 Continue sends no body
 	}
 	control := http.NewResponseController(w.ResponseWriter)
 	if control.EnableFullDuplex() != nil {
 		return func() {}
 	}
-	w.Header().Set("Connection", "close") // if the body breaks off, net/http would read the rest as a request
 	return func() {
-		if control.Flush() == nil {
-			_, _ = io.CopyN(io.Discard, r.Body, maxDiscardBytes) // until the body ends or the client disconnects
+		if control.Flush() != nil {
+			return
+		}
+		if _, err := io.CopyN(io.Discard, r.Body, maxDiscardBytes); errors.Is(err, io.EOF) {
+			return
+		}
+		if conn, _, err := control.Hijack(); err == nil { // net/http would read the rest as a request
+			_ = conn.Close()
 		}
 	}
 }
