@@ -343,7 +343,7 @@ func TestBrokenBodyAfterResponse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close() //nolint:errcheck // the server has closed it
+	defer conn.Close()
 	const inner = "POST /key HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 9\r\n\r\n{\"a\":\"b\"}"
 	if _, err := io.WriteString(conn, "POST /missing HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"+inner); err != nil {
 		t.Fatal(err)
