@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226211313-3768ed4e7950
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226230818-13be4c8836fb
 	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/core v0.0.0-20261226230816-a11ba479723d
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/robustness/etcd/kubernetes
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226211313-3768ed4e7950
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226230818-13be4c8836fb
 	go.etcd.io/etcd/client/v3 v3.7.0
 	go.uber.org/zap v1.27.1
 	k8s.io/api v0.37.4
