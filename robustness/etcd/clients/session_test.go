@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -114,7 +115,9 @@ func (c *cluster) run(t *testing.T, all []*step) []string {
 	defer cancel()
 	sh := exec.CommandContext(ctx, "sh", "-c", script)
 	sh.Dir = t.TempDir()
-	sh.Env = append(os.Environ(), "PATH="+patient()+":"+os.Getenv("PATH"), "LC_ALL=C",
+	// The caller's variables would change what etcdctl does, or make it print a warning.
+	sh.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_") })
+	sh.Env = append(sh.Env, "PATH="+patient()+":"+os.Getenv("PATH"), "LC_ALL=C",
 		"ETCDCTL_CACERT="+c.ca, "ETCDCTL_ENDPOINTS=https://"+strings.Join(c.endpoints(), ",https://"))
 	for i, m := range c.nodes {
 		sh.Env = append(sh.Env, fmt.Sprintf("NODE%d=%s", i+1, m.client), fmt.Sprintf("PEER%d=%s", i+1, m.peer))
