@@ -79,7 +79,7 @@ func configure(t *testing.T, program string, nodes int, with *certificates, befo
 	return c
 }
 
-// start starts all nodes with additional etcd flags, and returns when they respond.
+// start starts all nodes with additional etcd flags, and returns when they vote.
 func (c *cluster) start(t *testing.T, flags ...string) {
 	t.Helper()
 	for _, m := range c.nodes {
@@ -87,6 +87,21 @@ func (c *cluster) start(t *testing.T, flags ...string) {
 		m.run(t)
 	}
 	c.Client = c.newClient(t)
+	await(t, "all nodes vote", func(ctx context.Context) error {
+		list, err := c.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		for _, m := range list.Members {
+			if m.IsLearner {
+				return fmt.Errorf("%s is still joining", m.Name)
+			}
+		}
+		if len(list.Members) < len(c.nodes) {
+			return fmt.Errorf("only %d have joined", len(list.Members))
+		}
+		return nil
+	})
 	c.awaitAll(t)
 }
 
@@ -136,6 +151,8 @@ func (c *cluster) awaitAll(t *testing.T) {
 				return fmt.Errorf("%s: %w", m.name, err)
 			case s.Leader == 0:
 				return fmt.Errorf("%s knows no leader", m.name)
+			case s.IsLearner:
+				return fmt.Errorf("%s has not learned of its vote", m.name)
 			}
 		}
 		return nil
