@@ -145,6 +145,11 @@ var bytesFields = mux.Fields(nil).With(contentType, api.TypeBytes)
 // Watches returns the node's watch hub, which all APIs share.
 func (h *Handler) Watches() *watch.Hub { return h.watches }
 
+// WatchGroup returns a group whose watches count against the share of c, on all APIs.
+func (h *Handler) WatchGroup(c *Caller) *watch.Group {
+	return h.watches.NewGroupFor(watch.Owner{Client: c.Client(), Conn: c.Addr()})
+}
+
 // ReadBarrier is [service.Service.ReadBarrier].
 func (h *Handler) ReadBarrier(ctx context.Context, o node.ReadOptions) error {
 	_, err := h.service.ReadBarrier(ctx, o)

@@ -80,7 +80,10 @@ type Options struct {
 	RequestTimeout time.Duration // of a read, write or removal, here or forwarded; default 10 s
 	JoinTimeout    time.Duration // of a join, which may wait for a snapshot to be sent; default 60 s
 
-	MaxWatches int // concurrent watches; default 10,000
+	// MaxWatches bounds the concurrent watches of all APIs; the default is 10,000. WatchMemory bounds
+	// their memory in bytes; 0 is no limit. One client gets most of each, but never all.
+	MaxWatches  int
+	WatchMemory int64
 
 	// MaxConns bounds the connections of a server, watches included, so that there are file
 	// descriptors left for the rest of the process. 0 is no limit.
@@ -236,7 +239,7 @@ func New(n Node, o Options) *Handler {
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.start = h.opts.Now()
 	h.service = h.newService()
-	h.watches = watch.NewHub(n, h.opts.MaxWatches)
+	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})
 	h.chunks = h.watches.NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{

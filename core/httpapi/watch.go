@@ -65,7 +65,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	if err := w.caller.Allow(r.Context(), service.ToRead(q.keys)); err != nil {
 		return err
 	}
-	watched, err := h.watches.Join(q.keys, q.since)
+	watched, err := h.WatchGroup(&w.caller).Join(q.keys, q.since)
 	if err != nil {
 		return h.watchFailure(err)
 	}
@@ -122,10 +122,15 @@ func (h *Handler) watchFailure(err error) *failure {
 			status: http.StatusServiceUnavailable, code: codeShuttingDown, retry: true,
 			detail: err.Error() + ": resume at another node from the last event's id",
 		}
+	case errors.Is(err, watch.ErrOverShare):
+		return &failure{
+			status: http.StatusServiceUnavailable, code: codeTooManyWatches, retry: true,
+			detail: "this client holds most of the watches that this node allows, and the rest are kept for others: close some, or ask another node",
+		}
 	case errors.Is(err, watch.ErrTooMany):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeTooManyWatches, retry: true,
-			detail: fmt.Sprintf("this node has reached its limit of %d watches: close some, or ask another node", h.opts.MaxWatches),
+			detail: fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches),
 		}
 	case errors.As(err, &compacted):
 		return &failure{

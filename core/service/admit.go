@@ -83,11 +83,16 @@ func (c *Caller) Begin(kind ratelimit.Kind) (ratelimit.Place, error) {
 	if limits == (ratelimit.Limits{}) || c.origin.Forwarded || c.needs == access.NeedsStream && c.own.info.peer {
 		return ratelimit.Place{}, nil
 	}
+	return c.s.limiter.Begin(c.Client(), kind, limits)
+}
+
+// Client returns who the caller counts as in limits: its user, or else its address.
+func (c *Caller) Client() ratelimit.Client {
 	var from *sender
 	if c.s.rules().Enforced() {
 		from, _ = c.sender() // an unauthenticated client is counted by address
 	}
-	return c.s.limiter.Begin(c.client(from), kind, limits)
+	return c.client(from)
 }
 
 func (s *Service) clientLimits() ratelimit.Limits {

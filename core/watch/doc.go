@@ -8,7 +8,7 @@
 //     reads nothing for 10 s; the etcd API, like etcd, does not.
 //   - One goroutine serves all watches of a connection as a group. It can bring them to one
 //     revision, as etcd's progress requests require.
-//   - One goroutine scans the changes for all watches, and looks up ranges by key and by prefix, so
+//   - One goroutine scans the changes for all watches, and looks up ranges in an interval tree, so
 //     idle watches do not slow writes. It never waits for a client, and changes that it has not
 //     seen are retained beyond the history. A watch therefore never ends while its own changes
 //     exist.
@@ -17,6 +17,7 @@
 //     10,000 watchers would queue 10,000 deliveries before each step of a write.
 //   - Accumulated changes are sent as one batch. The first change after a quiet period, and one
 //     that is about to leave the history, are sent at once.
+//   - [Limits] bound the number and the memory of the watches. No [Owner] gets all of either.
 //   - An HTTP stream takes over its connection, because the per-request state of net/http would be
 //     more than half of an idle watch's memory.
 //

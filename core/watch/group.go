@@ -12,10 +12,12 @@ import (
 // The goroutine reads the changes of each watch while [Watch.Behind] is true, and then calls
 // [Watch.Await]. For a single watch, [Watch.Follow] is simpler.
 type Group struct {
-	hub  *Hub
-	turn chan struct{} // signaled when there may be something to read
+	hub   *Hub
+	owner *Owner        // nil if it has none
+	turn  chan struct{} // signaled when there may be something to read
 
 	// Guarded by the lock of the hub.
+	watches   int
 	due       []*Watch  // watches whose wait is over; some may have left
 	woken     int       // how many of them have something to read
 	since     uint64    // revision after which they must read
@@ -27,6 +29,14 @@ type Group struct {
 
 // NewGroup returns a group without watches.
 func (h *Hub) NewGroup() *Group { return &Group{hub: h, turn: make(chan struct{}, 1)} }
+
+// NewGroupFor returns a group whose watches count against a client's share of the hub: see
+// [ErrOverShare].
+func (h *Hub) NewGroupFor(o Owner) *Group {
+	g := h.NewGroup()
+	g.owner = &o
+	return g
+}
 
 // Turn returns a channel that is signaled when watches may have something to read: see [Group.Due].
 func (g *Group) Turn() <-chan struct{} { return g.turn }
@@ -100,23 +110,25 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 	h := g.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch {
-	case h.closed:
+	if h.closed {
 		return nil, ErrClosed
-	case h.count >= h.limit:
-		return nil, ErrTooMany
 	}
+	if err := h.budget.take(g.owner, costOf(keys, g.watches)); err != nil {
+		return nil, err
+	}
+	g.watches++
 	newest := h.feed.Revision()
 	if h.count++; h.count == 1 {
 		h.begin(newest)
 	}
-	t := h.topics.join(keys)
+	var t *topic
+	h.topics, t = h.topics.join(keys)
 	w := &Watch{hub: h, group: g, topic: t, keys: keys, at: fsm.Position{Revision: newest}, next: t.current(h.seen)}
 	if after != nil {
 		w.at = *after
 	}
 	w.reached.Store(w.at.Revision)
-	h.all[w] = struct{}{}
+	h.activate(w)
 	return w, nil
 }
 

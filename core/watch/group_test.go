@@ -104,8 +104,8 @@ func TestGroupsAmongWriters(t *testing.T) {
 		n.Put(t, keys...)
 	}
 	watching.Wait()
-	if h.count != 0 || len(h.topics.all) != 0 {
-		t.Errorf("%d watches and %d topics are left", h.count, len(h.topics.all))
+	if h.count != 0 || h.topics != nil || len(h.active) != 0 {
+		t.Errorf("%d watches are left, %d of them active, and the topics %v", h.count, len(h.active), h.topics)
 	}
 }
 

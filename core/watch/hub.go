@@ -10,12 +10,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-var (
-	// ErrClosed ends the watches of a stopping node. They can resume on another node.
-	ErrClosed = errors.New("the node is shutting down")
-	// ErrTooMany means that a hub has reached its watch limit.
-	ErrTooMany = errors.New("too many watches")
-)
+// ErrClosed ends the watches of a stopping node. They can resume on another node.
+var ErrClosed = errors.New("the node is shutting down")
 
 // shutdownGrace is how long clients have to read the end of their watches when the node shuts down.
 // On a busy machine the node itself uses up some of it.
@@ -35,13 +31,13 @@ type Feed interface {
 // does not change adds no cost to writes. Another gives turns to the watches that have something to
 // deliver. Each watch then reads its changes from the state's history at its own pace.
 type Hub struct {
-	feed  Feed
-	limit int // on concurrent watches
+	feed Feed
 
 	mu     sync.Mutex
 	count  int
-	all    map[*Watch]struct{}
-	topics topics
+	budget budget
+	active []*Watch // all but those that wait for a quiet period to end
+	topics *topic   // the root
 	scan   scan
 	seen   uint64 // revision up to which changes were scanned
 	turns  *turns
@@ -55,8 +51,11 @@ type Hub struct {
 
 // NewHub returns a hub that limits concurrent watches to most. Close it to end them; without watches
 // it holds nothing but memory.
-func NewHub(f Feed, most int) *Hub {
-	return &Hub{feed: f, limit: most, topics: newTopics(), all: map[*Watch]struct{}{}, conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
+func NewHub(f Feed, most int) *Hub { return NewLimitedHub(f, Limits{Watches: most}) }
+
+// NewLimitedHub is like [NewHub], and can also limit the memory of the watches.
+func NewLimitedHub(f Feed, l Limits) *Hub {
+	return &Hub{feed: f, budget: newBudget(l), conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
 }
 
 // End ends all watches with [ErrClosed], and refuses new ones. It does not wait.
@@ -107,17 +106,31 @@ func (h *Hub) Behind() uint64 {
 	newest, lag := h.feed.Revision(), uint64(0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for w := range h.all {
+	for _, w := range h.active {
 		at := w.reached.Load()
 		if l := w.waits; l != nil {
-			if !l.over {
-				continue // it has delivered every change
-			}
 			at = max(at, l.until)
 		}
 		lag = max(lag, newest-min(at, newest))
 	}
 	return lag
+}
+
+// activate adds w to the active watches, unless it is one.
+func (h *Hub) activate(w *Watch) {
+	if w.place == 0 {
+		h.active = append(h.active, w)
+		w.place = len(h.active)
+	}
+}
+
+// deactivate removes an active watch.
+func (h *Hub) deactivate(w *Watch) {
+	n := len(h.active) - 1
+	last := h.active[n]
+	h.active[w.place-1], last.place = last, w.place
+	h.active[n], w.place = nil, 0
+	h.active = h.active[:n]
 }
 
 // Ended returns a channel that is closed when the hub ends its watches. [Watch.Follow] already
@@ -143,10 +156,12 @@ func (w *Watch) Leave() {
 	h := w.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.topics.leave(w.keys)
+	h.topics = h.topics.leave(w.keys)
+	w.group.watches--
+	h.budget.release(w.group.owner, costOf(w.keys, w.group.watches))
 	w.stop()
 	delete(h.conns, w)
-	delete(h.all, w)
+	h.deactivate(w)
 	if h.count--; h.count == 0 {
 		h.scan.End()
 		h.turns.clear()
@@ -245,9 +260,7 @@ func (h *Hub) scanAll() {
 	h.scan.End()
 	scan, from := beginScan(h.feed, h.seen)
 	if from != h.seen {
-		for _, t := range h.topics.all {
-			h.endQuietPeriod(t, h.seen+1) // any range may have changed
-		}
+		h.topics.each(func(t *topic) { h.endQuietPeriod(t, h.seen+1) }) // any range may have changed
 	}
 	h.scan, h.seen = scan, from
 	h.scanChanges()
@@ -261,93 +274,11 @@ func (h *Hub) scanChanges() {
 			continue
 		}
 		// A range delete may cover a million keys, and the lock is held, so loop over topics.
-		for r, t := range h.topics.all {
-			if t.quiet != nil && c.Deletion.Count(r) > 0 {
+		h.topics.each(func(t *topic) {
+			if t.quiet != nil && c.Deletion.Count(t.keys) > 0 {
 				h.endQuietPeriod(t, c.Revision)
 			}
-		}
+		})
 	}
 	h.seen = revision
-}
-
-// topic is a range that is watched.
-type topic struct {
-	watches int
-	quiet   *quietPeriod // the ongoing period, if a watch has asked for it
-}
-
-// topics indexes the watched ranges by key. Most are a single key or a prefix, and the cost of a
-// change does not grow with their number.
-type topics struct {
-	all      map[fsm.Range]*topic
-	keys     map[string]*topic
-	prefixes map[int]map[string]*topic // by their length
-	others   map[fsm.Range]*topic
-}
-
-func newTopics() topics {
-	return topics{
-		all: map[fsm.Range]*topic{}, keys: map[string]*topic{},
-		prefixes: map[int]map[string]*topic{}, others: map[fsm.Range]*topic{},
-	}
-}
-
-// join adds a watch of r and returns its topic.
-func (ts *topics) join(r fsm.Range) *topic {
-	t := ts.all[r]
-	if t == nil {
-		t = &topic{}
-		ts.all[r] = t
-		switch r {
-		case fsm.Single(r.From):
-			ts.keys[r.From] = t
-		case fsm.Prefix(r.From):
-			same := ts.prefixes[len(r.From)]
-			if same == nil {
-				same = map[string]*topic{}
-				ts.prefixes[len(r.From)] = same
-			}
-			same[r.From] = t
-		default:
-			ts.others[r] = t
-		}
-	}
-	t.watches++
-	return t
-}
-
-func (ts *topics) leave(r fsm.Range) {
-	t := ts.all[r]
-	if t.watches--; t.watches > 0 {
-		return
-	}
-	delete(ts.all, r)
-	switch r {
-	case fsm.Single(r.From):
-		delete(ts.keys, r.From)
-	case fsm.Prefix(r.From):
-		same := ts.prefixes[len(r.From)]
-		if delete(same, r.From); len(same) == 0 {
-			delete(ts.prefixes, len(r.From))
-		}
-	default:
-		delete(ts.others, r)
-	}
-}
-
-// with calls f for each topic that contains key.
-func (ts *topics) with(key string, f func(*topic)) {
-	if t := ts.keys[key]; t != nil {
-		f(t)
-	}
-	for n, same := range ts.prefixes {
-		if n <= len(key) && same[key[:n]] != nil {
-			f(same[key[:n]])
-		}
-	}
-	for r, t := range ts.others {
-		if r.Contains(key) {
-			f(t)
-		}
-	}
 }

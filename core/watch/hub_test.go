@@ -73,8 +73,8 @@ func watchAmongWriters(t *testing.T, wrap func(Feed) Feed) {
 	}
 	n.Put(t, "never", "a3", "a7", "b1")
 	watching.Wait()
-	if h.count != 0 || len(h.topics.all) != 0 {
-		t.Errorf("%d watches and %d topics are left", h.count, len(h.topics.all))
+	if h.count != 0 || h.topics != nil || len(h.active) != 0 {
+		t.Errorf("%d watches are left, %d of them active, and the topics %v", h.count, len(h.active), h.topics)
 	}
 }
 

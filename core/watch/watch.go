@@ -21,6 +21,7 @@ type Watch struct {
 
 	// Guarded by the lock of the hub.
 	waits *quietPeriod // the period whose end it is waiting for
+	place int          // its index in Hub.active plus one; 0 if it is not there
 	reads bool         // it is reading during its group's turn
 }
 
@@ -178,6 +179,9 @@ func (w *Watch) Await() {
 		return
 	}
 	l.waiting[w] = struct{}{}
+	if w.place > 0 {
+		w.hub.deactivate(w)
+	}
 }
 
 // wake makes w read the change that ended its quiet period, and then wait for the current one to
@@ -196,6 +200,7 @@ func (w *Watch) wake() {
 // stopWaiting removes w from its quiet period. The last waiter unlinks the later periods, which the
 // watch of a slow client would otherwise keep in memory.
 func (w *Watch) stopWaiting() {
+	w.hub.activate(w)
 	l := w.waits
 	if l == nil {
 		return
@@ -218,6 +223,7 @@ func (h *Hub) endQuietPeriod(t *topic, revision uint64) {
 	t.quiet = nil
 	l.over, l.until = true, revision-1
 	for w := range l.waiting {
+		h.activate(w)
 		w.group.add(l.until, w)
 	}
 	l.waiting = nil

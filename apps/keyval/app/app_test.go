@@ -144,6 +144,7 @@ func TestFlagsProduceServerConfig(t *testing.T) {
 		{line: "-log-guard strict ./d", want: func(c *server.Config) { c.LogGuard = guard.Strict }},
 		{line: "./d", env: "KEYVAL_LOG_GUARD=off", want: func(c *server.Config) { c.LogGuard = guard.Off }},
 		{line: "-log-guard on ./d", env: "KEYVAL_LOG_GUARD=off", want: func(c *server.Config) { c.LogGuard = guard.On }},
+		{line: "-max-watches 500 ./d", want: func(c *server.Config) { c.MaxWatches = 500 }},
 		{line: "-keep-slow-leader ./d", want: func(c *server.Config) { c.KeepSlowLeader = true }},
 		{line: "-stall-timeout 0 ./d", want: func(c *server.Config) { c.StallTimeout, c.SlowAfter = 0, 0 }},
 		{line: "-stall-timeout 30 ./d", want: func(c *server.Config) { c.StallTimeout, c.SlowAfter = 30*time.Second, 0 }},

@@ -60,7 +60,7 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 		return err
 	}
 	ws := &watchStream{
-		s: s, ctx: to.Context(), to: to, group: s.HTTP.Watches().NewGroup(),
+		s: s, ctx: to.Context(), to: to, group: s.HTTP.WatchGroup(callerIn(to.Context())),
 		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{}, userChanged: make(chan struct{}, 1),
 	}
 	defer ws.leave()
@@ -329,6 +329,9 @@ func (ws *watchStream) cancel(w *watcher, why error) error {
 
 // reasonOf returns the cancel reason for an error, in the words that etcd's clients know.
 func reasonOf(err error) string {
+	if errors.Is(err, watch.ErrOverShare) {
+		return "too many watches of this client, and the node keeps the rest for others: cancel some, or use another node"
+	}
 	if errors.Is(err, watch.ErrTooMany) {
 		return "too many watches on this node: cancel some, or use another node"
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -23,7 +24,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
 		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
 		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
-		Audit: s.audit.trail,
+		Audit: s.audit.trail, MaxWatches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), WatchMemory: s.limits.watchMemory(),
 	}
 	if s.traces != nil {
 		o.Trace = s.traces.Requests()

@@ -109,6 +109,9 @@ type Config struct {
 	Consistency node.Consistency // default for reads that specify none
 	Raft        node.Timing      // all fields are set; a LogCache of 0 disables the cache
 
+	// MaxWatches bounds the node's concurrent watches. 0 means the default, 300,000.
+	MaxWatches int
+
 	// WatchProgress is the interval of progress notifications on idle etcd watches that request
 	// them. 0 means the default, 10 minutes.
 	WatchProgress time.Duration

@@ -93,6 +93,12 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 				"other clients may use any name",
 			Parse: hostList(&f.cfg.AllowedHosts),
 		},
+		{
+			Name: "max-watches", Arg: "N",
+			Usage: "maximum concurrent watches, which also get at most a quarter of the memory; one connection gets 80% of that",
+			Shown: strconv.Itoa(defaultMaxWatches),
+			Parse: cmdline.Count(&f.cfg.MaxWatches, 1, 1<<30),
+		},
 		f.logStore,
 		f.inMem,
 		shadow,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -28,6 +29,11 @@ const (
 	defaultRequestMemory = 128 << 20
 	// Under a memory limit, they get at most 1/memoryShare of it.
 	memoryShare = 8
+
+	defaultMaxWatches = 300_000
+	// Watches get at most 1/watchShare of the memory, or unknownWatchMemory bytes if that is unknown.
+	watchShare         = 4
+	unknownWatchMemory = 1 << 30
 
 	// A quarter of the open file limit, plus filesKept, is reserved for the log, snapshots and
 	// peers.
@@ -58,6 +64,10 @@ func findResources(log *slog.Logger) resources {
 		total = uint64(limit)
 	}
 	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(openFiles()), total: total}
+}
+
+func (r resources) watchMemory() int64 {
+	return cmp.Or(int64(r.total/watchShare), unknownWatchMemory)
 }
 
 // connsWithin returns how many HTTP connections fit within a limit on open files.
