@@ -85,6 +85,9 @@ type Config struct {
 	// duration. It may be nil.
 	Observe func(method string, status int, took time.Duration)
 
+	// Keepalive applies to gRPC's own transport. For net/http, call its Configure.
+	Keepalive Keepalive
+
 	// CheckDisk returns an error while the node's disk hangs, for the health checks. It may be nil.
 	CheckDisk func() error
 
@@ -133,10 +136,6 @@ const (
 	// rest of a message.
 	maxRequest  = 1536 << 10
 	maxOverhead = 512 << 10
-
-	// pingEvery is how often a client may send keepalive pings. By default gRPC disconnects
-	// clients that ping more often than every 5 minutes.
-	pingEvery = 5 * time.Second
 
 	// workers is the number of goroutines that are reused for calls, so that their stacks need
 	// not grow again. Additional concurrent calls get their own goroutines.
@@ -189,9 +188,9 @@ func (s *Server) newGRPCServers() {
 			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 		)...)
 	}
-	alive := keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}
+	alive := s.Keepalive.parameters()
 	s.http2 = newServer()
-	s.grpc = newServer(grpc.KeepaliveParams(alive), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery}))
+	s.grpc = newServer(grpc.KeepaliveParams(alive), grpc.KeepaliveEnforcementPolicy(s.Keepalive.policy()))
 	alive.MaxConnectionIdle = idleTimeout
 	s.tls = newServer(
 		grpc.KeepaliveParams(alive), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes),

@@ -3,17 +3,14 @@ package etcdflags
 import (
 	"log/slog"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/server"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // ready is what etcd logs when it serves. Scripts wait for it.
@@ -70,9 +67,8 @@ func Read(args, environ []string) (*Node, error) {
 // refuse rejects flags that would be unsafe or surprising to ignore.
 func (g *given) refuse() error {
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
-		r, ok := refused[name]
-		if ok && g.text[name] != r.harmless && !(r.isSwitch && !g.on(name)) {
-			return cmdline.Usagef("%s: keyval does not have this: %s", g.label[name], r.instead) // some are secrets
+		if g.refuses(name) {
+			return cmdline.Usagef("%s: keyval does not have this: %s", g.label[name], refused[name].instead) // some are secrets
 		}
 	}
 	// Without a signing key, etcd accepts tokens that were signed elsewhere.
@@ -80,6 +76,11 @@ func (g *given) refuse() error {
 		return cmdline.Usagef("%s: keyval accepts only its own tokens: clients must log in with a password", g.label["auth-token"])
 	}
 	return nil
+}
+
+func (g *given) refuses(name string) bool {
+	r, ok := refused[name]
+	return ok && g.text[name] != r.harmless && !(r.isSwitch && !g.on(name))
 }
 
 // Config returns the node's settings. keyval's own flags override etcd's, and cover whatever
@@ -119,10 +120,8 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	}
 	cfg.ClusterToken = n.token
 	n.encrypt(&cfg, n.given.text["cipher-suites"])
-	if cfg.Settings, err = n.given.limits(); err != nil {
-		return cfg, err
-	}
-	return cfg, n.given.progress(&cfg.WatchProgress)
+	err = n.given.limits(&cfg)
+	return cfg, err
 }
 
 // A preset is a keyval flag that is set from an etcd flag.
@@ -171,6 +170,8 @@ func (n *Node) Log(log *slog.Logger) {
 	if len(g.unknown) > 0 {
 		log.Info("ignoring variables or configuration file entries that match no etcd flag", "names", g.unknown)
 	}
+	g.warnOfLeftovers(log)
+	g.warnOfLimits(log)
 	if len(n.addresses.unused) > 0 {
 		log.Warn("a node listens on only one peer URL", "listens", n.peer.addr, "not", n.addresses.unused)
 	}
@@ -184,9 +185,6 @@ func (n *Node) Log(log *slog.Logger) {
 // due. It also considers their size, so a higher count would only lengthen the log.
 const usualSnapshotCount = 8192
 
-// defaultRequestBytes is etcd's default request size limit.
-const defaultRequestBytes = 1536 << 10
-
 // number parses a flag as an integer from 0 to limit. It returns 0 if the flag is unset.
 func (g *given) number(name string, limit uint64) (uint64, error) {
 	text := g.get(name, "0")
@@ -195,50 +193,6 @@ func (g *given) number(name string, limit uint64) (uint64, error) {
 		return 0, g.invalid(name, "use a whole number from 0 to %d", limit)
 	}
 	return n, nil
-}
-
-// limits returns the settings for a cluster that this node creates. In etcd, each member has
-// its own.
-func (g *given) limits() (*commandpb.Settings, error) {
-	const mostValue, mostOperations = 32 << 20, 1 << 16
-	value, err := g.number("max-request-bytes", mostValue)
-	if err != nil {
-		return nil, err
-	}
-	if value == 0 {
-		value = defaultRequestBytes
-	}
-	s := &commandpb.Settings{MaxValueBytes: &value}
-	switch operations, err := g.number("max-txn-ops", mostOperations); {
-	case err != nil:
-		return nil, err
-	case operations > 0:
-		s.MaxOperations = &operations
-	}
-	if quota := g.text["quota-backend-bytes"]; quota != "" && quota != "0" {
-		n, err := strconv.ParseInt(quota, 10, 64)
-		if err != nil {
-			return nil, g.invalid("quota-backend-bytes", "use a number of bytes, or a negative one for no limit")
-		}
-		s.QuotaBytes = new(uint64(max(n, 0)))
-	}
-	return s, g.history(s)
-}
-
-// history sets how many revisions are kept. keyval always has a limit, and it is never by age.
-func (g *given) history(s *commandpb.Settings) error {
-	switch mode := g.get("auto-compaction-mode", "periodic"); mode {
-	case "periodic":
-		return nil
-	case "revision":
-	default:
-		return g.invalid("auto-compaction-mode", "use periodic or revision")
-	}
-	revisions, err := g.number("auto-compaction-retention", math.MaxInt64)
-	if revisions > 0 {
-		s.HistoryRevisions = &revisions
-	}
-	return err
 }
 
 // ignores reports whether a supported flag has no effect with its value or with the other
@@ -278,7 +232,7 @@ func (g *given) logging(flags *server.Flags) {
 		flags.Preset("log-format", g.label["log-format"], format)
 	}
 	if count := g.text["snapshot-count"]; count != "" {
-		if n, err := strconv.ParseUint(count, 10, 64); err != nil || n <= usualSnapshotCount {
+		if n, err := strconv.ParseUint(count, 10, 64); err != nil || n > 0 && n <= usualSnapshotCount { // 0 is the default
 			flags.Preset("snapshot-threshold", g.label["snapshot-count"], count)
 		}
 	}
@@ -295,15 +249,4 @@ func (g *given) outputs() (all []string, err error) {
 		all = append(all, where)
 	}
 	return all, nil
-}
-
-func (g *given) progress(to *time.Duration) error {
-	const name = "watch-progress-notify-interval"
-	if !g.has(name) {
-		return nil
-	}
-	if err := cmdline.DurationOrNone(to, time.Millisecond, 365*24*time.Hour)(g.text[name]); err != nil {
-		return g.invalid(name, "%w", err)
-	}
-	return nil
 }

@@ -123,6 +123,14 @@ func TestConfig(t *testing.T) {
 			c.Certs = server.Certs{Files: certs.Files{CA: "ca", Cert: "pc", Key: "pk"}}
 		}},
 
+		// Limits.
+		{"--quota-backend-bytes 100", func(c *server.Config) { c.RaiseQuota = true }},
+		{"--quota-backend-bytes 0 --snapshot-count 0", func(*server.Config) {}},
+		{"--auto-compaction-mode revision --auto-compaction-retention 100", func(c *server.Config) { c.KeepRevisions = 100 }},
+		{"--auto-compaction-mode revision --auto-compaction-retention 1s", func(c *server.Config) { c.KeepRevisions = 1e9 }},
+		{"--grpc-keepalive-min-time 1s --grpc-keepalive-interval 1m", func(c *server.Config) { c.Keepalive.MinTime, c.Keepalive.Interval = time.Second, time.Minute }},
+		{"--grpc-keepalive-interval 1m --grpc-keepalive-timeout 0", func(*server.Config) {}},
+
 		// Timing and logs.
 		{"--election-timeout 3000 --heartbeat-interval 300", func(c *server.Config) { c.Raft.HeartbeatTimeout, c.Raft.ElectionTimeout = 3*time.Second, 3*time.Second }},
 		{"--snapshot-count 100", func(c *server.Config) { c.Raft.SnapshotThreshold = 100 }},
@@ -180,7 +188,8 @@ func TestRejectsUnsupportedFlags(t *testing.T) {
 		{"--election-timeout 1s", `--election-timeout "1s": use a whole number from 0 to 50000`},
 		{"--snapshot-count many", `--snapshot-count "many": must be a whole number`},
 		{"--quota-backend-bytes 8GB", "use a number of bytes"},
-		{"--max-request-bytes 99999999", "use a whole number from 0 to 33554432"},
+		{"--max-request-bytes 10MB", "use a whole number"},
+		{"--grpc-keepalive-interval often", "expected a number and a unit"},
 		{"--auto-compaction-mode never", "use periodic or revision"},
 		{"--watch-progress-notify-interval often", "expected a number and a unit"},
 		{"--log-level loud", `--log-level "loud": must be one of`},
@@ -248,7 +257,9 @@ func TestLimits(t *testing.T) {
 		{"", "max_value_bytes:1572864"},
 		{"--quota-backend-bytes=100 --max-request-bytes=5 --max-txn-ops=7", "quota_bytes:100 max_value_bytes:5 max_operations:7"},
 		{"--quota-backend-bytes=-1", "quota_bytes:0 max_value_bytes:1572864"},
-		{"--auto-compaction-mode=revision --auto-compaction-retention=1000", "history_revisions:1000 max_value_bytes:1572864"},
+		{"--max-request-bytes=104857600 --max-txn-ops=2000000", "max_value_bytes:33554432 max_operations:1048576"},
+		{"--max-request-bytes=0 --max-txn-ops=100000", "max_value_bytes:1572864 max_operations:100000"},
+		{"--auto-compaction-mode=revision --auto-compaction-retention=1000", "max_value_bytes:1572864"},
 		{"--auto-compaction-mode=periodic --auto-compaction-retention=1h30m", "max_value_bytes:1572864"},
 	} {
 		_, cfg, err := start(strings.Fields(tt.line)...)

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"errors"
 	stdflag "flag"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
@@ -28,6 +25,13 @@ type given struct {
 	label map[string]string // the flag, variable or file key that the user wrote
 	// unknown lists the variables and file keys that match no flag.
 	unknown []string
+
+	leftover map[string]bool // whether etcd 3.7 ignores the variable or file key
+	dropped  []string        // the flags among those that keyval refuses as arguments
+}
+
+func newGiven() *given {
+	return &given{text: map[string]string{}, label: map[string]string{}, leftover: map[string]bool{}}
 }
 
 func (g *given) set(name, label, text string) {
@@ -65,18 +69,19 @@ func (g *given) labelOf(name string) string { return cmp.Or(g.label[name], "--"+
 
 // read parses all sources. As in etcd, a configuration file replaces flags and variables.
 func read(args, environ []string) (*given, error) {
-	g := &given{text: map[string]string{}, label: map[string]string{}}
+	g := newGiven()
 	g.readEnviron(environ)
 	if err := g.readFlags(args); err != nil {
 		return nil, err
 	}
 	if file := g.text["config-file"]; file != "" && !g.on("version") {
-		whole := &given{text: map[string]string{}, label: map[string]string{}}
+		whole := newGiven()
 		if err := whole.readFile(file); err != nil {
 			return nil, g.invalid("config-file", "%w", err)
 		}
 		g = whole
 	}
+	g.dropLeftovers()
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
 		if _, err := strconv.ParseBool(g.text[name]); known[name] && err != nil {
 			return nil, g.invalid(name, "must be true or false")
@@ -92,12 +97,12 @@ func (g *given) readEnviron(environ []string) {
 		if !isOurs {
 			continue
 		}
-		flag = currentName(strings.ToLower(strings.ReplaceAll(flag, "_", "-")))
-		if _, ok := known[flag]; !ok || flag == "version" {
+		flag = strings.ToLower(strings.ReplaceAll(flag, "_", "-"))
+		if _, ok := known[currentName(flag)]; !ok || currentName(flag) == "version" {
 			g.unknown = append(g.unknown, name)
 			continue
 		}
-		g.set(flag, name, text)
+		g.setStored(flag, name, text)
 	}
 	slices.Sort(g.unknown)
 }
@@ -146,6 +151,7 @@ func (a *argument) String() string { return "" }
 // Set implements flag.Value. An empty value unsets what a variable has set.
 func (a *argument) Set(text string) error {
 	delete(a.to.text, a.name)
+	delete(a.to.leftover, a.name)
 	a.to.set(a.name, "--"+a.name, text)
 	return nil
 }
@@ -178,83 +184,3 @@ var known = func() map[string]bool {
 	}
 	return all
 }()
-
-// maxFile limits the size of a configuration file, in bytes.
-const maxFile = 1 << 20
-
-// sections maps the keys in each section of the file to flag names.
-var sections = map[string]map[string]string{
-	"client-transport-security": {
-		"cert-file": "cert-file", "key-file": "key-file", "trusted-ca-file": "trusted-ca-file",
-		"client-cert-auth": "client-cert-auth", "auto-tls": "auto-tls",
-		"client-cert-file": "client-cert-file", "client-key-file": "client-key-file",
-		"client-crl-file": "client-crl-file", "allowed-hostname": "client-cert-allowed-hostname",
-	},
-	"peer-transport-security": {
-		"cert-file": "peer-cert-file", "key-file": "peer-key-file", "trusted-ca-file": "peer-trusted-ca-file",
-		"client-cert-auth": "peer-client-cert-auth", "auto-tls": "peer-auto-tls",
-		"client-cert-file": "peer-client-cert-file", "client-key-file": "peer-client-key-file",
-		"client-crl-file": "peer-crl-file", "allowed-cn": "peer-cert-allowed-cn",
-		"allowed-hostname": "peer-cert-allowed-hostname", "skip-client-san-verification": "peer-skip-client-san-verification",
-	},
-	"discovery-config": {"discovery-endpoints": "discovery-endpoints", "discovery-token": "discovery-token"},
-	"socket-options":   {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
-}
-
-// nanoseconds lists the durations that the file gives as bare numbers.
-var nanoseconds = map[string]bool{"watch-progress-notify-interval": true}
-
-// readFile reads a configuration file. As in etcd, unknown keys are not an error.
-func (g *given) readFile(name string) error {
-	text, err := cmdline.ReadFile(name, maxFile)
-	if err != nil {
-		return err
-	}
-	var all map[string]any
-	if err := yaml.Unmarshal(text, &all); err != nil {
-		return err
-	}
-	for _, key := range slices.Sorted(maps.Keys(all)) { // for deterministic messages
-		value := all[key]
-		renamed, isSection := sections[key]
-		if !isSection {
-			g.setFrom(name, key, currentName(key), value)
-			continue
-		}
-		part, ok := value.(map[string]any)
-		if !ok && value != nil {
-			return fmt.Errorf("%s is not a mapping of names to values", key)
-		}
-		for _, inner := range slices.Sorted(maps.Keys(part)) {
-			g.setFrom(name, key+"."+inner, renamed[inner], part[inner])
-		}
-	}
-	return nil
-}
-
-func (g *given) setFrom(file, key, flag string, value any) {
-	if _, ok := known[flag]; !ok {
-		g.unknown = append(g.unknown, key)
-		return
-	}
-	text := flagValue(value)
-	if _, isNumber := value.(int); isNumber && nanoseconds[flag] {
-		text += "ns"
-	}
-	g.set(flag, key+" in "+file, text)
-}
-
-// flagValue formats a YAML value as the value of a flag.
-func flagValue(value any) string {
-	switch v := value.(type) {
-	case nil:
-		return ""
-	case []any:
-		all := make([]string, len(v))
-		for i := range v {
-			all[i] = flagValue(v[i])
-		}
-		return strings.Join(all, ",")
-	}
-	return fmt.Sprint(value)
-}

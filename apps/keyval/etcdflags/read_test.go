@@ -88,7 +88,7 @@ func TestConfigFile(t *testing.T) {
 		if h := got.HTTPS; h.Cert != "c" || h.Key != "k" || h.Clients != "ca" || !strings.Contains(h.CipherSuites, "SHA256,TLS_") {
 			t.Errorf("got %+v for HTTPS", h)
 		}
-		if got.Raft.SnapshotThreshold != 1000 || got.Raft.HeartbeatTimeout != 2*time.Second || got.WatchProgress != 5*time.Second || got.Settings.GetHistoryRevisions() != 1000 {
+		if got.Raft.SnapshotThreshold != 1000 || got.Raft.HeartbeatTimeout != 2*time.Second || got.WatchProgress != 5*time.Second || got.KeepRevisions != 1000 {
 			t.Errorf("got %+v, %v", got.Raft, got.WatchProgress)
 		}
 		if !slices.Equal(n.Outputs, []string{"stderr", "stdout"}) || !slices.Equal(n.given.unknown, []string{"unheard-of"}) {

@@ -34,7 +34,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	h := httpapi.New(s.node, o)
 	s.api.Store(h)
 	etcd := etcdapi.New(etcdapi.Config{
-		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
+		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,
 		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
 	})
 	s.etcd.Store(etcd)

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -58,6 +59,11 @@ type Config struct {
 
 	// Settings apply to a cluster that this node founds. Nil keeps the defaults.
 	Settings *commandpb.Settings
+	// RaiseQuota lets the quota in Settings raise that of an existing cluster, once this node leads.
+	RaiseQuota bool
+	// KeepRevisions, unless 0, makes the node compact the history while it leads. It keeps that many
+	// revisions, and those of the last five minutes.
+	KeepRevisions uint64
 
 	// Nonvoter makes the node join as a non-voter.
 	Nonvoter bool
@@ -115,6 +121,8 @@ type Config struct {
 	// WatchProgress is the interval of progress notifications on idle etcd watches that request
 	// them. 0 means the default, 10 minutes.
 	WatchProgress time.Duration
+	// Keepalive configures the pings of etcd's clients.
+	Keepalive etcdapi.Keepalive
 
 	LogLevel  slog.Level
 	LogFormat string // text or json

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
@@ -350,19 +349,4 @@ func (s *server) configure(ctx context.Context) error {
 		return fmt.Errorf("configure the new cluster: %w", err)
 	}
 	return nil
-}
-
-// compareSettings warns about configured settings that differ from the cluster's.
-func (s *server) compareSettings() {
-	if s.cfg.Settings == nil {
-		return
-	}
-	has := s.node.Settings().ProtoReflect()
-	s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, want protoreflect.Value) bool {
-		if got := has.Get(f); !got.Equal(want) {
-			s.log.Warn("a configured setting differs from the cluster's, and applies only when founding a cluster: change it with keyval settings",
-				"setting", f.Name(), "cluster", got.Uint(), "told", want.Uint())
-		}
-		return true
-	})
 }

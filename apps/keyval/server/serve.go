@@ -256,6 +256,7 @@ func (s *server) serveHTTP(context.Context) error {
 	}
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
 	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
+	s.cfg.Keepalive.Configure(web.HTTP2)
 	var serving sync.WaitGroup
 	for _, l := range s.security.ConfigureServer(web, s.listener) {
 		serving.Go(func() {
@@ -326,6 +327,7 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { k.Run(ctx) })
 	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
 	running.Go(func() { s.watchUsage(ctx) })
+	s.keepFlags(ctx, running.Go)
 	running.Go(func() { s.security.Run(ctx, s.served) })
 	s.onClose(func() error {
 		cancel()

@@ -1,0 +1,144 @@
+package etcdflags
+
+import (
+	"log/slog"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+// defaultRequestBytes is etcd's default request size limit.
+const defaultRequestBytes = 1536 << 10
+
+// ceilings are the highest values of keyval's settings for these flags. etcd has none.
+var ceilings = []struct {
+	name string
+	most uint64
+	set  func(*commandpb.Settings, *uint64)
+}{
+	{"max-request-bytes", 32 << 20, func(s *commandpb.Settings, n *uint64) { s.MaxValueBytes = n }},
+	{"max-txn-ops", 1 << 20, func(s *commandpb.Settings, n *uint64) { s.MaxOperations = n }},
+}
+
+// limits sets the limits on data, history and connections.
+func (g *given) limits(cfg *server.Config) (err error) {
+	if cfg.Settings, err = g.settings(); err != nil {
+		return err
+	}
+	cfg.RaiseQuota = cfg.Settings.QuotaBytes != nil
+	if cfg.KeepRevisions, err = g.retention(); err != nil {
+		return err
+	}
+	if err := g.duration("watch-progress-notify-interval", &cfg.WatchProgress); err != nil {
+		return err
+	}
+	return g.keepalive(cfg)
+}
+
+// settings returns the settings for a cluster that this node creates. In etcd, each member has
+// its own.
+func (g *given) settings() (*commandpb.Settings, error) {
+	s := &commandpb.Settings{MaxValueBytes: new(uint64(defaultRequestBytes))}
+	for _, c := range ceilings {
+		n, err := g.number(c.name, math.MaxUint64)
+		if err != nil {
+			return nil, err
+		}
+		if n > 0 {
+			c.set(s, new(min(n, c.most)))
+		}
+	}
+	n, err := strconv.ParseInt(g.get("quota-backend-bytes", "0"), 10, 64)
+	if err != nil {
+		return nil, g.invalid("quota-backend-bytes", "use a number of bytes, or a negative one for no limit")
+	}
+	if n != 0 {
+		s.QuotaBytes = new(uint64(max(n, 0)))
+	}
+	return s, nil
+}
+
+// retention returns how many revisions a compaction leaves, or 0 for no compactions. keyval always
+// limits its history, and never by age.
+func (g *given) retention() (uint64, error) {
+	switch g.get("auto-compaction-mode", "periodic") {
+	case "periodic":
+		return 0, nil
+	case "revision":
+	default:
+		return 0, g.invalid("auto-compaction-mode", "use periodic or revision")
+	}
+	const name = "auto-compaction-retention"
+	if d, err := time.ParseDuration(g.text[name]); err == nil && d >= 0 {
+		return uint64(d), nil // etcd, too, takes the nanoseconds for revisions
+	}
+	return g.number(name, math.MaxInt64)
+}
+
+// keepalive sets the intervals of pings. As in etcd, the interval and the timeout count only if
+// neither is 0.
+func (g *given) keepalive(cfg *server.Config) error {
+	k := &cfg.Keepalive
+	if err := g.duration("grpc-keepalive-min-time", &k.MinTime); err != nil {
+		return err
+	}
+	if err := g.duration("grpc-keepalive-interval", &k.Interval); err != nil {
+		return err
+	}
+	if err := g.duration("grpc-keepalive-timeout", &k.Timeout); err != nil {
+		return err
+	}
+	if g.has("grpc-keepalive-interval") && k.Interval == 0 || g.has("grpc-keepalive-timeout") && k.Timeout == 0 {
+		k.Interval, k.Timeout = 0, 0
+	}
+	return nil
+}
+
+// duration parses a flag, if it is set. A duration below a millisecond is rounded up: configuration
+// files count nanoseconds, which their authors may not know.
+func (g *given) duration(name string, to *time.Duration) error {
+	if !g.has(name) {
+		return nil
+	}
+	if err := cmdline.DurationOrNone(to, time.Nanosecond, 100*365*24*time.Hour)(g.text[name]); err != nil {
+		return g.invalid(name, "%w", err)
+	}
+	if *to > 0 {
+		*to = max(*to, time.Millisecond)
+	}
+	return nil
+}
+
+// warnOfLimits logs the flags that promise more than keyval does.
+func (g *given) warnOfLimits(log *slog.Logger) {
+	for _, c := range ceilings {
+		if n, _ := g.number(c.name, math.MaxUint64); n > c.most {
+			log.Warn("a flag exceeds keyval's limit, which applies instead: larger requests are refused", "flag", g.label[c.name], "given", n, "limit", c.most)
+		}
+	}
+	if flags := g.leaseCheckpoints(); len(flags) > 0 {
+		log.Warn("keyval has no lease checkpoints: each new leader gives every lease its full TTL again, "+
+			"so a lease does not expire while leaders change more often than that", "flags", flags)
+	}
+}
+
+// leaseCheckpoints returns the flags that turn on lease checkpoints.
+func (g *given) leaseCheckpoints() (flags []string) {
+	for _, name := range []string{"enable-lease-checkpoint", "enable-lease-checkpoint-persist"} {
+		if g.on(name) {
+			flags = append(flags, g.label[name])
+		}
+	}
+	for _, gate := range splitList(g.text["feature-gates"]) {
+		name, value, _ := strings.Cut(gate, "=")
+		if on, _ := strconv.ParseBool(strings.TrimSpace(value)); on && strings.HasPrefix(name, "LeaseCheckpoint") {
+			return append(flags, g.label["feature-gates"])
+		}
+	}
+	return flags
+}

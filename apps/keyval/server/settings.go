@@ -1,0 +1,132 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
+)
+
+// compareSettings warns about configured settings that differ from the cluster's.
+func (s *server) compareSettings() {
+	has := s.node.Settings()
+	if keep := s.cfg.KeepRevisions; keep > 0 && !s.node.HasDefault("history_revisions") {
+		s.log.Warn("the cluster's setting history_revisions limits the history with every write, before the five minutes that etcd would leave: raise it with keyval settings",
+			"cluster", has.GetHistoryRevisions(), "retention", keep)
+	}
+	if s.cfg.Settings == nil {
+		return
+	}
+	s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, want protoreflect.Value) bool {
+		switch got := has.ProtoReflect().Get(f); {
+		case got.Equal(want):
+		case f.Name() != "quota_bytes" || !s.cfg.RaiseQuota:
+			s.log.Warn("a configured setting differs from the cluster's, and applies only when founding a cluster: change it with keyval settings",
+				"setting", f.Name(), "cluster", got.Uint(), "told", want.Uint())
+		case lowerQuota(got.Uint(), want.Uint()):
+			s.log.Info("the configured quota is above the cluster's, and applies once this node leads", "cluster", got.Uint(), "told", want.Uint())
+		default:
+			s.log.Warn("the configured quota is below the cluster's, and only ever raises it: lower it with keyval settings", "cluster", got.Uint(), "told", want.Uint())
+		}
+		return true
+	})
+}
+
+// lowerQuota reports whether quota a is lower than b. Zero means no limit.
+func lowerQuota(a, b uint64) bool { return a != 0 && (b == 0 || a < b) }
+
+// A flagKeeper applies those of etcd's flags that change a running cluster. In etcd each member
+// follows its own; here the leader's count.
+type flagKeeper struct {
+	node *node.Node
+	log  *slog.Logger
+}
+
+const (
+	// quotaCheckInterval is how often a node with a higher quota checks whether it leads.
+	quotaCheckInterval = 50 * time.Millisecond
+	// compactInterval is etcd's interval between compactions by revision.
+	compactInterval = 5 * time.Minute
+)
+
+func (k flagKeeper) leads() bool {
+	leader, known := k.node.Leader()
+	return known && leader.ID == k.node.ID()
+}
+
+func (k flagKeeper) propose(ctx context.Context, c *commandpb.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, requestGrace)
+	defer cancel()
+	r, err := k.node.Propose(ctx, c)
+	return errors.Join(err, r.Err)
+}
+
+// raiseQuota returns once the cluster's quota is at least want. It raises it if this node leads. An
+// operator can thus lower it again, until the node restarts.
+func (k flagKeeper) raiseQuota(ctx context.Context, want uint64) {
+	for tick.Wait(ctx, quotaCheckInterval) {
+		leads := k.leads()
+		if !k.node.CaughtUp() {
+			continue
+		}
+		if leads { // a new leader may not have applied the last change yet
+			if _, err := k.node.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+				continue
+			}
+		}
+		has := k.node.Status().QuotaBytes
+		if !lowerQuota(has, want) {
+			return
+		}
+		if leads && k.propose(ctx, command.Configure(&commandpb.Settings{QuotaBytes: &want})) == nil {
+			k.log.Info("raised the cluster's quota to the configured one", "was", has, "quota_bytes", want)
+			return
+		}
+	}
+}
+
+// compact discards, while this node leads, the revisions that are both older than compactInterval
+// and not among the last keep. It holds the history in between, like a client that compacts.
+func (k flagKeeper) compact(ctx context.Context, keep uint64) {
+	var (
+		term, revision uint64 // at the last round
+		last           time.Time
+	)
+	for tick.Wait(ctx, usageInterval) {
+		sameTerm := k.node.Term() == term
+		if !k.leads() || sameTerm && time.Since(last) < compactInterval {
+			continue
+		}
+		nowTerm, now := k.node.Term(), k.node.Revision()
+		c := command.RenewHistoryHold()
+		if upTo := min(revision, now-min(now, keep)); time.Since(last) >= compactInterval && upTo > k.node.Oldest() {
+			c = command.Compact(upTo)
+		}
+		if err := k.propose(ctx, c); err != nil && !errors.As(err, new(*fsm.CompactedError)) {
+			k.log.Debug("failed to compact the history", "error", err) // the next round tries again
+			continue
+		}
+		if term = nowTerm; time.Since(last) >= compactInterval {
+			revision, last = now, time.Now()
+		}
+	}
+}
+
+// keepFlags starts the tasks of a flagKeeper that the configuration asks for.
+func (s *server) keepFlags(ctx context.Context, start func(func())) {
+	k := flagKeeper{s.node, s.log}
+	if want := s.cfg.Settings; s.cfg.RaiseQuota && want != nil && want.QuotaBytes != nil {
+		start(func() { k.raiseQuota(ctx, want.GetQuotaBytes()) })
+	}
+	if keep := s.cfg.KeepRevisions; keep > 0 {
+		start(func() { k.compact(ctx, keep) })
+	}
+}

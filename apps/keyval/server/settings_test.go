@@ -1,0 +1,67 @@
+package server
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// withKeeper runs test in virtual time, on a cluster of one node.
+func withKeeper(t *testing.T, test func(*testing.T, flagKeeper)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		_, transport := raft.NewInmemTransport("n")
+		n, err := node.Open(node.Config{
+			ID: "n", RaftAddr: "n", ClusterID: "c", Bootstrap: true,
+			Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: transport,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = n.Close() })
+		time.Sleep(5 * time.Second)
+		test(t, flagKeeper{n, slog.New(slog.DiscardHandler)})
+	})
+}
+
+func TestQuotaFlagOnlyRaises(t *testing.T) {
+	withKeeper(t, func(t *testing.T, k flagKeeper) {
+		for _, tt := range []struct{ has, flag, want uint64 }{{100, 200, 200}, {200, 100, 200}, {100, 0, 0}, {0, 100, 0}} {
+			if err := k.propose(t.Context(), command.Configure(&commandpb.Settings{QuotaBytes: &tt.has})); err != nil {
+				t.Fatal(err)
+			}
+			k.raiseQuota(t.Context(), tt.flag)
+			if got := k.node.Status().QuotaBytes; got != tt.want {
+				t.Errorf("quota %d, flag %d: got %d, want %d", tt.has, tt.flag, got, tt.want)
+			}
+		}
+	})
+}
+
+func TestRetentionLeavesFiveMinutes(t *testing.T) {
+	withKeeper(t, func(t *testing.T, k flagKeeper) {
+		const keep, every = 10, 5 * time.Second
+		const perInterval = uint64(compactInterval / every)
+		go k.compact(t.Context(), keep)
+		for i := range 4 * perInterval {
+			if err := k.propose(t.Context(), command.Write(command.Put([]byte("a"), nil))); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(every)
+			if kept := k.node.Revision() - k.node.Oldest(); kept < min(i+1, perInterval) || kept > 2*perInterval+3 {
+				t.Fatalf("after %d writes, %d revisions are left, want those of five to ten minutes", i+1, kept)
+			}
+		}
+		time.Sleep(40 * time.Minute) // longer than a hold lasts by itself
+		if kept, held := k.node.Revision()-k.node.Oldest(), k.node.Status().HistoryLimits.Held; kept != keep || !held {
+			t.Errorf("when idle: got %d revisions, held: %t, want %d that are held", kept, held, keep)
+		}
+	})
+}
