@@ -93,6 +93,10 @@ type Config struct {
 	// It may be nil.
 	OnStored func(member string, index uint64)
 
+	// OnRoundTrip is called on the leader when a member has answered a heartbeat, which involves no
+	// disk. It must not block. It may be nil.
+	OnRoundTrip func(member string, took time.Duration)
+
 	// OnEvent is called with what the node observes of leaders and other members. It must not
 	// block or call the node. It may be nil.
 	OnEvent func(Event)

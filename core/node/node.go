@@ -132,7 +132,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify,
+		Verify: fsm.Verify, Received: n.requests.noteReceived,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()

@@ -100,6 +100,9 @@ type Member struct {
 	RoundTrip time.Duration
 	// Unanswered is how many of this node's requests to it failed, since the node started.
 	Unanswered uint64
+	// SentBytes and ReceivedBytes count the log entries and snapshots that this node has sent to it
+	// and received from it, since the node started.
+	SentBytes, ReceivedBytes uint64
 	// Behind describes a member that responds but has lagged for several seconds: by how much, at what
 	// rate it receives data, and when it will have caught up or why it will not. It starts with
 	// "behind by", and any advice follows a colon. Empty otherwise, or when this node does not lead.
@@ -241,7 +244,7 @@ func (n *Node) Cluster() Cluster {
 	for _, s := range n.servers() {
 		m := Member{Peer: n.peer(string(s.ID), string(s.Address)), Role: RoleVoter}
 		stats := n.requests.of(s.ID)
-		m.Unanswered = stats.failed
+		m.Unanswered, m.SentBytes, m.ReceivedBytes = stats.failed, stats.sent, stats.received
 		switch {
 		case string(s.ID) == leader.ID:
 			m.Role = RoleLeader

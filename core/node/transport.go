@@ -50,9 +50,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	t.node.requests.noteAnswer(id, err)
 	if err == nil && resp.Success {
 		t.node.contacts.note(id, sent, args, resp.LastLog)
-		if raftguard.IsHeartbeat(args) {
-			t.node.requests.noteHeartbeat(id, sent)
-		}
+		t.node.noteAccepted(id, args, sent)
 		t.node.proveLeadership(args.Term)
 		t.node.reportStored(id, args)
 	}
@@ -141,6 +139,7 @@ type memberPipeline struct {
 func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.node.raft.Stamp(p.id, args)
 	p.node.catchUps.noteRequest(p.id, args)
+	p.node.requests.noteSent(p.id, args)
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
@@ -156,7 +155,9 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
 		err = t.Transport.InstallSnapshot(id, t.node.addressOf(id, target), args, resp, data)
-		t.node.requests.noteAnswer(id, err)
+		if t.node.requests.noteAnswer(id, err); err == nil {
+			t.node.requests.noteSent(id, args)
+		}
 		return err == nil && resp.Success, err
 	})
 	retry := t.node.catchUps.of(args.Term, id).retry
@@ -306,7 +307,7 @@ func (c *contacts) forget(id raft.ServerID) {
 	delete(c.m, id)
 }
 
-// requests holds statistics on the Raft requests that this node sends, by recipient.
+// requests holds statistics on the Raft requests between this node and each other one.
 type requests struct {
 	mu sync.Mutex
 	m  map[raft.ServerID]requestStats
@@ -315,6 +316,8 @@ type requests struct {
 type requestStats struct {
 	failed    uint64        // since the node started
 	roundTrip time.Duration // of the last heartbeat, which involves no disk write
+
+	sent, received uint64 // see payloadBytes
 }
 
 func (r *requests) note(id raft.ServerID, change func(*requestStats)) {
@@ -339,12 +342,6 @@ func (r *requests) noteAnswer(id raft.ServerID, err error) {
 	if err != nil {
 		r.note(id, func(f *requestStats) { f.failed++ })
 	}
-}
-
-// noteHeartbeat is called when id answers a heartbeat that was sent at the given time.
-func (r *requests) noteHeartbeat(id raft.ServerID, sent time.Time) {
-	took := time.Since(sent)
-	r.note(id, func(f *requestStats) { f.roundTrip = took })
 }
 
 // silenceReminder is how often a member that stays silent is logged again.

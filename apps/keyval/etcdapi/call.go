@@ -37,9 +37,7 @@ type method struct {
 
 // unary is the interceptor for unary calls.
 func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
-	if s.Observe != nil {
-		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
-	}
+	defer func(ctx context.Context, c observedCall) { s.endCall(ctx, c, err) }(ctx, s.beginCall(info.FullMethod))
 	if conn := connInfoOf(ctx).http2; conn != nil {
 		conn.addCalls(1)
 		defer conn.addCalls(-1)
@@ -228,9 +226,7 @@ func httpStatus(err error) int {
 
 // stream is the interceptor for streaming calls.
 func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	if s.Observe != nil {
-		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
-	}
+	defer func(c observedCall) { s.endCall(on.Context(), c, err) }(s.beginCall(info.FullMethod))
 	if conn := connInfoOf(on.Context()).http2; conn != nil {
 		conn.addCalls(1)
 		defer conn.addCalls(-1)

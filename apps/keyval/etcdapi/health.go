@@ -62,10 +62,8 @@ type healthAnswer struct {
 // probeHealth reports whether the cluster is usable through this node or, with
 // serializable=true, whether the node can serve reads.
 func (s *Server) probeHealth(ctx context.Context, query url.Values) (ok bool, answer any) {
-	for _, a := range s.alarms(s.node.Status()) {
-		if name := a.Alarm.String(); !slices.Contains(query["exclude"], name) {
-			return false, healthAnswer{"false", "ALARM " + name}
-		}
+	if why := s.AlarmReason(query["exclude"]); why != "" {
+		return false, healthAnswer{"false", why}
 	}
 	if query.Get("serializable") == "true" {
 		return true, healthAnswer{"true", ""}
@@ -77,6 +75,17 @@ func (s *Server) probeHealth(ctx context.Context, query url.Values) (ok bool, an
 		return false, healthAnswer{"false", "RANGE ERROR:" + status.Convert(asStatus(err)).Message()}
 	}
 	return true, healthAnswer{"true", ""}
+}
+
+// AlarmReason returns the reason that /health gives while an alarm is raised, or "". It ignores the
+// excluded alarms, such as NOSPACE.
+func (s *Server) AlarmReason(excluded []string) string {
+	for _, a := range s.alarms(s.node.Status()) {
+		if name := a.Alarm.String(); !slices.Contains(excluded, name) {
+			return "ALARM " + name
+		}
+	}
+	return ""
 }
 
 // healthCheck is one of the checks at /livez/NAME and /readyz/NAME.

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -13,15 +14,28 @@ import (
 	"golang.org/x/net/http2"
 )
 
+// drain stops s and all its goroutines.
+func drain(s *Server) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	s.Drain(ctx)
+}
+
+// pipeTo returns a connection to the gRPC transport of s.
+func pipeTo(s *Server) net.Conn {
+	client, server := net.Pipe()
+	s.conns.add(&replayConn{Conn: server, read: server, free: func() {}, opener: new(http.Request)})
+	return client
+}
+
 // pingingClient opens a watch stream on a server with k. It pings at the given interval, and answers
 // no pings. It returns how long the server kept the connection, up to a minute.
 func pingingClient(t *testing.T, n *virtualNode, k Keepalive, every time.Duration) time.Duration {
 	t.Helper()
 	s := New(Config{Node: n.Node, HTTP: n.server.HTTP, Keepalive: k})
-	defer s.Drain(t.Context())
-	client, server := net.Pipe()
+	defer drain(s)
+	client := pipeTo(s)
 	defer client.Close() //nolint:errcheck // a pipe has no errors
-	s.conns.add(&replayConn{Conn: server, read: server, free: func() {}, opener: new(http.Request)})
 	began, closed := time.Now(), make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, client)

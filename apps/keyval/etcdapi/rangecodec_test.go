@@ -35,7 +35,7 @@ func TestLargeRangeIsEncodedWithoutCopyingValues(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := newCodec().Marshal(m)
+		got, err := newCodec(nil).Marshal(m)
 		if err != nil || !bytes.Equal(got.Materialize(), want) {
 			t.Fatalf("%T: got %d bytes and %v, want the %d bytes of proto.Marshal", m, got.Len(), err, len(want))
 		}

@@ -84,6 +84,8 @@ type Config struct {
 	// Observe is called after each call with its method, the HTTP status for its code, and its
 	// duration. It may be nil.
 	Observe func(method string, status int, took time.Duration)
+	// Meter counts calls and their bytes. It may be nil.
+	Meter Meter
 
 	// Keepalive applies to gRPC's own transport. For net/http, call its Configure.
 	Keepalive Keepalive
@@ -103,6 +105,7 @@ type Server struct {
 	cluster uint64 // numeric ids, as etcd uses them
 	member  uint64
 	methods map[string]*method
+	meters  map[string]*methodMeter
 	json    map[string]*jsonCall // by path
 	origin  *http.CrossOriginProtection
 	sockets *sockets
@@ -170,6 +173,7 @@ func New(c Config) *Server {
 	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.methods = s.register()
+	s.meters = s.newMeters()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
 	s.conns, s.tlsConns, s.sockets = newListener(), newListener(), newSockets()
 	c.HTTP.Service().Register(service.Calls{Call: s.Call, Command: s.Command})
@@ -184,7 +188,7 @@ func (s *Server) newGRPCServers() {
 		return grpc.NewServer(append(more,
 			grpc.MaxRecvMsgSize(maxValue+maxOverhead), grpc.MaxSendMsgSize(1<<31-1),
 			grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
-			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec()), grpc.NumStreamWorkers(workers),
+			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec(s.Meter)), grpc.NumStreamWorkers(workers),
 			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 		)...)
 	}

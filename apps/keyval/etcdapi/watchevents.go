@@ -212,12 +212,31 @@ type encoded [][]byte
 
 // codec is gRPC's protobuf codec, except that it passes encoded messages through and does not
 // copy the values of long ranges.
-type codec struct{ encoding.CodecV2 }
+type codec struct {
+	encoding.CodecV2
+	meter Meter // may be nil
+}
 
-func newCodec() codec { return codec{encoding.GetCodecV2("proto")} }
+func newCodec(m Meter) codec { return codec{encoding.GetCodecV2("proto"), m} }
+
+// Unmarshal implements encoding.CodecV2.
+func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	if c.meter != nil {
+		c.meter.Received(data.Len())
+	}
+	return c.CodecV2.Unmarshal(data, v)
+}
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	data, err := c.encode(v)
+	if c.meter != nil {
+		c.meter.Sent(data.Len())
+	}
+	return data, err
+}
+
+func (c codec) encode(v any) (mem.BufferSlice, error) {
 	if r, streamed := longRange(v); r != nil {
 		return encodeRange(r, streamed)
 	}

@@ -23,11 +23,11 @@ func TestEncodedMessage(t *testing.T) {
 	if err := (encoded{one, other}).into(&decoded); err != nil || !proto.Equal(&decoded, want) {
 		t.Errorf("decoded: got %v, %v", &decoded, err)
 	}
-	parts, err := newCodec().Marshal(encoded{one, other})
+	parts, err := newCodec(nil).Marshal(encoded{one, other})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := newCodec().Unmarshal(parts, &sent); err != nil || !proto.Equal(&sent, want) {
+	if err := newCodec(nil).Unmarshal(parts, &sent); err != nil || !proto.Equal(&sent, want) {
 		t.Errorf("sent: got %v, %v", &sent, err)
 	}
 }

@@ -67,6 +67,7 @@ var groups = []group{
 		{"log-format", "FORMAT", "json or console (default: json)"},
 		{"log-outputs", "WHERE,...", "stderr, stdout or files (default: stderr)"},
 		{"listen-metrics-urls", "URL,...", "where to serve /metrics, /health, /livez and /readyz"},
+		{"metrics", "LEVEL", "basic, or extensive to add the latency of calls to etcd's metrics (default: basic)"},
 		{"enable-pprof", "", "also serve /debug/pprof there"},
 	}},
 	{"Other", []flag{
@@ -128,7 +129,7 @@ var (
 		"discovery-password", "discovery-fallback", "discovery-proxy",
 		"client-cert-file", "client-key-file", "peer-client-cert-file", "peer-client-key-file",
 		"self-signed-cert-validity", "cors", "auth-token", "bcrypt-cost", "auth-token-ttl",
-		"metrics", "logger", "log-rotation-config-json", "warning-unary-request-duration", "warning-apply-duration",
+		"logger", "log-rotation-config-json", "warning-unary-request-duration", "warning-apply-duration",
 		"distributed-tracing-address", "distributed-tracing-service-name", "distributed-tracing-instance-id",
 		"distributed-tracing-sampling-rate",
 		"corrupt-check-time", "compact-hash-check-time", "compaction-batch-limit", "compaction-sleep-interval",

@@ -99,6 +99,7 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 		return cfg, Translate(err)
 	}
 	cfg.Dir, cfg.Ready = n.dir, ready
+	cfg.EtcdMetrics, cfg.ExtensiveMetrics = true, n.given.text["metrics"] == "extensive"
 	for _, p := range n.clients[1:] {
 		cfg.AlsoHTTP = append(cfg.AlsoHTTP, p.addr)
 	}

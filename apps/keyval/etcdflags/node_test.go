@@ -133,6 +133,7 @@ func TestConfig(t *testing.T) {
 
 		// Timing and logs.
 		{"--election-timeout 3000 --heartbeat-interval 300", func(c *server.Config) { c.Raft.HeartbeatTimeout, c.Raft.ElectionTimeout = 3*time.Second, 3*time.Second }},
+		{"--metrics extensive", func(c *server.Config) { c.EtcdMetrics, c.ExtensiveMetrics = true, true }},
 		{"--snapshot-count 100", func(c *server.Config) { c.Raft.SnapshotThreshold = 100 }},
 		{"--snapshot-count 100000", func(*server.Config) {}},
 		{"--watch-progress-notify-interval 5s", func(c *server.Config) { c.WatchProgress = 5 * time.Second }},

@@ -32,6 +32,7 @@ type Source struct {
 	Age          func() (age time.Duration, known bool) // staleness of the node's state
 	Activity     func() httpapi.Activity
 	Certificates func() []api.Certificate
+	Others       []prometheus.Collector // are served too
 }
 
 // readings are the values read for one scrape.

@@ -121,6 +121,7 @@ const scrapeTimeout = 10 * time.Second
 // Handler registers the gauges of s, and returns the handler that serves all metrics.
 func (m *Metrics) Handler(s Source) http.Handler {
 	m.registry.MustRegister(newGauges(s))
+	m.registry.MustRegister(s.Others...)
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		MaxRequestsInFlight: 4, Timeout: scrapeTimeout, EnableOpenMetrics: true,
 	})

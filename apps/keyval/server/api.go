@@ -23,7 +23,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
 		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
-		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
+		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.noteLostWrite, OnBackup: s.timeline.Backup,
 		Audit: s.audit.trail, MaxWatches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), WatchMemory: s.limits.watchMemory(),
 	}
 	if s.traces != nil {
@@ -35,7 +35,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	s.api.Store(h)
 	etcd := etcdapi.New(etcdapi.Config{
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,
-		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
+		Observe: s.etcdCall, Meter: s.etcdMeter(), OnLostWrite: s.noteLostWrite, Logger: s.log,
 	})
 	s.etcd.Store(etcd)
 	served := etcd.Handler(h)

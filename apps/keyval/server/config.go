@@ -124,6 +124,10 @@ type Config struct {
 	// Keepalive configures the pings of etcd's clients.
 	Keepalive etcdapi.Keepalive
 
+	// EtcdMetrics adds the metrics that etcd's alerts and dashboard read. ExtensiveMetrics adds the
+	// latency of calls to those.
+	EtcdMetrics, ExtensiveMetrics bool
+
 	LogLevel  slog.Level
 	LogFormat string // text or json
 

@@ -321,7 +321,7 @@ func (s *server) nodeConfig() node.Config {
 
 		Bootstrap: s.id.founding,
 		Timing:    timing,
-		Logger:    s.log, OnFail: s.fail, OnRemoveSilent: s.auditSilent, OnCommit: s.metrics.Commit,
+		Logger:    s.log, OnFail: s.fail, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
 		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace,
 	}

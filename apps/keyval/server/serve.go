@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdmetrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
@@ -56,6 +57,9 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	slog.SetLogLoggerLevel(slog.LevelDebug)
 	slog.SetDefault(s.log)
 	s.limits = findResources(s.log)
+	if cfg.EtcdMetrics {
+		s.etcdMetrics = etcdmetrics.New(cfg.ExtensiveMetrics)
+	}
 	defer func() {
 		notify("STOPPING=1")
 		s.failure = err
@@ -107,6 +111,8 @@ type server struct {
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 	etcd      atomic.Pointer[etcdapi.Server]  // likewise
+
+	etcdMetrics *etcdmetrics.Metrics // nil for none
 
 	id       identity
 	disk     diskUse

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,7 +20,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -35,12 +33,33 @@ func (s *server) etcdCall(method string, status int, took time.Duration) {
 	s.metrics.Request(method, status, took)
 }
 
+func (s *server) etcdMeter() etcdapi.Meter {
+	if s.etcdMetrics == nil {
+		return nil
+	}
+	return s.etcdMetrics
+}
+
+func (s *server) noteCommit(c node.Commit) {
+	s.metrics.Commit(c)
+	s.etcdMetrics.Commit(c)
+}
+
+func (s *server) noteLostWrite(code string, refused bool) {
+	s.timeline.LostWrite(code, refused)
+	s.etcdMetrics.LostWrite(code)
+}
+
 // metricsHandler returns the metrics handler. The node must be open.
 func (s *server) metricsHandler() http.Handler {
-	return s.metrics.Handler(metrics.Source{
+	source := metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
 		Settings: s.node.Settings, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
-	})
+	}
+	if s.etcdMetrics != nil {
+		source.Others = s.etcdMetrics.Collectors(s.node, etcdapi.MemberID)
+	}
+	return s.metrics.Handler(source)
 }
 
 // stateAge returns an upper bound on the staleness of this node's state, if one is known.
@@ -98,7 +117,10 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 // addHealth adds etcd's health endpoints, which probes expect next to the metrics.
 func (s *server) addHealth(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
-		why := s.alarm(r)
+		var why string
+		if etcd := s.etcd.Load(); etcd != nil {
+			why = etcd.AlarmReason(r.URL.Query()["exclude"])
+		}
 		if why == "" && r.URL.Query().Get("serializable") != "true" { // a serializable probe checks only this node
 			why = s.unready()
 		}
@@ -129,43 +151,19 @@ func (s *server) addHealth(mux *http.ServeMux) {
 
 const startingText = "the node is starting"
 
-// alarm returns the reason for which a serializable GET /health of etcd's API fails, or "".
-func (s *server) alarm(r *http.Request) string {
-	etcd := s.etcd.Load()
-	if etcd == nil {
-		return ""
-	}
-	r = r.Clone(r.Context())
-	r.Method, r.URL.RawQuery = http.MethodGet, "serializable=true&"+r.URL.RawQuery
-	_, body := reply.Record(etcd.Handler(http.NotFoundHandler()), r)
-	var health struct{ Reason string }
-	_ = json.Unmarshal(body, &health) // the API has encoded it
-	return health.Reason
-}
-
-// unready returns why the API's GET /readyz fails, or "" if the node is ready.
+// unready returns why the API's GET /readyz fails, or "" if the node is ready. Like that, it gives no
+// details to a client that would have to log in.
 func (s *server) unready() string {
-	h := s.api.Load()
-	if h == nil {
+	if s.api.Load() == nil {
 		return startingText
 	}
-	r, err := http.NewRequest(http.MethodGet, "/readyz", nil) //nolint:noctx // served in process, without blocking
-	if err != nil {
-		return err.Error()
-	}
-	status, body := reply.Record(h, r)
-	if status == http.StatusOK {
-		return ""
-	}
-	var reported api.Readiness
-	_ = json.Unmarshal(body, &reported) // it may have no reasons
 	var why []string
-	for _, c := range reported.Checks {
+	for _, c := range append(s.node.Ready(), s.checks()...) {
 		if !c.OK {
 			why = append(why, c.Reason)
 		}
 	}
-	if len(why) == 0 {
+	if len(why) > 0 && s.node.Access().Enforced() {
 		return "the node is not ready"
 	}
 	return strings.Join(why, "; ")

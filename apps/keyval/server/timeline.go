@@ -36,6 +36,7 @@ func (s *server) logCalls(store string) func(stall.Call, time.Duration, error) {
 	return func(c stall.Call, took time.Duration, err error) {
 		if count(c, took, err); c == stall.Append {
 			s.timeline.Synced(took)
+			s.etcdMetrics.Synced(took)
 		}
 	}
 }

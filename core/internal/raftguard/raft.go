@@ -37,6 +37,8 @@ type Config struct {
 	// OnLeaderCommit is called with each commit index received from the leader of a term, and a time
 	// at which the leader had no higher one. That time is zero if it is unknown.
 	OnLeaderCommit func(term, commit uint64, asOf time.Time)
+	// Received is called with the requests that arrive, except perhaps heartbeats. It may be nil.
+	Received func(request any)
 	// Committed is called when Raft considers the entries to apply committed, although this node
 	// may not have stored them yet. It may be nil.
 	Committed func()
@@ -165,6 +167,9 @@ func (r *Raft) sending(request *raft.AppendEntriesRequest) {
 // received prepares a request for Raft, and reports whether Raft may have it now. Otherwise the
 // request has been answered here, or is delivered later.
 func (r *Raft) received(rpc *raft.RPC) bool {
+	if r.config.Received != nil {
+		r.config.Received(rpc.Command)
+	}
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if request.Term == 0 { // no leader has term 0: this is a reachability probe
