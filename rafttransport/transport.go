@@ -82,6 +82,10 @@ type Config struct {
 	// the check.
 	Peers PeerChecker
 
+	// Claims is told of other clusters that take this node for a member. A transport need not
+	// support it. It may be nil.
+	Claims ClaimObserver
+
 	// Arg is the text after the colon in -transport=name:arg.
 	Arg string
 
@@ -93,6 +97,14 @@ type Config struct {
 type PeerChecker interface {
 	// CheckPeer returns an error if the peer that presented leaf must be disconnected.
 	CheckPeer(leaf *x509.Certificate) error
+}
+
+// A ClaimObserver learns that another cluster lists this node, as it does after a member has lost its
+// data directory and founded a new cluster.
+type ClaimObserver interface {
+	// Claimed is called when a peer that asked for this node by its id was refused only because it
+	// belongs to another cluster. It must not block.
+	Claimed(cluster, peer string)
 }
 
 // Opener opens a transport and starts listening.

@@ -194,8 +194,8 @@ type Cluster struct {
 	// HTTPS reports whether the members serve HTTPS. It is false if a proxy terminates TLS for
 	// them.
 	HTTPS bool `json:"https,omitempty"`
-	// Warnings name the members that are behind, or that the leader has not heard from for a long
-	// time, with remedies.
+	// Warnings name the members that are behind, that the leader has not heard from for a long
+	// time, or that were announced long ago and have not joined, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -218,6 +218,11 @@ type JoinRequest struct {
 	Nonvoter bool `json:"nonvoter,omitempty"`
 	// EncryptionChange is the last change of [Encryption] that the node has applied.
 	EncryptionChange uint64 `json:"encryption_change,omitempty"`
+	// EtcdID is the id that the node had as a member of etcd, in hexadecimal.
+	EtcdID string `json:"etcd_id,omitempty"`
+	// PeerURLs and ClientURLs are what etcd's API lists for the node, separated by commas.
+	PeerURLs   string `json:"peer_urls,omitempty"`
+	ClientURLs string `json:"client_urls,omitempty"`
 }
 
 // JoinResponse is the response to POST /join.

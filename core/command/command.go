@@ -60,6 +60,16 @@ func RemoveMember(id string, incarnation uint64, tombstone bool) *pb.Command {
 	}}}
 }
 
+// AnnounceMember returns a command that records a member that has yet to join.
+func AnnounceMember(a *pb.Announcement) *pb.Command {
+	return &pb.Command{Op: &pb.Command_AnnounceMember{AnnounceMember: a}}
+}
+
+// WithdrawMember returns a command that deletes the announcement with the given id.
+func WithdrawMember(etcdID uint64) *pb.Command {
+	return &pb.Command{Op: &pb.Command_WithdrawMember{WithdrawMember: &pb.WithdrawMember{EtcdId: etcdID}}}
+}
+
 // SetMinVersion returns a command that raises the cluster's command version.
 func SetMinVersion(v uint32) *pb.Command {
 	return &pb.Command{Op: &pb.Command_SetMinVersion{SetMinVersion: &pb.SetMinVersion{Version: v}}}

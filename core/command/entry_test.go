@@ -51,6 +51,7 @@ func everyCommand() []*pb.Command {
 		RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(1),
 		WithMessage(Write(Put([]byte("key"), nil)), "why"), Purge([]byte("a"), []byte("b")),
 		Revert(&pb.Revert{From: []byte("a"), To: []byte("b"), Revision: 1, ExpectedRevision: 2, Partial: true}),
+		AnnounceMember(&pb.Announcement{EtcdId: 1, PeerUrls: []string{"http://a:1"}, Learner: true, TimeMs: 2}), WithdrawMember(1),
 		As(Write(Delete([]byte("key"))), 7),
 		AddUser(&pb.User{Name: "anna", Password: "hash", Roles: []string{"root", "app"}}), DeleteUser("anna"), SetPassword("anna", "hash"),
 		GrantRole("anna", "app"), RevokeRole("anna", "app"), DeleteRole("app"),
@@ -279,6 +280,10 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 		6: {SetMember(&pb.Member{Id: "node0", Nonvoting: true, Key: &pb.MemberKey{Authority: "a"}})},
 		7: {RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(0)},
 		8: {WithMessage(Noop(), "why"), Revert(&pb.Revert{}), Purge(nil, nil), Configure(&pb.Settings{JournalBytes: proto.Uint64(0)})},
+		9: {
+			AnnounceMember(&pb.Announcement{}), WithdrawMember(1), SetMember(&pb.Member{EtcdId: 1}),
+			SetMember(&pb.Member{PeerUrls: []string{"a"}}), SetMember(&pb.Member{ClientUrls: []string{"a"}}),
+		},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {

@@ -22,6 +22,9 @@ func since(c *pb.Command) byte {
 	switch {
 	case c.GetRevert().GetLastRevision() != 0:
 		return 9
+	case c.GetAnnounceMember() != nil, c.GetWithdrawMember() != nil,
+		m.GetEtcdId() != 0, len(m.GetPeerUrls()) > 0, len(m.GetClientUrls()) > 0:
+		return 9
 	case c.GetMessage() != "", c.GetRevert() != nil, c.GetPurge() != nil, s != nil && s.JournalBytes != nil:
 		return 8
 	case c.GetHoldHistory() != nil:

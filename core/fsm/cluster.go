@@ -28,6 +28,8 @@ type cluster struct {
 	explicit   uint64       // settings that were set explicitly: see settingBit
 	encryption Encryption
 
+	announced []*pb.Announcement // oldest first
+
 	// Derived from the fields above.
 	hash   uint64
 	limits limits
@@ -72,7 +74,40 @@ func (c *cluster) withMember(m *pb.Member) (*cluster, error) {
 	}
 	return c.changed(func(n *cluster) {
 		n.members = slices.Replace(slices.Clone(c.members), at, at+replaced, proto.CloneOf(m))
+		if !m.GetJoining() {
+			n.withdraw(m.GetEtcdId())
+		}
 	}), nil
+}
+
+// announce records a member that has yet to join, or replaces its announcement.
+func (s *State) announce(a *pb.Announcement) error {
+	switch {
+	case !s.since(version9):
+		return fmt.Errorf("%w: announcing a member requires version %d", ErrMinVersion, version9)
+	case a.GetEtcdId() == 0:
+		return ErrNoMemberID
+	}
+	s.setCluster(s.cluster.changed(func(n *cluster) {
+		n.announced = slices.Clone(n.announced)
+		if at := n.findAnnounced(a.GetEtcdId()); at >= 0 {
+			n.announced[at] = proto.CloneOf(a)
+		} else {
+			n.announced = append(n.announced, proto.CloneOf(a))
+		}
+	}))
+	return nil
+}
+
+// withdraw deletes an announcement from c, which must not be shared yet.
+func (c *cluster) withdraw(etcdID uint64) {
+	if at := c.findAnnounced(etcdID); at >= 0 {
+		c.announced = slices.Delete(slices.Clone(c.announced), at, at+1)
+	}
+}
+
+func (c *cluster) findAnnounced(etcdID uint64) int {
+	return slices.IndexFunc(c.announced, func(a *pb.Announcement) bool { return a.GetEtcdId() == etcdID })
 }
 
 // withoutMember removes a member, unless its incarnation differs from the requested one. With a
@@ -100,10 +135,10 @@ func (c *cluster) withoutMember(r *pb.RemoveMember) *cluster {
 }
 
 // refounded returns the cluster with a new id and survivor as its only member, who need not have a
-// record. The other members are permanently removed.
+// record. The other members are permanently removed, and so are the announced ones.
 func (c *cluster) refounded(id, survivor string) *cluster {
 	return c.changed(func(n *cluster) {
-		n.id, n.members, n.removed = id, nil, slices.Clone(c.removed)
+		n.id, n.members, n.announced, n.removed = id, nil, nil, slices.Clone(c.removed)
 		for _, m := range c.members {
 			if m.GetId() == survivor {
 				m = proto.CloneOf(m)
@@ -176,6 +211,17 @@ func (c *cluster) hashed() *cluster {
 		if key := m.GetKey(); key != nil { // since version 6
 			b = appendString(appendString(appendFrame(b, 'k', 1), key.GetAuthority()), string(key.GetHash()))
 		}
+		if id := m.GetEtcdId(); id != 0 { // since version 9, as are the URLs and the announcements
+			b = appendFrame(b, 'I', id)
+		}
+		b = appendStrings(appendStrings(b, 'P', m.GetPeerUrls()), 'C', m.GetClientUrls())
+	}
+	for _, a := range c.announced {
+		b = appendStrings(appendFrame(b, 'A', a.GetEtcdId()), 'P', a.GetPeerUrls())
+		b = appendFrame(b, 't', uint64(a.GetTimeMs())) //nolint:gosec // only hashed
+		if a.GetLearner() {
+			b = appendFrame(b, 'o', 1)
+		}
 	}
 	b = appendFrame(b, 'x', uint64(len(c.removed)))
 	for _, incarnation := range c.removed {
@@ -206,6 +252,14 @@ func appendFrame(b []byte, kind byte, v uint64) []byte {
 
 func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// appendStrings appends nothing for an empty list.
+func appendStrings(b []byte, kind byte, all []string) []byte {
+	for i, s := range all {
+		b = appendString(appendFrame(b, kind, uint64(i)), s)
+	}
+	return b
 }
 
 func (s *State) setCluster(c *cluster) {
@@ -268,6 +322,14 @@ func (s *State) Member(id string) (*pb.Member, bool) {
 		return nil, false
 	}
 	return proto.CloneOf(c.members[at]), true
+}
+
+// Announcements returns copies of the announcements of members, oldest first.
+func (s *State) Announcements() (all []*pb.Announcement) {
+	for _, a := range s.currentCluster().announced {
+		all = append(all, proto.CloneOf(a))
+	}
+	return all
 }
 
 // Removed reports whether the incarnation was permanently removed. Only the last 1,024 removals are

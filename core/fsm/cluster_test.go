@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -220,7 +221,11 @@ func TestChecksumCoversEveryMemberField(t *testing.T) {
 		f := fields.Get(i)
 		switch f.Kind() {
 		case protoreflect.StringKind:
-			m.ProtoReflect().Set(f, protoreflect.ValueOfString("y"))
+			if f.IsList() {
+				m.ProtoReflect().Mutable(f).List().Append(protoreflect.ValueOfString("y"))
+			} else {
+				m.ProtoReflect().Set(f, protoreflect.ValueOfString("y"))
+			}
 		case protoreflect.BoolKind:
 			m.ProtoReflect().Set(f, protoreflect.ValueOfBool(true))
 		case protoreflect.Uint32Kind:
@@ -244,6 +249,52 @@ func TestChecksumCoversEveryMemberField(t *testing.T) {
 			t.Errorf("a change of the key's %s has the checksum of %s", name, other)
 		}
 		seen[sum] = name
+	}
+}
+
+func TestAnnouncements(t *testing.T) {
+	announce := func(id uint64) *pb.Command {
+		return command.AnnounceMember(&pb.Announcement{EtcdId: id, PeerUrls: []string{"http://a:1"}})
+	}
+	s := New()
+	if err := s.Apply(1, 1, []*pb.Command{announce(1)})[0].Err; !errors.Is(err, ErrMinVersion) {
+		t.Errorf("before version 9: got %v, want %v", err, ErrMinVersion)
+	}
+	s.upgradeTo(version9)
+	backup := snapshotOf(t, s)
+	want := func(when string, ids ...uint64) {
+		t.Helper()
+		var got []uint64
+		for _, a := range restored(t, s).Announcements() {
+			got = append(got, a.GetEtcdId())
+		}
+		if !slices.Equal(got, ids) {
+			t.Errorf("%s: got the announcements %v, want %v", when, got, ids)
+		}
+	}
+	applyAll(t, s, announce(3), announce(1), announce(2), announce(3), command.WithdrawMember(2), command.WithdrawMember(9))
+	want("at first", 3, 1)
+	applyAll(t, s, command.SetMember(&pb.Member{Id: "x", EtcdId: 3, Joining: true}))
+	want("while a member joins", 3, 1)
+	applyAll(t, s, command.SetMember(&pb.Member{Id: "x", EtcdId: 3}))
+	want("once it has joined", 1)
+	s = follow(t, s, restoration(1, backup, len(backup), false)...)
+	want("after a restore", 1)
+	s.ForceNewCluster(100, 1, time.Time{}, "new", "x")
+	want("after a recovery")
+	if m, _ := s.Member("x"); m.GetEtcdId() != 3 {
+		t.Errorf("the survivor is %v, want the id 3", m)
+	}
+}
+
+func TestChecksumCoversAnnouncements(t *testing.T) {
+	seen := map[uint64]bool{newCluster().hash: true}
+	for _, a := range []*pb.Announcement{{EtcdId: 1}, {EtcdId: 2}, {EtcdId: 1, Learner: true}, {EtcdId: 1, TimeMs: 1}, {EtcdId: 1, PeerUrls: []string{"a"}}} {
+		hash := newCluster().changed(func(c *cluster) { c.announced = []*pb.Announcement{a} }).hash
+		if seen[hash] {
+			t.Errorf("%v has the checksum of another state", a)
+		}
+		seen[hash] = true
 	}
 }
 

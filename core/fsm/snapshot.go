@@ -139,6 +139,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		ClusterId:           sn.cluster.id,
 		MinVersion:          sn.cluster.minVersion,
 		Members:             sn.cluster.members,
+		Announcements:       sn.cluster.announced,
 		RemovedIncarnations: sn.cluster.removed,
 		Settings:            sn.cluster.settings,
 		ExplicitSettings:    sn.cluster.explicit,

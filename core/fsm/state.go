@@ -206,6 +206,10 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 		before := len(s.cluster.members)
 		err = s.changeCluster(s.cluster.withoutMember(op.RemoveMember), nil)
 		r.Deleted = uint64(before - len(s.cluster.members))
+	case *pb.Command_AnnounceMember:
+		err = s.announce(op.AnnounceMember)
+	case *pb.Command_WithdrawMember:
+		s.setCluster(s.cluster.changed(func(n *cluster) { n.withdraw(op.WithdrawMember.GetEtcdId()) }))
 	case *pb.Command_SetMinVersion:
 		err = s.changeCluster(s.cluster.withMinVersion(op.SetMinVersion.GetVersion()))
 	case *pb.Command_GrantLease:

@@ -23,6 +23,7 @@ const (
 	version8 = 8
 	// The history follows a clock that goes back, keeps a year of times, and records restores and the
 	// ends of leases. A revert can target a span. A restore into another cluster skips revisions.
+	// Members can be announced, and have ids and URLs for etcd's API.
 	version9 = 9
 
 	newest = command.Version

@@ -160,8 +160,17 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 		}
 		resp.Members = append(resp.Members, member)
 	}
+	for _, a := range c.Announced {
+		if age := now.Sub(a.Time); age >= oldAnnouncement {
+			resp.Warnings = append(resp.Warnings, fmt.Sprintf("member %x at %s was announced %v ago and has not joined: start it, or remove it with etcdctl member remove %[1]x",
+				a.ID, strings.Join(a.PeerURLs, ","), age.Round(time.Minute)))
+		}
+	}
 	return resp
 }
+
+// oldAnnouncement is longer than an installer takes to start a member that it has announced.
+const oldAnnouncement = 10 * time.Minute
 
 // postJoin admits a node.
 func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) (proposal, error) {
@@ -243,6 +252,14 @@ func decodeJoin(body []byte) (node.JoinRequest, error) {
 		Peer:      node.Peer{ID: j.ID, RaftAddr: j.Addr, HTTPAddr: j.HTTPAddr},
 		ClusterID: j.ClusterID, LogStore: j.LogStore, Transport: j.Transport,
 		CommandVersion: j.CommandVersion, Announce: j.Announce, EncryptionChange: j.EncryptionChange, Nonvoter: j.Nonvoter,
+		PeerURLs: j.PeerURLs, ClientURLs: j.ClientURLs,
+	}
+	if j.EtcdID != "" {
+		id, err := strconv.ParseUint(j.EtcdID, 16, 64)
+		if err != nil {
+			return node.JoinRequest{}, invalidJoin("etcd_id is not a hexadecimal number of 64 bits")
+		}
+		r.EtcdID = id
 	}
 	if j.Incarnation != "" {
 		incarnation, err := strconv.ParseUint(j.Incarnation, 16, 64)
@@ -290,6 +307,9 @@ func checkJoin(j api.JoinRequest) error {
 			// Ids and addresses go into headers, logs and command lines.
 			return invalidJoin("%s has control characters or surrounding whitespace", f.name)
 		}
+	}
+	if strings.ContainsFunc(j.PeerURLs+j.ClientURLs, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }) {
+		return invalidJoin("peer_urls or client_urls has control characters or whitespace")
 	}
 	if err := CheckID(j.ID); err != nil {
 		return invalidJoin("the id %s: %v", quote(j.ID), err)

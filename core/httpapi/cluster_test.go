@@ -88,7 +88,7 @@ func TestCluster(t *testing.T) {
 func TestJoin(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		leader, follower, leaderURL, url := pair(t, mode)
-		resp, body := callServer(t, "POST", url+"/join", `{"id":"n3","addr":"10.0.0.3:12000","http_addr":"10.0.0.3:11000","cluster_id":"c1","incarnation":"8000000000000001","log_store":"bolt","transport":"tcp","command_version":1}`)
+		resp, body := callServer(t, "POST", url+"/join", `{"id":"n3","addr":"10.0.0.3:12000","http_addr":"10.0.0.3:11000","cluster_id":"c1","incarnation":"8000000000000001","log_store":"bolt","transport":"tcp","command_version":1,"etcd_id":"2a","peer_urls":"http://a:1,http://b:1","client_urls":"http://c:1"}`)
 		var got api.JoinResponse
 		if err := json.Unmarshal([]byte(body), &got); err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("%v: got %d %s", mode, resp.StatusCode, body)
@@ -99,6 +99,7 @@ func TestJoin(t *testing.T) {
 		want := node.JoinRequest{
 			Peer: node.Peer{ID: "n3", RaftAddr: "10.0.0.3:12000", HTTPAddr: "10.0.0.3:11000"}, ClusterID: "c1",
 			Incarnation: 1<<63 + 1, LogStore: "bolt", Transport: "tcp", CommandVersion: 1,
+			EtcdID: 42, PeerURLs: "http://a:1,http://b:1", ClientURLs: "http://c:1",
 		}
 		if len(leader.joins) != 1 || len(follower.joins) != 0 || leader.joins[0] != want {
 			t.Errorf("%v: the leader got %+v, the follower %+v", mode, leader.joins, follower.joins)
@@ -129,6 +130,8 @@ func TestJoinRefuses(t *testing.T) {
 		"unknown field":     {`{"id":"a","addr":"b","role":"voter"}`, 400, codeUnknownField},
 		"null":              {`null`, 400, string(node.RefusedInvalid)},
 		"no id":             {`{"addr":"b"}`, 400, string(node.RefusedInvalid)},
+		"bad etcd id":       {`{"id":"a","addr":"b","etcd_id":"x"}`, 400, string(node.RefusedInvalid)},
+		"line break in URL": {`{"id":"a","addr":"b","client_urls":"http://a\n"}`, 400, string(node.RefusedInvalid)},
 		"no addr":           {`{"id":"a"}`, 400, string(node.RefusedInvalid)},
 		"long id":           {`{"id":"` + long + `","addr":"b"}`, 400, string(node.RefusedInvalid)},
 		"longer than -id":   {`{"id":"` + long[:129] + `","addr":"b"}`, 400, string(node.RefusedInvalid)},
@@ -275,6 +278,25 @@ func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
 	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB"}}
 	c := clusterOf(t, call(New(n, Options{}), "GET", "/cluster", "").Body.String())
 	if want := []string{"n2 is behind by 1MiB"}; !slices.Equal(c.Warnings, want) {
+		t.Errorf("got the warnings %q, want %q", c.Warnings, want)
+	}
+}
+
+type announcingNode struct {
+	*fakeNode
+	announced []node.Announcement
+}
+
+func (n announcingNode) Cluster() node.Cluster { return node.Cluster{Announced: n.announced} }
+
+func TestClusterWarnsOfOldAnnouncements(t *testing.T) {
+	now := time.Unix(10_000, 0)
+	n := announcingNode{newFake("n1"), []node.Announcement{
+		{ID: 42, PeerURLs: []string{"http://a:1"}, Time: now.Add(-time.Hour)}, {ID: 43, Time: now.Add(-time.Minute)},
+	}}
+	c := clusterOf(t, call(New(n, Options{Now: func() time.Time { return now }}), "GET", "/cluster", "").Body.String())
+	want := []string{"member 2a at http://a:1 was announced 1h0m0s ago and has not joined: start it, or remove it with etcdctl member remove 2a"}
+	if !slices.Equal(c.Warnings, want) {
 		t.Errorf("got the warnings %q, want %q", c.Warnings, want)
 	}
 }

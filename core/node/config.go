@@ -41,6 +41,10 @@ type Config struct {
 	// Nonvoter makes the node join as a nonvoter. An existing member keeps its role.
 	Nonvoter bool
 
+	// EtcdID, PeerURLs and ClientURLs are as in [JoinRequest].
+	EtcdID               uint64
+	PeerURLs, ClientURLs string
+
 	// Bootstrap creates a new cluster with this node as its only member. It fails if Store or
 	// Snapshots hold any state; see [HasState].
 	Bootstrap bool
@@ -200,6 +204,8 @@ func (c Config) Record() JoinRequest {
 
 		EncryptionChange: c.EncryptionChange,
 		Nonvoter:         c.Nonvoter,
+
+		EtcdID: c.EtcdID, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs,
 	}
 }
 

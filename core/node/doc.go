@@ -50,6 +50,17 @@
 // candidates until their own expires; letting it win would pause writes twice; never voting for it
 // might leave no leader.
 //
+// # Announcements
+//
+// etcd's API adds a member before it runs. Such an announcement is replicated, but is neither in
+// Raft's configuration nor a member record, so it delays no commit, upgrade or encryption step. A
+// node that joins at an announced URL takes the announcement's id and role. The announcement stays
+// until the node has caught up, so a node that is removed for its silence gets the same id again.
+//
+// Any other new member gets a random id. Founders, and members from before version 9, have the hash
+// of their name. A node that replaces a member inherits its id, which an announcement holds between
+// the two records.
+//
 // # Removal
 //
 // The leader removes the member from Raft's configuration, and then records a tombstone for its

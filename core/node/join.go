@@ -76,6 +76,8 @@ func (n *Node) checkJoin(r JoinRequest) error {
 		return refuse(RefusedInvalid, "a join requires the node's id and Raft address")
 	case len(r.ID) > MaxName || len(r.RaftAddr) > MaxName || len(r.HTTPAddr) > MaxName:
 		return refuse(RefusedInvalid, "id and addresses must be at most %d bytes", MaxName)
+	case len(r.PeerURLs) > MaxURLs || len(r.ClientURLs) > MaxURLs:
+		return refuse(RefusedInvalid, "a list of URLs must be at most %d bytes", MaxURLs)
 	case n.state().Removed(r.Incarnation): // also from the cluster that this one was recovered from
 		return refuse(RefusedRemoved, "node %s was removed from the cluster: give it an empty data directory to join again", r.ID)
 	case r.ClusterID != "" && r.ClusterID != n.cfg.ClusterID:
@@ -102,7 +104,7 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 		return nil, err
 	}
 	if server == nil {
-		return n.add(ctx, r, nil)
+		return n.add(ctx, r, n.newRecord(r, nil))
 	}
 	recorded := n.record(r.ID)
 	incarnation := recorded.GetIncarnation()
@@ -123,7 +125,11 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	}
 	// A different data directory under a member's id is not that member: it may have lost votes and
 	// entries that the member promised to keep.
-	if err := n.checkSupported(command.SetMember(r.initialRecord(recorded))); err != nil {
+	record := n.newRecord(r, recorded)
+	if err := n.checkSupported(command.SetMember(record)); err != nil {
+		return nil, err
+	}
+	if err := n.prepareReplacement(ctx, recorded, record); err != nil {
 		return nil, err
 	}
 	n.log.Warn("replacing a member that lost its data directory", "id", r.ID, "address", r.RaftAddr)
@@ -131,7 +137,7 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	if err := n.drop(ctx, r.ID, incarnation, true); err != nil {
 		return nil, err
 	}
-	attempt, err := n.add(ctx, r, recorded)
+	attempt, err := n.add(ctx, r, record)
 	return attempt, unknownOnceBegun(err)
 }
 
@@ -157,9 +163,9 @@ func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
 	return found, nil
 }
 
-// add makes r a nonvoter and starts promoting it. before is the member it replaces, if any.
-func (n *Node) add(ctx context.Context, r JoinRequest, before *pb.Member) (*attempt, error) {
-	record := command.SetMember(r.initialRecord(before))
+// add makes r a nonvoter with the record m, and starts promoting it.
+func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, error) {
+	record := command.SetMember(m)
 	if err := n.checkSupported(record); err != nil {
 		return nil, err
 	}
@@ -201,10 +207,10 @@ func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, re
 			return nil, err
 		}
 	}
-	want := r.merged(recorded)
+	want := n.withListing(r.merged(recorded), r, recorded)
 	want.Joining = server.Suffrage != raft.Voter && !isPermanentNonvoter(recorded)
-	if recorded == nil { // the leader that admitted it failed midway
-		want.Nonvoting = want.GetJoining() && r.Nonvoter
+	if recorded == nil && want.GetJoining() { // the leader that admitted it failed midway
+		want = n.newRecord(r, nil)
 	}
 	if !sameRecord(recorded, want) {
 		if err := n.propose(ctx, command.SetMember(want)); err != nil {

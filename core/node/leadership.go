@@ -158,7 +158,11 @@ func (n *Node) reconcile(ctx context.Context) {
 			n.finishDemotion(ctx, s)
 		}
 	}
+	version := n.replica.version.Load()
 	n.raiseMinVersion(ctx, servers)
+	if n.replica.version.Load() != version { // a record can hold more in the new version
+		n.reconcileSelf(ctx, servers[n.cfg.ID])
+	}
 }
 
 func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
@@ -172,7 +176,7 @@ func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
 		}
 	}
 	known := n.record(n.cfg.ID)
-	if want := withRole(n.Record().record(false), known); !sameRecord(known, want) {
+	if want := n.ownRecord(known); !sameRecord(known, want) {
 		n.tryPropose(ctx, command.SetMember(want))
 	}
 }

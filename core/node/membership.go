@@ -106,16 +106,18 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 
 // remove is Remove with a precondition, which it checks under the membership lock.
 func (n *Node) remove(ctx context.Context, id string, force bool, precondition func() error) error {
-	if !n.awaitEstablished(ctx) {
-		return n.notLeader(ctx)
-	}
-	if err := n.lockAsLeader(ctx); err != nil {
+	if err := n.lockEstablished(ctx); err != nil {
 		return err
 	}
 	defer n.unlockMembership()
 	if err := precondition(); err != nil {
 		return err
 	}
+	return n.removeLocked(ctx, id, force)
+}
+
+// removeLocked is Remove for a caller that holds the membership lock.
+func (n *Node) removeLocked(ctx context.Context, id string, force bool) error {
 	found, voters, err := n.member(id)
 	if err != nil {
 		return err
@@ -132,6 +134,9 @@ func (n *Node) remove(ctx context.Context, id string, force bool, precondition f
 	}
 	if ctx.Err() != nil { // the liveness checks may have been cut short
 		return errEndedEarly
+	}
+	if err := n.withdraw(ctx, etcdIDOf(id, n.record(id))); err != nil {
+		return err
 	}
 	n.joins.cancel(found.ID)
 	incarnation := n.record(id).GetIncarnation()
@@ -508,17 +513,21 @@ func (n *Node) memberRecords() map[string]*pb.Member {
 		known[string(s.ID)] = m
 		complete = complete && m.GetHttpAddr() != ""
 	}
-	if complete {
-		return known
+	if !complete {
+		maps.Copy(known, n.loggedRecords())
 	}
+	return known
+}
+
+// loggedRecords returns the newest record of each member in the log. The caller must not change them.
+func (n *Node) loggedRecords() map[string]*pb.Member {
 	l := &n.logged
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if last, err := n.cfg.Store.LastIndex(); err == nil && last != l.last {
 		l.last, l.members = last, n.readMembers(1, last)
 	}
-	maps.Copy(known, l.members)
-	return known
+	return l.members
 }
 
 // readMembers returns the newest record of each member in a range of the log.

@@ -28,6 +28,7 @@ type Node struct {
 	silences  silences
 	silent    atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
 	logged    loggedMembers
+	etcdID    atomic.Uint64 // this node's, once it can no longer change
 	moved     moved
 	reports   commitReports
 	compared  comparisons

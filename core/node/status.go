@@ -88,6 +88,12 @@ type Member struct {
 	Transport   string
 	Incarnation uint64 // 0 when unknown
 
+	// EtcdID is the member's id in etcd's API. It is 0 until a joining member has a record.
+	EtcdID uint64
+	// PeerURLs and ClientURLs are what etcd's API lists, separated by commas. They are empty if the
+	// member was given none.
+	PeerURLs, ClientURLs string
+
 	// LastContact is when the leader last sent a request that the member
 	// acknowledged. Zero when it has not yet, or when this node does not lead.
 	LastContact time.Time
@@ -115,6 +121,7 @@ type Cluster struct {
 	Term      uint64
 	Leader    string // empty when unknown
 	Members   []Member
+	Announced []Announcement // oldest first; one that has begun to join is also in Members
 }
 
 // JoinRequest asks the leader to admit a node, or to note what changed about
@@ -135,6 +142,13 @@ type JoinRequest struct {
 	// Nonvoter keeps a joining node from voting until [Node.SetVoting] promotes it. An existing
 	// member keeps its role.
 	Nonvoter bool
+
+	// EtcdID asks for an id in etcd's API, for a node that takes over from a member of etcd. It is
+	// ignored if the member has a stored id, or if another member has this one.
+	EtcdID uint64
+	// PeerURLs and ClientURLs are what etcd's API lists for the node, separated by commas. Peer URLs
+	// that the cluster has stored take precedence, unless the node has moved elsewhere.
+	PeerURLs, ClientURLs string
 }
 
 // JoinResult is the leader's answer to a join that it accepted.
@@ -255,6 +269,12 @@ func (n *Node) Cluster() Cluster {
 			m.HTTPAddr = cmp.Or(m.HTTPAddr, rec.GetHttpAddr())
 			m.LogStore, m.Transport, m.Incarnation = rec.GetLogStore(), rec.GetTransport(), rec.GetIncarnation()
 			m.Drained = rec.GetDrained()
+			m.PeerURLs, m.ClientURLs = strings.Join(rec.GetPeerUrls(), ","), strings.Join(rec.GetClientUrls(), ",")
+		}
+		if rec := records[m.ID]; m.ID == n.cfg.ID && s.Suffrage == raft.Voter {
+			m.EtcdID = n.EtcdID()
+		} else if rec != nil || s.Suffrage == raft.Voter {
+			m.EtcdID = etcdIDOf(m.ID, rec)
 		}
 		m.Joining = m.Role == RoleNonvoter && !isPermanentNonvoter(records[m.ID])
 		if leads {
@@ -270,6 +290,7 @@ func (n *Node) Cluster() Cluster {
 		}
 		c.Members = append(c.Members, m)
 	}
+	c.Announced = n.announced(c.Members)
 	return c
 }
 
@@ -340,7 +361,13 @@ func (n *Node) Recorded() bool {
 	m := n.record(n.cfg.ID)
 	self, _ := n.self()
 	return m != nil && n.belongs() && string(self.Address) == n.cfg.RaftAddr &&
-		sameRecord(asJoined(m), withRole(n.Record().record(false), m))
+		sameRecord(asJoined(m), n.ownRecord(m))
+}
+
+// ownRecord returns what the record of this node should be once it has joined, if it is now known.
+func (n *Node) ownRecord(known *pb.Member) *pb.Member {
+	r := n.Record()
+	return n.withListing(withRole(r.record(false), known), r, known)
 }
 
 // maxLeaderships is how many leaderships a node remembers.

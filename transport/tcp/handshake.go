@@ -64,6 +64,10 @@ type untrustedError struct {
 	// otherVersion marks a peer that sent the right magic, and so can read a reply.
 	otherVersion bool
 
+	// claims marks a peer of another cluster that would otherwise have been accepted, and that
+	// asked for this node by its id.
+	claims bool
+
 	hungUp, silent bool // the peer closed the connection or timed out instead of replying
 }
 
@@ -203,7 +207,8 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 			reason = hello.from.Proven(certificate(c))
 		}
 		if reason != nil {
-			verdict, err = kindOtherNode, &untrustedError{reason: reason.Error()}
+			claims := hello.want == self.ID && hello.from.ID != self.ID && hello.from.Proven(certificate(c)) == nil
+			verdict, err = kindOtherNode, &untrustedError{reason: reason.Error(), claims: claims}
 		}
 		if !self.SameCluster(hello.from) {
 			verdict = kindOtherCluster

@@ -83,7 +83,8 @@ type layer struct {
 	dialer   dialFunc
 	warnings *throttle.Warnings
 
-	checker rafttransport.PeerChecker // rechecks open connections; may be nil
+	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
+	claims  rafttransport.ClaimObserver // may be nil
 
 	serve func(*conn)     // handles an accepted connection, and closes it
 	ctx   context.Context // done once close has begun
@@ -113,6 +114,7 @@ func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encry
 		idle:     make(chan struct{}),
 
 		checker:     c.Peers,
+		claims:      c.Claims,
 		encryption:  encryption,
 		acceptEnded: make(chan struct{}),
 	}
@@ -170,6 +172,9 @@ func (l *layer) admit(c *conn) {
 	_ = c.Close()
 	if l.ctx.Err() == nil && !errors.Is(err, errLocated) {
 		l.warnings.Refused(c.RemoteAddr(), peer.ID, err)
+	}
+	if refused := (*untrustedError)(nil); l.claims != nil && errors.As(err, &refused) && refused.claims {
+		l.claims.Claimed(peer.Cluster, peer.ID)
 	}
 }
 

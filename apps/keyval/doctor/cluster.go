@@ -40,6 +40,7 @@ func (x *Examination) Diagnose(r *Report) {
 	}
 	x.judgeQuorum(r)
 	x.judgeRoles(r)
+	x.judgeAnnouncements(r)
 	x.judgeReach(r, httpPort)
 	x.judgeReach(r, raftPort)
 	x.judgeFailures(r)
@@ -132,6 +133,15 @@ func (x *Examination) judgeRoles(r *Report) {
 func judgeJoining(r *Report, m *Member) {
 	if m.Status != nil && m.Joining && m.uptime() > maxJoinTime {
 		r.add("joining", m.ID, "still joining after %v", m.uptime())
+	}
+}
+
+// judgeAnnouncements reports the members that an installer has added and never started.
+func (x *Examination) judgeAnnouncements(r *Report) {
+	for _, w := range x.Cluster.Warnings {
+		if strings.Contains(w, " ago and has not joined: ") {
+			r.advise("announced", "", w)
+		}
 	}
 }
 

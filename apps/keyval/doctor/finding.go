@@ -140,6 +140,7 @@ var Conditions = []Condition{
 	{"http-unreachable", Warning, "a node cannot reach another at its HTTP address", "check that address (-haddr-adv) and the firewalls between the two"},
 	{"throttled", Warning, "a member refuses requests because clients exceed the rate limit", "slow the clients down, or raise max_requests_per_second or max_requests_at_once with keyval settings"},
 	{"joining", Warning, "a node has been joining for more than ten minutes", "check the log of NODE, or remove it with keyval members remove NODE"},
+	{"announced", Warning, "a member was added with etcdctl member add more than ten minutes ago, and has not joined", "start it, or remove it with etcdctl member remove"},
 	{"behind", Warning, "a member is many log entries behind, or has been catching up for several seconds", "check the disk, CPU and network of NODE"},
 	{"two-voters", Warning, "there are two voters, and the loss of either stops all writes", "add a third node"},
 	{"certificate-ends", Warning, "a certificate or its CA is in the last tenth of its lifetime", "issue NODE a new certificate: see keyval cert issue -h"},

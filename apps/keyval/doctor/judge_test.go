@@ -109,6 +109,9 @@ func faults() []fault {
 			m := x.Members[3]
 			m.Role, m.Joining, m.Status.UptimeSeconds, m.Readiness = "nonvoter", true, 3600, check("it joins", "member")
 		}, "after 1h0m0s"},
+		{"announced", 3, func(x *Examination) {
+			x.Cluster.Warnings = []string{"member 2a at http://a:1 was announced 1h0m0s ago and has not joined: start it, or remove it with etcdctl member remove 2a"}
+		}, "member 2a at http://a:1 was announced 1h0m0s ago"},
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
 		{"behind", 3, func(x *Examination) {
 			x.Cluster.Warnings = []string{"node1 is behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}

@@ -152,9 +152,9 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 		}
 		return nil, status.ErrorProto(&why)
 	}
-	if strings.HasPrefix(name, "/etcdserverpb.Auth/") {
-		// The access rules have changed, and the client's next call comes to this node. Report
-		// success even if there is no leader now.
+	if strings.HasPrefix(name, "/etcdserverpb.Auth/") || s.changesOtherMember(request) {
+		// The access rules or the members have changed, and the client's next call comes to this
+		// node. Report success even if there is no leader now.
 		_ = s.barrier(ctx, false)
 	}
 	answer := s.methods[name].answer.New().Interface()
@@ -163,7 +163,7 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	}
 	// Clients learn from the header which member they have asked. Talos removes that member.
 	if a, ok := answer.(interface{ GetHeader() *pb.ResponseHeader }); ok && a.GetHeader().GetMemberId() != 0 {
-		a.GetHeader().MemberId = s.member
+		a.GetHeader().MemberId = s.member()
 	}
 	return answer, nil
 }

@@ -108,6 +108,8 @@ func refusedStatus(r *node.Refusal) error {
 	switch r.Code {
 	case node.RefusedNotMember:
 		return rpctypes.ErrGRPCMemberNotFound
+	case node.RefusedAddressClash:
+		return rpctypes.ErrGRPCPeerURLExist
 	case node.RefusedLastVoter:
 		return rpctypes.ErrGRPCMemberNotEnoughStarted
 	case node.RefusedQuorum:

@@ -29,7 +29,7 @@ func (s *Server) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse,
 		DowngradeInfo: &pb.DowngradeInfo{},
 	}
 	if now.Leader != nil {
-		answer.Leader = idOf(now.Leader.ID)
+		answer.Leader = s.MemberID(now.Leader.ID)
 	} else {
 		answer.Errors = append(answer.Errors, status.Convert(rpctypes.ErrGRPCNoLeader).Message())
 	}
@@ -102,10 +102,10 @@ func (s *Server) alarms(now node.Status) (all []*pb.AlarmMember) {
 		refused = 0
 	}
 	if refused > 0 || now.QuotaBytes > 0 && float64(now.StateBytes) >= usedUp*float64(now.QuotaBytes) {
-		all = append(all, &pb.AlarmMember{MemberID: s.member, Alarm: pb.AlarmType_NOSPACE})
+		all = append(all, &pb.AlarmMember{MemberID: s.member(), Alarm: pb.AlarmType_NOSPACE})
 	}
 	for _, id := range now.DivergedFrom {
-		all = append(all, &pb.AlarmMember{MemberID: idOf(id), Alarm: pb.AlarmType_CORRUPT})
+		all = append(all, &pb.AlarmMember{MemberID: s.MemberID(id), Alarm: pb.AlarmType_CORRUPT})
 	}
 	return all
 }

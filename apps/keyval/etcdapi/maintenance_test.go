@@ -117,7 +117,7 @@ func TestStatus(t *testing.T) {
 	await(t, "the follower has it", func() bool { return nodes[1].Revision() == 1 })
 	for i, n := range nodes {
 		s := must[*pb.StatusResponse](t)(n.MaintenanceClient.Status(t.Context(), &pb.StatusRequest{}))
-		if s.Header.MemberId != idOf(n.ID()) || s.Leader != idOf("n0") || s.Version != Version || s.DbSize == 0 || s.IsLearner ||
+		if s.Header.MemberId != nodes[0].server.MemberID(n.ID()) || s.Leader != idOf("n0") || s.Version != Version || s.DbSize == 0 || s.IsLearner ||
 			s.Header.Revision != 2 || s.RaftIndex == 0 || s.RaftAppliedIndex == 0 || len(s.Errors) > 0 {
 			t.Errorf("node %d: %v", i, s)
 		}
@@ -126,7 +126,8 @@ func TestStatus(t *testing.T) {
 }
 
 func TestForwardedResponsesNameTheFollower(t *testing.T) {
-	n, ctx := startNodes(t, 2)[1], t.Context()
+	nodes, ctx := startNodes(t, 2), t.Context()
+	n, want := nodes[1], nodes[0].server.MemberID("n1")
 	put := &pb.PutRequest{Key: []byte("k")}
 	txn := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}
 	for call, header := range map[string]*pb.ResponseHeader{
@@ -135,8 +136,8 @@ func TestForwardedResponsesNameTheFollower(t *testing.T) {
 		"LeaseGrant": must[*pb.LeaseGrantResponse](t)(n.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})).Header,
 		"Alarm":      must[*pb.AlarmResponse](t)(n.Alarm(ctx, &pb.AlarmRequest{})).Header,
 	} {
-		if header.MemberId != idOf(n.ID()) {
-			t.Errorf("%s: got the member %x, want %x", call, header.MemberId, idOf(n.ID()))
+		if header.MemberId != want {
+			t.Errorf("%s: got the member %x, want %x", call, header.MemberId, want)
 		}
 	}
 }
@@ -145,11 +146,11 @@ func TestForwardedResponsesNameTheFollower(t *testing.T) {
 func TestMoveLeader(t *testing.T) {
 	nodes := startNodes(t, 2)
 	leader, follower := nodes[0], nodes[1]
-	_, err := follower.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: idOf("n1")})
+	_, err := follower.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: leader.server.MemberID("n1")})
 	wantError(t, "at a follower", err, rpctypes.ErrGRPCNotLeader)
 	_, err = leader.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: 7})
 	wantError(t, "to an unknown member", err, rpctypes.ErrGRPCBadLeaderTransferee)
-	must[any](t)(leader.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: idOf("n1")}))
+	must[any](t)(leader.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: leader.server.MemberID("n1")}))
 	await(t, "the other leads", func() bool { return follower.Node.Status().State == "leader" })
 }
 
@@ -161,8 +162,6 @@ func TestUnimplementedCallsNameAlternative(t *testing.T) {
 	for want, call := range map[string]func() (any, error){
 		"keyval backup":   func() (any, error) { return snapshot.Recv() },
 		"keyval restore":  func() (any, error) { return n.Downgrade(ctx, &pb.DowngradeRequest{Version: "3.6"}) },
-		"keyval -join":    func() (any, error) { return n.MemberAdd(ctx, &pb.MemberAddRequest{}) },
-		"-raddr":          func() (any, error) { return n.MemberUpdate(ctx, &pb.MemberUpdateRequest{}) },
 		"endpoint hashkv": func() (any, error) { return n.Hash(ctx, &pb.HashRequest{}) },
 	} {
 		if _, err := call(); status.Code(err) != codes.Unimplemented || !strings.Contains(err.Error(), want) {

@@ -1,33 +1,93 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// membersHeader returns the header for membership responses, which have no revision.
-func (s *Server) membersHeader() *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member, RaftTerm: s.node.Term()}
+// member returns this node's id.
+func (s *Server) member() uint64 {
+	if s.source == nil {
+		return s.MemberID(s.node.ID())
+	}
+	return s.source.EtcdID()
 }
 
-// members returns the cluster's members as this node knows them.
-func (s *Server) members(ctx context.Context) []*pb.Member {
-	known := s.node.Cluster().Members
-	all := make([]*pb.Member, len(known))
-	for i, m := range known {
-		all[i] = &pb.Member{
-			ID: idOf(m.ID), Name: m.ID, IsLearner: m.Role == node.RoleNonvoter,
-			PeerURLs: urlsOf(ctx, m.RaftAddr), ClientURLs: urlsOf(ctx, m.HTTPAddr),
+// MemberID returns the id that etcd's API gives the named member.
+func (s *Server) MemberID(name string) uint64 {
+	for _, m := range s.node.Cluster().Members {
+		if m.ID == name {
+			return idOfMember(m)
 		}
 	}
+	return idOf(name)
+}
+
+func idOfMember(m node.Member) uint64 { return cmp.Or(m.EtcdID, idOf(m.ID)) }
+
+// membersHeader returns the header for membership responses, which have no revision.
+func (s *Server) membersHeader() *pb.ResponseHeader {
+	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member(), RaftTerm: s.node.Term()}
+}
+
+// members returns the cluster's members as this node knows them. As in etcd, an announced member has
+// no name and no client URLs until it has caught up.
+func (s *Server) members(ctx context.Context) (all []*pb.Member) {
+	c := s.node.Cluster()
+	for _, m := range c.Members {
+		if _, announced := announcementOf(c, m.EtcdID); announced || m.Joining && m.EtcdID == 0 {
+			continue
+		}
+		listed := &pb.Member{
+			ID: idOfMember(m), Name: m.ID, IsLearner: m.Role == node.RoleNonvoter,
+			PeerURLs: urlsOf(ctx, m.RaftAddr), ClientURLs: urlsOf(ctx, m.HTTPAddr),
+		}
+		if m.PeerURLs != "" {
+			listed.PeerURLs = strings.Split(m.PeerURLs, ",")
+		}
+		if m.ClientURLs != "" {
+			listed.ClientURLs = strings.Split(s.withSchemeInUse(m.ClientURLs), ",")
+		}
+		all = append(all, listed)
+	}
+	for _, a := range c.Announced {
+		all = append(all, &pb.Member{ID: a.ID, PeerURLs: a.PeerURLs, IsLearner: a.Learner})
+	}
 	return all
+}
+
+// withSchemeInUse corrects client URLs in a cluster that keyval secure has switched to TLS, whose
+// members keep their flags.
+func (s *Server) withSchemeInUse(urls string) string {
+	if s.source == nil {
+		return urls
+	}
+	if e := s.source.Encryption(); e.Authority != "" && e.Step == commandpb.Encryption_ENCRYPTION_REQUIRED {
+		return strings.ReplaceAll(urls, "http://", "https://")
+	}
+	return urls
+}
+
+func announcementOf(c node.Cluster, id uint64) (a node.Announcement, found bool) {
+	if at := slices.IndexFunc(c.Announced, func(a node.Announcement) bool { return a.ID == id }); at >= 0 {
+		return c.Announced[at], true
+	}
+	return a, false
 }
 
 // urlsOf returns an address as a URL with the scheme that the client used for this node. An
@@ -55,11 +115,80 @@ func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.M
 // memberOf returns the member with the given etcd id.
 func (s *Server) memberOf(id uint64) (node.Member, error) {
 	for _, m := range s.node.Cluster().Members {
-		if idOf(m.ID) == id {
+		if idOfMember(m) == id {
 			return m, nil
 		}
 	}
 	return node.Member{}, rpctypes.ErrGRPCMemberNotFound
+}
+
+// MemberAdd implements pb.ClusterServer. It only announces the member, which does not count toward the
+// quorum until it has started and caught up.
+func (s *Server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
+	urls, err := s.checkURLChange(ctx, r.PeerURLs)
+	if err != nil {
+		return nil, err
+	}
+	done, err := s.HTTP.Service().MayJoin() // an installer would wait in vain for a node that cannot join
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	id, err := s.source.AnnounceMember(ctx, node.Announcement{PeerURLs: urls, Learner: r.IsLearner})
+	if err != nil {
+		return nil, err
+	}
+	added := &pb.Member{ID: id, PeerURLs: urls, IsLearner: r.IsLearner}
+	return &pb.MemberAddResponse{Header: s.membersHeader(), Member: added, Members: s.members(ctx)}, nil
+}
+
+// MemberUpdate implements pb.ClusterServer.
+func (s *Server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
+	urls, err := s.checkURLChange(ctx, r.PeerURLs)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.source.SetPeerURLs(ctx, r.ID, urls); err != nil {
+		return nil, err
+	}
+	return &pb.MemberUpdateResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
+}
+
+// announcingVersion is the first command version that stores announcements and URLs.
+const announcingVersion = 9
+
+// checkURLChange returns the peer URLs of a request, if they are valid and this node can store them.
+func (s *Server) checkURLChange(ctx context.Context, given []string) (urls []string, err error) {
+	for _, text := range given {
+		text = strings.TrimSpace(text)
+		if !isPeerURL(text) {
+			return nil, rpctypes.ErrGRPCMemberBadURLs
+		}
+		urls = append(urls, text)
+	}
+	if len(urls) == 0 || len(strings.Join(urls, ",")) > node.MaxURLs {
+		return nil, rpctypes.ErrGRPCMemberBadURLs
+	}
+	if s.source == nil {
+		return nil, status.Error(codes.Unimplemented, "this program's node cannot store members' URLs")
+	}
+	err = s.requireLeadership()
+	tooOld := func() bool { return s.node.Status().MinVersion < announcingVersion }
+	// A leader of an older release would answer that the call does not exist.
+	if errors.As(err, new(*node.NotLeaderError)) && tooOld() && s.barrier(ctx, false) == nil && tooOld() {
+		return nil, command.ErrTooNew
+	}
+	return urls, err
+}
+
+// isPeerURL reports whether text is http://HOST:PORT or https://HOST:PORT.
+func isPeerURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || text != u.Scheme+"://"+u.Host || strings.Contains(text, ",") {
+		return false
+	}
+	_, _, err = net.SplitHostPort(u.Host)
+	return err == nil
 }
 
 // MemberRemove implements pb.ClusterServer.
@@ -67,14 +196,21 @@ func (s *Server) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*
 	if err := s.requireLeadership(); err != nil { // the leader knows all members
 		return nil, err
 	}
-	m, err := s.memberOf(r.ID)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.node.Remove(ctx, m.ID, false); err != nil {
+	if err := s.remove(ctx, r.ID); err != nil {
 		return nil, err
 	}
 	return &pb.MemberRemoveResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
+}
+
+func (s *Server) remove(ctx context.Context, id uint64) error {
+	if s.source != nil {
+		return s.source.RemoveByEtcdID(ctx, id)
+	}
+	m, err := s.memberOf(id)
+	if err != nil {
+		return err
+	}
+	return s.node.Remove(ctx, m.ID, false)
 }
 
 // MemberPromote implements pb.ClusterServer.
@@ -82,11 +218,19 @@ func (s *Server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) 
 	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
-	m, err := s.memberOf(r.ID)
-	if err != nil {
+	if err := s.barrier(ctx, false); err != nil { // a new leader may not know all members yet
 		return nil, err
 	}
-	if m.Role != node.RoleNonvoter {
+	a, announced := announcementOf(s.node.Cluster(), r.ID)
+	m, err := s.memberOf(r.ID)
+	switch {
+	case announced && !a.Learner:
+		return nil, rpctypes.ErrGRPCMemberNotLearner
+	case announced, m.Joining:
+		return nil, rpctypes.ErrGRPCLearnerNotReady
+	case err != nil:
+		return nil, err
+	case m.Role != node.RoleNonvoter:
 		return nil, rpctypes.ErrGRPCMemberNotLearner
 	}
 	err = s.node.SetVoting(ctx, m.ID, true)
@@ -100,13 +244,13 @@ func (s *Server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) 
 	return &pb.MemberPromoteResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
 }
 
-// MemberAdd implements pb.ClusterServer. It is not supported: a member that has not started
-// would count toward the quorum but could not vote.
-func (s *Server) MemberAdd(context.Context, *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "a node adds itself when it starts: skip this step, and start it with keyval -join=ADDRESS, or with keyval etcd --initial-cluster-state=existing")
-}
-
-// MemberUpdate implements pb.ClusterServer.
-func (s *Server) MemberUpdate(context.Context, *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "a member announces its own address: restart it with the new address in -raddr or --listen-peer-urls")
+// changesOtherMember reports whether a request changes the members, without removing this node.
+func (s *Server) changesOtherMember(request proto.Message) bool {
+	switch r := request.(type) {
+	case *pb.MemberAddRequest, *pb.MemberUpdateRequest, *pb.MemberPromoteRequest:
+		return true
+	case *pb.MemberRemoveRequest:
+		return r.ID != s.member()
+	}
+	return false
 }

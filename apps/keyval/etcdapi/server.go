@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"hash/fnv"
 	"io"
 	"log/slog"
 	"net"
@@ -102,8 +101,8 @@ type Config struct {
 type Server struct {
 	Config
 	node    Node
-	cluster uint64 // numeric ids, as etcd uses them
-	member  uint64
+	source  *node.Node // the node behind any wrapper; nil if there is none
+	cluster uint64     // the numeric id, as etcd uses it
 	methods map[string]*method
 	meters  map[string]*methodMeter
 	json    map[string]*jsonCall // by path
@@ -166,7 +165,7 @@ func New(c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID), member: idOf(c.Node.ID())}
+	s := &Server{Config: c, node: c.Node, source: c.Node.Status().Source(), cluster: idOf(c.Node.Status().ClusterID)}
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
 	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
 	s.newGRPCServers()
@@ -276,17 +275,12 @@ func (s *Server) Drain(ctx context.Context) {
 	s.sockets.drain(ctx)
 }
 
-// idOf returns the numeric etcd id for the name of a node or cluster. It also fits in an
-// int64.
-func idOf(name string) uint64 {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(name))
-	return h.Sum64() >> 1
-}
+// idOf returns the numeric etcd id of a cluster, or of a member that has no stored id.
+func idOf(name string) uint64 { return node.HashID(name) }
 
 // header returns the response header for a revision.
 func (s *Server) header(revision uint64) *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member, Revision: etcdRevision(revision), RaftTerm: s.node.Term()}
+	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member(), Revision: etcdRevision(revision), RaftTerm: s.node.Term()}
 }
 
 // preface is the first part of the HTTP/2 connection preface, which net/http passes to the

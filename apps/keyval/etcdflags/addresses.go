@@ -191,9 +191,10 @@ func (g *given) members() (members, error) {
 			continue
 		}
 		member, at, ok := strings.Cut(part, "=")
-		if !ok || member == "" {
+		if !ok {
 			return nil, g.invalid(name, "%s: use NAME=URL for each node, separated by commas", part)
 		}
+		member = cmp.Or(member, part) // etcdctl member add prints no name for members that have not started
 		p, err := parseEndpoint(at)
 		if err != nil {
 			return nil, g.invalid(name, "%w", err)

@@ -119,7 +119,7 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 		}
 		cfg.Peers, cfg.BootstrapExpect = n.peers, n.expect
 	}
-	cfg.ClusterToken = n.token
+	cfg.ClusterToken, cfg.Listing = n.token, n.listing(cfg)
 	n.encrypt(&cfg, n.given.text["cipher-suites"])
 	err = n.given.limits(&cfg)
 	return cfg, err

@@ -148,7 +148,7 @@ func TestConfig(t *testing.T) {
 			}
 			want := base()
 			tt.want(&want)
-			got.Settings, want.Settings = nil, nil
+			got.Settings, want.Settings, want.Listing = nil, nil, got.Listing
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
 			}

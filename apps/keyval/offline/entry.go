@@ -201,7 +201,18 @@ func viewCommand(c *pb.Command) commandView {
 		if m.GetDrained() {
 			detail += " drained=true"
 		}
+		if id := m.GetEtcdId(); id != 0 {
+			detail += fmt.Sprintf(" etcd_id=%x", id)
+		}
+		if len(m.GetPeerUrls())+len(m.GetClientUrls()) > 0 {
+			detail += fmt.Sprintf(" peer_urls=%q client_urls=%q", m.GetPeerUrls(), m.GetClientUrls())
+		}
 		return commandView{Op: "set_member", Detail: detail}
+	case *pb.Command_AnnounceMember:
+		a := op.AnnounceMember
+		return commandView{Op: "announce_member", Detail: fmt.Sprintf("%x peer_urls=%q learner=%v", a.GetEtcdId(), a.GetPeerUrls(), a.GetLearner())}
+	case *pb.Command_WithdrawMember:
+		return commandView{Op: "withdraw_member", Detail: fmt.Sprintf("%x", op.WithdrawMember.GetEtcdId())}
 	case *pb.Command_RemoveMember:
 		r := op.RemoveMember
 		return commandView{Op: "remove_member", Detail: fmt.Sprintf("%s incarnation=%016x tombstone=%v", r.GetId(), r.GetIncarnation(), r.GetTombstone())}

@@ -57,6 +57,9 @@ type Config struct {
 	// cluster.
 	ClusterToken string
 
+	// Listing is set for a node that is started with etcd's flags.
+	Listing Listing
+
 	// Settings apply to a cluster that this node founds. Nil keeps the defaults.
 	Settings *commandpb.Settings
 	// RaiseQuota lets the quota in Settings raise that of an existing cluster, once this node leads.

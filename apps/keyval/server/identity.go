@@ -32,6 +32,7 @@ type identity struct {
 	logStore    string
 	clusterID   string
 	incarnation uint64
+	etcdID      uint64       // the id that the node had as a member of etcd; 0 for none
 	dir         *datadir.Dir // nil for an in-memory node
 	store       logstore.Store
 	monitors    wrapped.Monitors // of the store
@@ -126,6 +127,9 @@ func (s *server) hasState(m datadir.Marker, logDir, snapshotBase string) (has bo
 func (s *server) findCluster(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, s.closeForPeers()) }()
 	id := &s.id
+	if err := s.checkContested(); err != nil {
+		return err
+	}
 	if id.stateful {
 		if id.clusterID == "" {
 			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or join again with an empty directory", s.cfg.Dir)
@@ -134,6 +138,9 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 			return err
 		}
 		return s.checkJoinCluster(ctx)
+	}
+	if err := s.listenForCluster(ctx); err != nil {
+		return err
 	}
 	if len(s.cfg.Join)+len(s.cfg.Peers) == 0 {
 		if err := s.found(); err != nil {
@@ -303,6 +310,9 @@ func (s *server) transportConfig() rafttransport.Config {
 		HTTPAddr: s.cfg.peerHTTPAddr(),
 		Arg:      s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
 	}
+	if s.claims != nil {
+		c.Claims = s.claims
+	}
 	s.security.ConfigureTransport(&c)
 	return c
 }
@@ -318,6 +328,8 @@ func (s *server) nodeConfig() node.Config {
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
 		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
 		KeepSlowLeader: s.cfg.KeepSlowLeader,
+
+		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 
 		Bootstrap: s.id.founding,
 		Timing:    timing,

@@ -120,6 +120,7 @@ type server struct {
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
 	interim rafttransport.Locator
+	claims  claims // nil unless the node founds an empty cluster with etcd's flags
 	reach   peerProber
 	node    *node.Node
 	gate    *gate
@@ -189,6 +190,9 @@ func (s *server) logReady(stdout io.Writer) {
 }
 
 func (s *server) logRemoved() error {
+	if s.cfg.hasEtcdFlags() {
+		s.log.Warn(etcdRemoved, "node", s.id.nodeID)
+	}
 	s.log.Info("this node was removed from the cluster; to join again, give it an empty data directory", "node", s.id.nodeID)
 	return nil
 }
@@ -332,6 +336,8 @@ func (s *server) startTasks(context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })
 	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
+	running.Go(func() { s.logConnected(ctx) })
+	running.Go(func() { s.watchClaims(ctx) })
 	running.Go(func() { s.watchUsage(ctx) })
 	s.keepFlags(ctx, running.Go)
 	running.Go(func() { s.security.Run(ctx, s.served) })

@@ -308,7 +308,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -411,6 +411,8 @@ type Command struct {
 	//	*Command_HoldHistory
 	//	*Command_Revert
 	//	*Command_Purge
+	//	*Command_AnnounceMember
+	//	*Command_WithdrawMember
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -698,6 +700,24 @@ func (x *Command) GetPurge() *Purge {
 	return nil
 }
 
+func (x *Command) GetAnnounceMember() *Announcement {
+	if x != nil {
+		if x, ok := x.Op.(*Command_AnnounceMember); ok {
+			return x.AnnounceMember
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetWithdrawMember() *WithdrawMember {
+	if x != nil {
+		if x, ok := x.Op.(*Command_WithdrawMember); ok {
+			return x.WithdrawMember
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -786,6 +806,14 @@ type Command_Purge struct {
 	Purge *Purge `protobuf:"bytes,36,opt,name=purge,proto3,oneof"` // since version 8
 }
 
+type Command_AnnounceMember struct {
+	AnnounceMember *Announcement `protobuf:"bytes,37,opt,name=announce_member,json=announceMember,proto3,oneof"` // since version 9
+}
+
+type Command_WithdrawMember struct {
+	WithdrawMember *WithdrawMember `protobuf:"bytes,38,opt,name=withdraw_member,json=withdrawMember,proto3,oneof"` // since version 9
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -827,6 +855,10 @@ func (*Command_HoldHistory) isCommand_Op() {}
 func (*Command_Revert) isCommand_Op() {}
 
 func (*Command_Purge) isCommand_Op() {}
+
+func (*Command_AnnounceMember) isCommand_Op() {}
+
+func (*Command_WithdrawMember) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -2577,7 +2609,11 @@ type Member struct {
 	Nonvoting bool `protobuf:"varint,10,opt,name=nonvoting,proto3" json:"nonvoting,omitempty"`
 	Drained   bool `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`
 	// Since version 6. Absent until the leader has seen the member's certificate.
-	Key           *MemberKey `protobuf:"bytes,12,opt,name=key,proto3" json:"key,omitempty"`
+	Key *MemberKey `protobuf:"bytes,12,opt,name=key,proto3" json:"key,omitempty"`
+	// Since version 9: how etcd's API lists the member. An ID of 0 means the hash of its name.
+	EtcdId        uint64   `protobuf:"varint,13,opt,name=etcd_id,json=etcdId,proto3" json:"etcd_id,omitempty"`
+	PeerUrls      []string `protobuf:"bytes,14,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	ClientUrls    []string `protobuf:"bytes,15,rep,name=client_urls,json=clientUrls,proto3" json:"client_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2696,6 +2732,143 @@ func (x *Member) GetKey() *MemberKey {
 	return nil
 }
 
+func (x *Member) GetEtcdId() uint64 {
+	if x != nil {
+		return x.EtcdId
+	}
+	return 0
+}
+
+func (x *Member) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *Member) GetClientUrls() []string {
+	if x != nil {
+		return x.ClientUrls
+	}
+	return nil
+}
+
+// Announcement is a member that was added through etcd's API and has not finished joining. As a
+// command, it replaces any announcement with the same ID.
+type Announcement struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	EtcdId   uint64                 `protobuf:"varint,1,opt,name=etcd_id,json=etcdId,proto3" json:"etcd_id,omitempty"`
+	PeerUrls []string               `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	Learner  bool                   `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
+	// When it was made, in Unix milliseconds.
+	TimeMs        int64 `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Announcement) Reset() {
+	*x = Announcement{}
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Announcement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Announcement) ProtoMessage() {}
+
+func (x *Announcement) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Announcement.ProtoReflect.Descriptor instead.
+func (*Announcement) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Announcement) GetEtcdId() uint64 {
+	if x != nil {
+		return x.EtcdId
+	}
+	return 0
+}
+
+func (x *Announcement) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *Announcement) GetLearner() bool {
+	if x != nil {
+		return x.Learner
+	}
+	return false
+}
+
+func (x *Announcement) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+// WithdrawMember deletes an announcement, if it exists.
+type WithdrawMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	EtcdId        uint64                 `protobuf:"varint,1,opt,name=etcd_id,json=etcdId,proto3" json:"etcd_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WithdrawMember) Reset() {
+	*x = WithdrawMember{}
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WithdrawMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WithdrawMember) ProtoMessage() {}
+
+func (x *WithdrawMember) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WithdrawMember.ProtoReflect.Descriptor instead.
+func (*WithdrawMember) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *WithdrawMember) GetEtcdId() uint64 {
+	if x != nil {
+		return x.EtcdId
+	}
+	return 0
+}
+
 // MemberKey binds a member to one key pair. It applies to the certificates of one authority,
 // since a new authority comes with new key pairs.
 type MemberKey struct {
@@ -2710,7 +2883,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2895,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2908,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MemberKey) GetAuthority() string {
@@ -2752,7 +2925,8 @@ func (x *MemberKey) GetHash() []byte {
 	return nil
 }
 
-// SetMember records a member, replacing any record with the same ID.
+// SetMember records a member, replacing any record with the same ID. Unless the member is still
+// joining, it also deletes the member's announcement.
 type SetMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Member        *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
@@ -2762,7 +2936,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2948,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2961,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2811,7 +2985,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2997,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +3010,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -2871,7 +3045,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +3057,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +3070,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -2924,7 +3098,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3110,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3123,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -3018,7 +3192,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3204,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3217,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *User) GetId() uint64 {
@@ -3088,7 +3262,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3274,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3287,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Role) GetName() string {
@@ -3151,7 +3325,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3337,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3350,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -3227,7 +3401,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3413,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3426,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Token) GetId() uint64 {
@@ -3336,7 +3510,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3522,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3535,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3583,7 +3757,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3769,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3782,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3635,7 +3809,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3821,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3834,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3689,7 +3863,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3875,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3888,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3748,7 +3922,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3934,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3947,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3794,7 +3968,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3980,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3993,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -3846,7 +4020,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3858,7 +4032,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3871,7 +4045,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -3894,7 +4068,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3906,7 +4080,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3919,7 +4093,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -3956,7 +4130,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4142,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4155,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -4012,7 +4186,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xd0\f\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xea\r\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4047,7 +4221,9 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\acompact\x18! \x01(\v2\x1a.keyval.command.v1.CompactH\x00R\acompact\x12C\n" +
 	"\fhold_history\x18\" \x01(\v2\x1e.keyval.command.v1.HoldHistoryH\x00R\vholdHistory\x123\n" +
 	"\x06revert\x18# \x01(\v2\x19.keyval.command.v1.RevertH\x00R\x06revert\x120\n" +
-	"\x05purge\x18$ \x01(\v2\x18.keyval.command.v1.PurgeH\x00R\x05purgeB\x04\n" +
+	"\x05purge\x18$ \x01(\v2\x18.keyval.command.v1.PurgeH\x00R\x05purge\x12J\n" +
+	"\x0fannounce_member\x18% \x01(\v2\x1f.keyval.command.v1.AnnouncementH\x00R\x0eannounceMember\x12L\n" +
+	"\x0fwithdraw_member\x18& \x01(\v2!.keyval.command.v1.WithdrawMemberH\x00R\x0ewithdrawMemberB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -4193,7 +4369,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x0e_journal_bytes\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x87\x03\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xde\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -4207,7 +4383,18 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\tnonvoting\x18\n" +
 	" \x01(\bR\tnonvoting\x12\x18\n" +
 	"\adrained\x18\v \x01(\bR\adrained\x12.\n" +
-	"\x03key\x18\f \x01(\v2\x1c.keyval.command.v1.MemberKeyR\x03key\"=\n" +
+	"\x03key\x18\f \x01(\v2\x1c.keyval.command.v1.MemberKeyR\x03key\x12\x17\n" +
+	"\aetcd_id\x18\r \x01(\x04R\x06etcdId\x12\x1b\n" +
+	"\tpeer_urls\x18\x0e \x03(\tR\bpeerUrls\x12\x1f\n" +
+	"\vclient_urls\x18\x0f \x03(\tR\n" +
+	"clientUrls\"w\n" +
+	"\fAnnouncement\x12\x17\n" +
+	"\aetcd_id\x18\x01 \x01(\x04R\x06etcdId\x12\x1b\n" +
+	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x18\n" +
+	"\alearner\x18\x03 \x01(\bR\alearner\x12\x17\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\")\n" +
+	"\x0eWithdrawMember\x12\x17\n" +
+	"\aetcd_id\x18\x01 \x01(\x04R\x06etcdId\"=\n" +
 	"\tMemberKey\x12\x1c\n" +
 	"\tauthority\x18\x01 \x01(\tR\tauthority\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\">\n" +
@@ -4329,7 +4516,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -4362,33 +4549,35 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*Settings)(nil),       // 28: keyval.command.v1.Settings
 	(*InitCluster)(nil),    // 29: keyval.command.v1.InitCluster
 	(*Member)(nil),         // 30: keyval.command.v1.Member
-	(*MemberKey)(nil),      // 31: keyval.command.v1.MemberKey
-	(*SetMember)(nil),      // 32: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 33: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 34: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 35: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 36: keyval.command.v1.User
-	(*Role)(nil),           // 37: keyval.command.v1.Role
-	(*Permission)(nil),     // 38: keyval.command.v1.Permission
-	(*Token)(nil),          // 39: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 40: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 41: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 42: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 43: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 44: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 45: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 46: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 47: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 48: keyval.command.v1.RestoreBackup
+	(*Announcement)(nil),   // 31: keyval.command.v1.Announcement
+	(*WithdrawMember)(nil), // 32: keyval.command.v1.WithdrawMember
+	(*MemberKey)(nil),      // 33: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 34: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 35: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 36: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 37: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 38: keyval.command.v1.User
+	(*Role)(nil),           // 39: keyval.command.v1.Role
+	(*Permission)(nil),     // 40: keyval.command.v1.Permission
+	(*Token)(nil),          // 41: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 42: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 43: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 44: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 45: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 46: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 47: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 48: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 49: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 50: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
 	29, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	32, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	33, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	34, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	34, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	35, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	36, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
@@ -4396,55 +4585,57 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	25, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
 	26, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
 	27, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	40, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	35, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	47, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	48, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	42, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	37, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	49, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	50, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
 	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
 	22, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
 	23, // 20: keyval.command.v1.Command.revert:type_name -> keyval.command.v1.Revert
 	24, // 21: keyval.command.v1.Command.purge:type_name -> keyval.command.v1.Purge
-	9,  // 22: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 23: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 24: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 25: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 26: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 27: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 28: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 29: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 30: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 31: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 32: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 33: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 34: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 35: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	7,  // 36: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
-	28, // 37: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	31, // 38: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	30, // 39: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 40: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 41: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	38, // 42: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 43: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 44: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	36, // 45: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	41, // 46: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	42, // 47: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	42, // 48: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	37, // 49: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	43, // 50: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	43, // 51: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	39, // 52: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	44, // 53: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	45, // 54: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	46, // 55: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	38, // 56: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 57: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	31, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
+	32, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
+	9,  // 24: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 25: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 26: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 27: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 28: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 29: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 30: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 31: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 32: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 33: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 34: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 35: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 36: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 37: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 38: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	28, // 39: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	33, // 40: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	30, // 41: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 42: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 43: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	40, // 44: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 45: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 46: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	38, // 47: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	43, // 48: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	44, // 49: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	44, // 50: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	39, // 51: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	45, // 52: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	45, // 53: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	41, // 54: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	46, // 55: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	47, // 56: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	48, // 57: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	40, // 58: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 59: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	60, // [60:60] is the sub-list for method output_type
+	60, // [60:60] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4474,6 +4665,8 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_HoldHistory)(nil),
 		(*Command_Revert)(nil),
 		(*Command_Purge)(nil),
+		(*Command_AnnounceMember)(nil),
+		(*Command_WithdrawMember)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -4500,11 +4693,11 @@ func file_command_commandpb_command_proto_init() {
 		(*HoldHistory_MaxBytes)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[23].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[30].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[32].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[35].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[37].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -4525,7 +4718,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   44,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -71,8 +71,10 @@ type Header struct {
 	HoldMaxBytes uint64 `protobuf:"varint,25,opt,name=hold_max_bytes,json=holdMaxBytes,proto3" json:"hold_max_bytes,omitempty"`
 	// The time of the newest applied entry, in Unix milliseconds, and the index of the newest entry
 	// that purged versions. Since version 8.
-	TimeMs        int64  `protobuf:"varint,26,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	Purged        uint64 `protobuf:"varint,27,opt,name=purged,proto3" json:"purged,omitempty"`
+	TimeMs int64  `protobuf:"varint,26,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	Purged uint64 `protobuf:"varint,27,opt,name=purged,proto3" json:"purged,omitempty"`
+	// Oldest first. Since version 9.
+	Announcements []*commandpb.Announcement `protobuf:"bytes,28,rep,name=announcements,proto3" json:"announcements,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +282,13 @@ func (x *Header) GetPurged() uint64 {
 		return x.Purged
 	}
 	return 0
+}
+
+func (x *Header) GetAnnouncements() []*commandpb.Announcement {
+	if x != nil {
+		return x.Announcements
+	}
+	return nil
 }
 
 // Keys is a block of keys or of changes. Keys are in ascending order, within and across blocks;
@@ -1593,7 +1602,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xd0\a\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x97\b\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1624,7 +1633,8 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\fhold_renewed\x18\x18 \x01(\x04R\vholdRenewed\x12$\n" +
 	"\x0ehold_max_bytes\x18\x19 \x01(\x04R\fholdMaxBytes\x12\x17\n" +
 	"\atime_ms\x18\x1a \x01(\x03R\x06timeMs\x12\x16\n" +
-	"\x06purged\x18\x1b \x01(\x04R\x06purged\"3\n" +
+	"\x06purged\x18\x1b \x01(\x04R\x06purged\x12E\n" +
+	"\rannouncements\x18\x1c \x03(\v2\x1f.keyval.command.v1.AnnouncementR\rannouncements\"3\n" +
 	"\x04Keys\x12+\n" +
 	"\x04keys\x18\x01 \x03(\v2\x17.keyval.snapshot.v1.KeyR\x04keys\"N\n" +
 	"\x03Key\x12\x10\n" +
@@ -1743,67 +1753,69 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 
 var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
-	(*Header)(nil),             // 0: keyval.snapshot.v1.Header
-	(*Keys)(nil),               // 1: keyval.snapshot.v1.Keys
-	(*Key)(nil),                // 2: keyval.snapshot.v1.Key
-	(*Version)(nil),            // 3: keyval.snapshot.v1.Version
-	(*Others)(nil),             // 4: keyval.snapshot.v1.Others
-	(*Lease)(nil),              // 5: keyval.snapshot.v1.Lease
-	(*Session)(nil),            // 6: keyval.snapshot.v1.Session
-	(*Answer)(nil),             // 7: keyval.snapshot.v1.Answer
-	(*Result)(nil),             // 8: keyval.snapshot.v1.Result
-	(*Step)(nil),               // 9: keyval.snapshot.v1.Step
-	(*Item)(nil),               // 10: keyval.snapshot.v1.Item
-	(*Journal)(nil),            // 11: keyval.snapshot.v1.Journal
-	(*Era)(nil),                // 12: keyval.snapshot.v1.Era
-	(*Restore)(nil),            // 13: keyval.snapshot.v1.Restore
-	(*LeaseEnd)(nil),           // 14: keyval.snapshot.v1.LeaseEnd
-	(*Stamp)(nil),              // 15: keyval.snapshot.v1.Stamp
-	(*Change)(nil),             // 16: keyval.snapshot.v1.Change
-	(*Staged)(nil),             // 17: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),            // 18: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),   // 19: keyval.command.v1.Member
-	(*commandpb.Settings)(nil), // 20: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),  // 21: keyval.command.v1.Encryption
-	(*commandpb.Role)(nil),     // 22: keyval.command.v1.Role
-	(*commandpb.User)(nil),     // 23: keyval.command.v1.User
-	(*commandpb.Token)(nil),    // 24: keyval.command.v1.Token
+	(*Header)(nil),                 // 0: keyval.snapshot.v1.Header
+	(*Keys)(nil),                   // 1: keyval.snapshot.v1.Keys
+	(*Key)(nil),                    // 2: keyval.snapshot.v1.Key
+	(*Version)(nil),                // 3: keyval.snapshot.v1.Version
+	(*Others)(nil),                 // 4: keyval.snapshot.v1.Others
+	(*Lease)(nil),                  // 5: keyval.snapshot.v1.Lease
+	(*Session)(nil),                // 6: keyval.snapshot.v1.Session
+	(*Answer)(nil),                 // 7: keyval.snapshot.v1.Answer
+	(*Result)(nil),                 // 8: keyval.snapshot.v1.Result
+	(*Step)(nil),                   // 9: keyval.snapshot.v1.Step
+	(*Item)(nil),                   // 10: keyval.snapshot.v1.Item
+	(*Journal)(nil),                // 11: keyval.snapshot.v1.Journal
+	(*Era)(nil),                    // 12: keyval.snapshot.v1.Era
+	(*Restore)(nil),                // 13: keyval.snapshot.v1.Restore
+	(*LeaseEnd)(nil),               // 14: keyval.snapshot.v1.LeaseEnd
+	(*Stamp)(nil),                  // 15: keyval.snapshot.v1.Stamp
+	(*Change)(nil),                 // 16: keyval.snapshot.v1.Change
+	(*Staged)(nil),                 // 17: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),                // 18: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),       // 19: keyval.command.v1.Member
+	(*commandpb.Settings)(nil),     // 20: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),      // 21: keyval.command.v1.Encryption
+	(*commandpb.Announcement)(nil), // 22: keyval.command.v1.Announcement
+	(*commandpb.Role)(nil),         // 23: keyval.command.v1.Role
+	(*commandpb.User)(nil),         // 24: keyval.command.v1.User
+	(*commandpb.Token)(nil),        // 25: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
 	19, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
 	20, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
 	21, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
 	21, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
-	2,  // 4: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
-	3,  // 5: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
-	5,  // 6: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
-	6,  // 7: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
-	7,  // 8: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	22, // 9: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	23, // 10: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	24, // 11: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
-	9,  // 12: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
-	2,  // 13: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
-	10, // 14: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
-	10, // 15: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
-	9,  // 16: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
-	2,  // 17: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	15, // 18: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	15, // 19: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	16, // 20: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
-	12, // 21: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
-	13, // 22: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
-	14, // 23: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
-	15, // 24: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
-	15, // 25: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
-	15, // 26: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	3,  // 27: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	3,  // 28: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	22, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
+	2,  // 5: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
+	3,  // 6: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
+	5,  // 7: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
+	6,  // 8: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
+	7,  // 9: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
+	23, // 10: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	24, // 11: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	25, // 12: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	9,  // 13: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
+	2,  // 14: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
+	10, // 15: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
+	10, // 16: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
+	9,  // 17: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
+	2,  // 18: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
+	15, // 19: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	15, // 20: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	16, // 21: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	12, // 22: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
+	13, // 23: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
+	14, // 24: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	15, // 25: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	15, // 26: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	15, // 27: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	3,  // 28: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	3,  // 29: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }

@@ -167,6 +167,10 @@ func (s *Security) JoinAtStep(ctx context.Context) error {
 	return s.steps.join(ctx)
 }
 
+// SetJoinAddrs replaces Config.JoinAddrs, for a node that learns of its cluster while it starts. Call it
+// before the node joins.
+func (s *Security) SetJoinAddrs(addrs []string) { s.cfg.JoinAddrs = addrs }
+
 // ConfigureNode sets what the node's member record says about its encryption.
 func (s *Security) ConfigureNode(c *node.Config) {
 	c.TransportName, c.EncryptionChange = s.transportName(s.mode().raftPort().step), s.steps.progress.Change

@@ -1,0 +1,301 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// announce announces a member at the Raft address that config gives the node id.
+func (net *network) announce(id string, learner bool) uint64 {
+	net.t.Helper()
+	etcdID, err := net.leader().AnnounceMember(net.t.Context(), Announcement{PeerURLs: []string{"https://other-" + id, "https://raft-" + id}, Learner: learner})
+	if err != nil {
+		net.t.Fatalf("announce %s: %v", id, err)
+	}
+	return etcdID
+}
+
+// listed returns the leader's view of a member.
+func (net *network) listed(id string) Member {
+	net.t.Helper()
+	all := net.leader().Cluster().Members
+	at := slices.IndexFunc(all, func(m Member) bool { return m.ID == id })
+	if at < 0 {
+		net.t.Fatalf("%s is not among the members %v", id, all)
+	}
+	return all[at]
+}
+
+func (net *network) wantAnnounced(want ...uint64) {
+	net.t.Helper()
+	var got []uint64
+	for _, a := range net.leader().Cluster().Announced {
+		got = append(got, a.ID)
+	}
+	if !slices.Equal(got, want) {
+		net.t.Errorf("got the announcements %x, want %x", got, want)
+	}
+}
+
+// withURLs returns the configuration of a node with an empty directory and etcd's flags.
+func (net *network) withURLs(id string, incarnation uint64) Config {
+	cfg := net.config(id)
+	cfg.Incarnation, cfg.PeerURLs, cfg.ClientURLs = incarnation, "http://raft-"+id, "https://balancer,https://"+id
+	return cfg
+}
+
+func wantRefusal(t *testing.T, what string, err error, want RefusalCode) {
+	t.Helper()
+	if refused := (*Refusal)(nil); !errors.As(err, &refused) || refused.Code != want {
+		t.Errorf("%s: got %v, want a refusal with the code %s", what, err, want)
+	}
+}
+
+func TestAnnouncedMemberJoins(t *testing.T) {
+	for learner, role := range map[bool]Role{false: RoleVoter, true: RoleNonvoter} {
+		bubble(t, func(t *testing.T, net *network) {
+			first := net.found()
+			id := net.announce("n1", learner)
+			net.put(first, "k", "v") // one of one is still a quorum
+			if err := first.raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+			net.kill(first)
+			net.start(first.cfg)
+			time.Sleep(time.Hour)
+			net.wantAnnounced(id)
+
+			n := net.join(net.withURLs("n1", 7))
+			time.Sleep(time.Minute)
+			m := net.listed("n1")
+			if m.EtcdID != id || n.EtcdID() != id || m.Role != role || m.Joining {
+				t.Errorf("got %+v with its own id %x, want a %s with the id %x", m, n.EtcdID(), role, id)
+			}
+			if m.PeerURLs != "https://other-n1,https://raft-n1" || m.ClientURLs != n.cfg.ClientURLs || !n.Recorded() {
+				t.Errorf("got the URLs %s and %s, want the announced ones and the node's", m.PeerURLs, m.ClientURLs)
+			}
+			net.wantAnnounced()
+		})
+	}
+}
+
+// Installers poll for the id that they were given, however long the node takes to come up.
+func TestAnnouncementOutlastsASilentJoiner(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		id := net.announce("n3", true)
+		_, err := net.leader().Join(t.Context(), net.withURLs("n3", 7).Record())
+		wantRefusal(t, "a node that is not running", err, RefusedUnreachable)
+		net.kill(nodes[0])
+		net.wantAnnounced(id)
+
+		net.join(net.withURLs("n3", 8))
+		if m := net.listed("n3"); m.EtcdID != id || m.Role != RoleNonvoter {
+			t.Errorf("got %+v, want a nonvoter with the id %x", m, id)
+		}
+	})
+}
+
+// The leader that admitted the node failed before it wrote the record.
+func TestInterruptedAdmissionUsesTheAnnouncement(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.found()
+		id := net.announce("n1", true)
+		if err := leader.awaitConfigChange(leader.raft.AddNonvoter("n1", raft.ServerAddress("raft-n1"), 0, 0)); err != nil {
+			t.Fatal(err)
+		}
+		net.join(net.config("n1"))
+		if m := net.listed("n1"); m.EtcdID != id || m.Role != RoleNonvoter {
+			t.Errorf("got %+v, want a nonvoter with the id %x", m, id)
+		}
+	})
+}
+
+func TestRemoveAnnouncedMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.found()
+		ids := []uint64{net.announce("n1", false), net.announce("n2", false)}
+		joining := net.config("n2").Record()
+		joining.Incarnation, joining.Announce = 7, true
+		if _, err := leader.Join(t.Context(), joining); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range ids {
+			if err := leader.RemoveByEtcdID(t.Context(), id); err != nil {
+				t.Fatal(err)
+			}
+			wantRefusal(t, "a second removal", leader.RemoveByEtcdID(t.Context(), id), RefusedNotMember)
+		}
+		net.wantAnnounced()
+		net.wantRoles("[n0:leader]")
+	})
+}
+
+func TestEtcdIDIsNotReused(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		n := net.cluster(3)[0]
+		if got, want := n.EtcdID(), HashID("n0"); got != want {
+			t.Errorf("the founder has the id %x, want %x", got, want)
+		}
+		net.kill(n)
+		for incarnation := range uint64(2) {
+			old := net.listed("n0").EtcdID
+			if err := net.leader().RemoveByEtcdID(t.Context(), old); err != nil {
+				t.Fatal(err)
+			}
+			n = net.join(net.withURLs("n0", 70+incarnation))
+			wantRefusal(t, "removing the old id again", net.leader().RemoveByEtcdID(t.Context(), old), RefusedNotMember)
+			net.kill(n)
+		}
+	})
+}
+
+func TestWipedNodeKeepsItsEtcdID(t *testing.T) {
+	for _, name := range []string{"n0", "n1"} { // only the second has a stored id
+		bubble(t, func(t *testing.T, net *network) {
+			net.cluster(3)
+			id := net.listed(name).EtcdID
+			net.kill(net.nodes["raft-"+name])
+			_, err := net.leader().Join(t.Context(), net.withURLs(name, 7).Record())
+			wantRefusal(t, "a replacement that is not running", err, RefusedUnreachable)
+			net.wantAnnounced(id)
+
+			n := net.join(net.withURLs(name, 8))
+			net.await("the record", n.Recorded)
+			if m := net.listed(name); m.EtcdID != id || n.EtcdID() != id || m.Role != RoleVoter {
+				t.Errorf("got %+v with its own id %x, want a voter with the id %x", m, n.EtcdID(), id)
+			}
+			net.wantAnnounced()
+		})
+	}
+}
+
+// A restarted node has applied nothing until it has a leader.
+func TestEtcdIDWithoutQuorum(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(2)
+		id := net.listed("n1").EtcdID
+		net.await("the record", nodes[1].Recorded)
+		net.stop()
+		n := net.start(nodes[1].cfg)
+		if got := n.Cluster().Members; n.EtcdID() != id || got[0].EtcdID != HashID("n0") || got[1].EtcdID != id {
+			t.Errorf("got the id %x and the members %+v, want %x", n.EtcdID(), got, id)
+		}
+	})
+}
+
+func TestRequestedEtcdID(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.withURLs("n0", 1)
+		cfg.Bootstrap, cfg.EtcdID = true, 1<<63+1
+		net.start(cfg)
+		if m := net.leader().record("n0"); m.GetEtcdId() != cfg.EtcdID || len(m.GetClientUrls()) != 2 {
+			t.Errorf("the founder's record is %v, want its id and URLs", m)
+		}
+		for i, name := range []string{"n1", "n2"} {
+			cfg := net.config(name)
+			cfg.EtcdID = 42
+			n := net.join(cfg)
+			net.await("the record", n.Recorded)
+			if got := n.EtcdID(); (got == 42) != (i == 0) {
+				t.Errorf("%s has the id %d, and only the first should have 42", name, got)
+			}
+		}
+	})
+}
+
+func TestSetPeerURLs(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.cluster(2)[0]
+		n := net.join(net.withURLs("n2", 7))
+		id, announced := net.listed("n2").EtcdID, net.announce("n3", false)
+		restartAt := func(addr, want string) {
+			t.Helper()
+			net.kill(n)
+			cfg := n.cfg
+			cfg.RaftAddr, cfg.PeerURLs = addr, "http://"+addr
+			n = net.start(cfg)
+			if _, err := leader.Join(t.Context(), n.Record()); err != nil {
+				t.Fatal(err)
+			}
+			net.await("the record", n.Recorded)
+			if m := net.listed("n2"); m.PeerURLs != want || m.EtcdID != id {
+				t.Errorf("at %s: got %+v, want the URLs %s and the id %x", addr, m, want, id)
+			}
+		}
+		if err := leader.SetPeerURLs(t.Context(), id, []string{"https://b", "https://a"}); err != nil {
+			t.Fatal(err)
+		}
+		restartAt("raft-n2", "https://b,https://a")
+		restartAt("a", "https://b,https://a")
+		restartAt("c", "http://c")
+
+		for _, url := range []string{"https://raft-n1", "http://C", "http://other-n3"} {
+			wantRefusal(t, "updating to "+url, leader.SetPeerURLs(t.Context(), leader.EtcdID(), []string{"http://free", url}), RefusedAddressClash)
+			_, err := leader.AnnounceMember(t.Context(), Announcement{PeerURLs: []string{url}})
+			wantRefusal(t, "announcing "+url, err, RefusedAddressClash)
+		}
+		wantRefusal(t, "an unknown id", leader.SetPeerURLs(t.Context(), 7, []string{"http://free"}), RefusedNotMember)
+		if err := leader.SetPeerURLs(t.Context(), announced, []string{"http://raft-n4"}); err != nil {
+			t.Fatal(err)
+		}
+		if net.join(net.withURLs("n4", 8)); net.listed("n4").EtcdID != announced {
+			t.Errorf("got %+v, want the announced id %x", net.listed("n4"), announced)
+		}
+	})
+}
+
+func TestAnnouncementsAreBounded(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.found()
+		for i := range maxAnnouncements {
+			net.announce(fmt.Sprint("n", i+1), false)
+		}
+		_, err := leader.AnnounceMember(t.Context(), Announcement{PeerURLs: []string{"http://more"}})
+		wantRefusal(t, "one too many", err, RefusedInvalid)
+	})
+}
+
+// While a member runs an older release, nothing is announced, and nodes still join.
+func TestAnnouncementsWaitForTheUpgrade(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.found()
+		leader.replica.version.Store(listingVersion - 1)
+		if _, err := leader.AnnounceMember(t.Context(), Announcement{PeerURLs: []string{"http://raft-n1"}}); !errors.Is(err, command.ErrTooNew) {
+			t.Errorf("announcing: got %v, want %v", err, command.ErrTooNew)
+		}
+		if err := leader.SetPeerURLs(t.Context(), leader.EtcdID(), []string{"http://a"}); !errors.Is(err, command.ErrTooNew) {
+			t.Errorf("updating: got %v, want %v", err, command.ErrTooNew)
+		}
+		cfg := net.withURLs("n1", 7)
+		if m := leader.newRecord(cfg.Record(), nil); leader.checkSupported(command.SetMember(m)) != nil {
+			t.Errorf("the older member cannot apply the record %v", m)
+		}
+	})
+}
+
+// A member from before the upgrade gains its URLs, and keeps its id.
+func TestUpgradedMemberKeepsItsEtcdID(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		leader := net.found()
+		n := net.join(net.withURLs("n1", 7))
+		if err := leader.propose(t.Context(), command.SetMember(n.Record().record(false))); err != nil {
+			t.Fatal(err)
+		}
+		net.await("an outdated record", func() bool { return n.record("n1").GetEtcdId() == 0 && !n.Recorded() })
+		if _, err := leader.Join(t.Context(), n.Record()); err != nil {
+			t.Fatal(err)
+		}
+		net.await("the record", n.Recorded)
+		if m := net.listed("n1"); m.EtcdID != HashID("n1") || m.PeerURLs != n.cfg.PeerURLs {
+			t.Errorf("got %+v, want the id %x and its URLs", m, HashID("n1"))
+		}
+	})
+}
