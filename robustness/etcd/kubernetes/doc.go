@@ -1,4 +1,4 @@
 // Package kubernetes tests keyval as the store of a Kubernetes API server. Its tests store
 // objects through the API server's storage code while leaders are killed, and run a real
-// control plane while nodes are killed and partitioned.
+// control plane while nodes are killed and partitioned. One lets kubeadm add and replace members.
 package kubernetes

@@ -1,0 +1,123 @@
+//go:build long && linux
+
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+)
+
+// A machine is a directory and a network namespace that leads only to the other machines.
+type machine struct {
+	p              *controlPlane
+	name, ip, root string
+	namespace      *os.File
+}
+
+// startMachines connects machines to a bridge in the first one's namespace. It skips the test without root.
+func startMachines(p *controlPlane, count int) (all []*machine) {
+	p.t.Helper()
+	for i := 1; i <= count; i++ {
+		m := &machine{p: p, name: fmt.Sprint("cp", i), ip: fmt.Sprint("192.0.2.", i)}
+		m.root = filepath.Join(p.dir, m.name)
+		err := onOwnThread(func() (err error) {
+			if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
+				m.namespace, err = os.Open("/proc/thread-self/ns/net")
+			}
+			return err
+		})
+		if err != nil {
+			p.t.Skip("network namespaces need root:", err)
+		}
+		p.t.Cleanup(func() { _ = m.namespace.Close() })
+		if all = append(all, m); i == 1 {
+			m.configureNetwork("link add eth0 type bridge")
+		} else {
+			all[0].configureNetwork(fmt.Sprintf("link add %s master eth0 up type veth peer name eth0 netns %s", m.name, m.namespacePath()))
+		}
+		m.configureNetwork("link set lo up", "link set eth0 up", "address add "+m.ip+"/24 dev eth0")
+	}
+	return all
+}
+
+// onOwnThread calls f on a thread that exits afterwards, so f may change the thread's namespace.
+func onOwnThread(f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		done <- f()
+	}()
+	return <-done
+}
+
+func (m *machine) namespacePath() string {
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), m.namespace.Fd())
+}
+
+func (m *machine) configureNetwork(commands ...string) {
+	m.p.t.Helper()
+	ip := m.command(m.p.t.Context(), "ip", "-batch", "-")
+	ip.Stdin = strings.NewReader(strings.Join(commands, "\n"))
+	if out, err := ip.CombinedOutput(); err != nil {
+		m.p.t.Fatalf("ip %q: %v: %s", commands, err, out)
+	}
+}
+
+// command returns a command for the machine. It does not inherit proxies, which it could not reach.
+func (m *machine) command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + m.namespacePath(), name}, args...)...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	return cmd
+}
+
+// run starts a program on the machine that must keep running.
+func (m *machine) run(name string, command ...string) {
+	m.p.t.Helper()
+	name = m.name + "-" + name
+	log := filepath.Join(m.p.dir, name+".log")
+	process, err := fleet.Start(log, "nsenter", append([]string{"--net=" + m.namespacePath()}, command...)...)
+	if err != nil {
+		m.p.t.Fatal(err)
+	}
+	m.p.running[name] = process
+	m.p.t.Cleanup(process.Kill)
+	logOnFailure(m.p.t, log)
+}
+
+// dial connects from the machine to an IP address.
+func (m *machine) dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+	err = onOwnThread(func() (err error) {
+		if err = unix.Setns(int(m.namespace.Fd()), unix.CLONE_NEWNET); err == nil {
+			conn, err = new(net.Dialer).DialContext(ctx, network, addr)
+		}
+		return err
+	})
+	return conn, err
+}
+
+func (m *machine) read(name string) []byte {
+	m.p.t.Helper()
+	content, err := os.ReadFile(filepath.Join(m.root, name))
+	if err != nil {
+		m.p.t.Fatal(err)
+	}
+	return content
+}
+
+func (m *machine) write(name string, content []byte) {
+	m.p.t.Helper()
+	if err := os.MkdirAll(filepath.Dir(filepath.Join(m.root, name)), 0o700); err != nil {
+		m.p.t.Fatal(err)
+	}
+	m.p.write(filepath.Join(m.name, name), content)
+}
