@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"io"
 	"log/slog"
+	"net"
 
 	"github.com/hashicorp/raft"
 )
@@ -86,6 +87,9 @@ type Config struct {
 	// support it. It may be nil.
 	Claims ClaimObserver
 
+	// Tunnels receives the tunnels that peers open to a [Tunneler]. Nil declines them.
+	Tunnels TunnelServer
+
 	// Arg is the text after the colon in -transport=name:arg.
 	Arg string
 
@@ -146,6 +150,27 @@ type Locator interface {
 	// belong to a cluster. It is not a Raft RPC, so it works even if Consumer is not
 	// being read.
 	Locate(ctx context.Context, target raft.ServerAddress) (httpAddr string, err error)
+}
+
+// Tunneler is a [Transport] that also carries connections of the program, so that nodes need
+// only one port to reach each other. It is optional: detect it with a type assertion. Without it,
+// nodes send their HTTP requests to each other's HTTP addresses.
+type Tunneler interface {
+	Transport
+
+	// Tunnel connects to the [Config.Tunnels] of the node at target, which may be this node or
+	// belong to another cluster. The connection is encrypted and authenticated like those of
+	// Raft. If that node declines tunnels, conn is nil and httpAddr is its [Config.HTTPAddr].
+	//
+	// Each end belongs to the program. Closing the transport does not close it.
+	Tunnel(ctx context.Context, target raft.ServerAddress) (conn net.Conn, httpAddr string, err error)
+}
+
+// A TunnelServer serves the tunnels that a [Tunneler] accepts. It is safe for concurrent use.
+type TunnelServer interface {
+	// ServeTunnel takes ownership of conn, and returns promptly. The peer has called itself node,
+	// and has presented leaf, which is nil without TLS.
+	ServeTunnel(conn net.Conn, node string, leaf *x509.Certificate)
 }
 
 // A Notifier is a [raft.AppendPipeline] that can also send notices: AppendEntries requests without

@@ -118,6 +118,9 @@ type Port struct {
 	// requires credentials.
 	Encrypted     bool `json:"encrypted"`
 	Authenticated bool `json:"authenticated"`
+	// GrantsRoot reports that authentication is enabled, but that a peer at this port can act as
+	// any user, and that the port cannot tell nodes from clients.
+	GrantsRoot bool `json:"grants_root,omitempty"`
 }
 
 // Certificate is a certificate that the node presents on the named port.

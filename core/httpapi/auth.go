@@ -6,8 +6,33 @@ import (
 	"net/http"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/service"
 )
+
+// PeerPort carries requests between nodes through the port of Raft, which clients do not use.
+type PeerPort interface {
+	leaderlink.PeerPort
+	service.PeerPort
+
+	// Node is like [Options.PeerNode], for a request that came through that port. It reports false
+	// for any other.
+	Node(r *http.Request) (id string, ok bool)
+}
+
+// servesHTTPS reports whether the members' HTTP addresses need TLS, which r itself may not have used.
+func (h *Handler) servesHTTPS(r *http.Request) bool {
+	return r.TLS != nil || h.opts.PeerPort != nil && h.opts.PeerPort.ClientTLS()
+}
+
+// encrypted returns the [service.Origin.Encrypted] of r.
+func (h *Handler) encrypted(r *http.Request) bool {
+	if r.TLS != nil || !h.servesHTTPS(r) {
+		return r.TLS != nil
+	}
+	_, fromNode := h.opts.PeerPort.Node(r)
+	return fromNode
+}
 
 // proof is what a request presents. It implements [service.Proof].
 type proof struct {
@@ -16,10 +41,15 @@ type proof struct {
 }
 
 func (p *proof) origin() service.Origin {
-	return service.Origin{Addr: p.r.RemoteAddr, Encrypted: p.r.TLS != nil, Forwarded: forwarded(p.r), Proof: p}
+	return service.Origin{Addr: p.r.RemoteAddr, Encrypted: p.h.encrypted(p.r), Forwarded: forwarded(p.r), Proof: p}
 }
 
 func (p *proof) Node() (id string, ok bool) {
+	if port := p.h.opts.PeerPort; port != nil {
+		if id, ok = port.Node(p.r); ok {
+			return id, true
+		}
+	}
 	if p.h.opts.PeerNode == nil {
 		return "", false
 	}
@@ -51,7 +81,7 @@ type callProof struct {
 func (p *callProof) Credentials() service.Credentials { return p.presented }
 
 func (h *Handler) callOrigin(carrier *http.Request, presented service.Credentials) service.Origin {
-	return service.Origin{Addr: carrier.RemoteAddr, Encrypted: carrier.TLS != nil, Forwarded: presented.Forwarded, Proof: &callProof{proof{h, carrier}, presented}}
+	return service.Origin{Addr: carrier.RemoteAddr, Encrypted: h.encrypted(carrier), Forwarded: presented.Forwarded, Proof: &callProof{proof{h, carrier}, presented}}
 }
 
 // forwarded reports whether the request claims that another node forwarded it.

@@ -137,7 +137,7 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 	c := h.node.Cluster()
 	now := h.opts.Now()
 	resp := api.Cluster{
-		ClusterID: c.ClusterID, Term: c.Term, Leader: c.Leader, Members: make([]api.Member, 0, len(c.Members)), HTTPS: r.TLS != nil,
+		ClusterID: c.ClusterID, Term: c.Term, Leader: c.Leader, Members: make([]api.Member, 0, len(c.Members)), HTTPS: h.servesHTTPS(r),
 		Warnings: h.silentMembers(),
 	}
 	for _, m := range c.Members {

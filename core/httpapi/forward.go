@@ -51,7 +51,7 @@ func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 		detail: fmt.Sprintf("node %s is not the leader, %s is; nothing was changed", h.node.ID(), leader.ID),
 	}
 	at := "http://"
-	if r.TLS != nil {
+	if h.servesHTTPS(r) {
 		at = "https://"
 	}
 	at += leader.HTTPAddr
@@ -61,7 +61,7 @@ func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 	case h.opts.Forward == Reject:
 		f.status, f.retry = http.StatusMisdirectedRequest, false
 		f.detail = fmt.Sprintf("node %s is not the leader; nothing was changed: send the request to %s at %s", h.node.ID(), leader.ID, leader.HTTPAddr)
-		if r.TLS != nil && leader.HTTPAddr != "" { // the address alone does not tell the scheme
+		if h.servesHTTPS(r) && leader.HTTPAddr != "" { // the address alone does not tell the scheme
 			w.Header().Set("Location", at+r.URL.RequestURI())
 		}
 	case leader.HTTPAddr == "":

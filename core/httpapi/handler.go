@@ -143,10 +143,14 @@ type Options struct {
 	Credentials *credentials.Checker
 
 	// PeerNode returns the cluster node that sent a request, according to its certificate. It is
-	// nil if nodes have no certificates. Then access cannot be enforced, because a forwarding node
-	// must be trusted to name the user. It is called for each request, and several times a second
-	// for each open stream from a node, which ends when it returns false. It must not block.
+	// nil if nodes have no certificates. Then access cannot be enforced without PeerPort, because a
+	// forwarding node must be trusted to name the user. It is called for each request, and several
+	// times a second for each open stream from a node, which ends when it returns false. It must not
+	// block.
 	PeerNode func(r *http.Request) (id string, ok bool)
+
+	// PeerPort is set if nodes call each other at their Raft addresses.
+	PeerPort PeerPort
 
 	// CertificateUser returns the user that a client certificate names. It is nil if clients have
 	// no certificates.
@@ -237,6 +241,7 @@ func New(n Node, o Options) *Handler {
 	}
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
+	h.leader.UsePeerPort(h.opts.PeerPort)
 	h.start = h.opts.Now()
 	h.service = h.newService()
 	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})
@@ -255,7 +260,7 @@ func (h *Handler) newService() *service.Service {
 	o := &h.opts
 	c := service.Config{
 		Node: h.node, Rules: h.optional.rules, Freshness: h.optional.freshness, Link: link{h.leader, h},
-		Credentials: o.Credentials, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
+		Credentials: o.Credentials, PeerPort: o.PeerPort, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
 		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
 		Audit:   o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
 	}

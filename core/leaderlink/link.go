@@ -1,6 +1,7 @@
 package leaderlink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,13 @@ type Node interface {
 // Dial connects to the HTTP address of another node.
 type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
+// PeerPort connects to the HTTP servers of other nodes through their Raft addresses.
+type PeerPort interface {
+	// InUse reports whether to use Dial, rather than the nodes' HTTP addresses.
+	InUse() bool
+	Dial(ctx context.Context, raftAddr string) (net.Conn, error)
+}
+
 // Link forwards operations to the current leader. They share one stream, which costs both nodes a
 // fraction of what separate requests would, and lets the leader propose writes in batches. It is
 // safe for concurrent use.
@@ -47,6 +55,7 @@ type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 // request that carries it, because its body cannot be rewound.
 type Link struct {
 	node      Node
+	peerPort  PeerPort                       // may be nil
 	header    http.Header                    // identifies this node and its cluster
 	transport atomic.Pointer[http.Transport] // replaced by Reconnect
 	ctx       context.Context                // of all streams
@@ -67,14 +76,22 @@ func New(n Node, clusterID string, dial Dial) *Link {
 		newest: &stream{},
 	}
 	l.transport.Store(&http.Transport{
-		Proxy:              nil, // peers are reached directly, whatever the environment says
-		DialContext:        dial,
+		Proxy: nil, // peers are reached directly, whatever the environment says
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if ctx.Value(peerPortKey{}) != nil {
+				return l.peerPort.Dial(ctx, addr)
+			}
+			return dial(ctx, network, addr)
+		},
 		IdleConnTimeout:    time.Minute,
 		DisableCompression: true,
 	})
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
+
+// UsePeerPort makes l reach other nodes through p, unless that is nil. Call it before any other method.
+func (l *Link) UsePeerPort(p PeerPort) { l.peerPort = p }
 
 // Reconnect makes future operations use newly dialed connections. Operations in flight finish on
 // the old ones.
@@ -107,7 +124,7 @@ func (l *Link) Close() {
 // leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only
 // for operations that may change something, wraps [node.ErrUnknownOutcome].
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
-	if leader.HTTPAddr == "" {
+	if leader.HTTPAddr == "" && !l.usesPeerPort() {
 		return nil, &NotServedError{Leader: leader, Reason: NoAddress}
 	}
 	if !o.Fits() {
@@ -119,7 +136,7 @@ func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux
 		select {
 		case <-s.opened:
 		case <-ctx.Done():
-			return nil, &NotServedError{leader, Unreachable, ctx.Err()}
+			return nil, l.unreachable(leader, ctx.Err())
 		}
 		if s.err != nil {
 			return nil, s.err
@@ -132,13 +149,17 @@ func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux
 			return nil, l.unanswered(leader, o, err)
 		}
 	}
-	return nil, &NotServedError{leader, Unreachable, err}
+	return nil, l.unreachable(leader, err)
+}
+
+func (l *Link) unreachable(leader node.Peer, cause error) error {
+	return &NotServedError{Leader: leader, Reason: Unreachable, Cause: cause, at: l.transportTo(leader).addr}
 }
 
 // unanswered returns the error for an operation that was sent but got no result.
 func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
 	if o.Method == http.MethodGet || o.Method == http.MethodHead {
-		return &NotServedError{leader, Unreachable, err}
+		return l.unreachable(leader, err)
 	}
 	if now, known := l.node.Leader(); known && now.ID != leader.ID {
 		err = fmt.Errorf("%s is now the leader", now.ID)
@@ -170,6 +191,8 @@ type NotServedError struct {
 	Leader node.Peer
 	Reason Reason
 	Cause  error
+
+	at string // where the leader was called; empty means its HTTP address
 }
 
 func (e *NotServedError) Error() string {
@@ -183,7 +206,7 @@ func (e *NotServedError) Error() string {
 	case TooLong:
 		return fmt.Sprintf("the path and the headers are too long to be forwarded to the leader, %s: send the request there", e.Leader.ID)
 	}
-	return fmt.Sprintf("the leader, %s, cannot be reached at %s (%v); nothing was changed, try again soon", e.Leader.ID, e.Leader.HTTPAddr, e.Cause)
+	return fmt.Sprintf("the leader, %s, cannot be reached at %s (%v); nothing was changed, try again soon", e.Leader.ID, cmp.Or(e.at, e.Leader.HTTPAddr), e.Cause)
 }
 
 // RestoredError means that the requested revision is newer than the cluster's.

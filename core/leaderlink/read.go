@@ -93,7 +93,7 @@ func (l *Link) readIndex(ctx context.Context, leader node.Peer) (uint64, error) 
 		err = json.Unmarshal(result.Body, &answered)
 	}
 	if err != nil {
-		return 0, &NotServedError{leader, Unreachable, fmt.Errorf("it did not return its read index: %w", err)}
+		return 0, l.unreachable(leader, fmt.Errorf("it did not return its read index: %w", err))
 	}
 	return answered.Index, nil
 }

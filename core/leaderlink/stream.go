@@ -84,9 +84,10 @@ func (l *Link) open(s *stream) {
 	if s.err = l.verifyPeer(ctx, s.to); s.err != nil {
 		return
 	}
-	conn, err := mux.Open(ctx, nodeTransport{l.transport.Load(), s.to.ID}, "http://"+s.to.HTTPAddr, l.header)
+	to := l.transportTo(s.to)
+	conn, err := mux.Open(ctx, to, "http://"+to.addr, l.header)
 	if err != nil {
-		s.err = &NotServedError{s.to, Unreachable, err}
+		s.err = l.unreachable(s.to, err)
 		return
 	}
 	s.conn = conn
@@ -97,7 +98,7 @@ func (l *Link) open(s *stream) {
 func (l *Link) verifyPeer(ctx context.Context, leader node.Peer) error {
 	resp, err := l.request(ctx, leader, "/healthz", l.header)
 	if err != nil {
-		return &NotServedError{leader, Unreachable, err}
+		return l.unreachable(leader, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
@@ -108,19 +109,20 @@ func (l *Link) verifyPeer(ctx context.Context, leader node.Peer) error {
 	case resp.StatusCode == http.StatusOK:
 		return nil
 	case err != nil || json.Unmarshal(body, &refused) != nil || refused.Code != "not_leader":
-		return &NotServedError{leader, Unreachable, errors.New(strings.TrimSpace("it answered " + resp.Status + " " + refused.Detail))}
+		return l.unreachable(leader, errors.New(strings.TrimSpace("it answered "+resp.Status+" "+refused.Detail)))
 	}
-	return &NotServedError{leader, OtherCluster, errors.New(refused.Detail)}
+	return &NotServedError{Leader: leader, Reason: OtherCluster, Cause: errors.New(refused.Detail)}
 }
 
 // request sends a GET request to a member.
 func (l *Link) request(ctx context.Context, member node.Peer, target string, header http.Header) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+member.HTTPAddr+target, nil)
+	to := l.transportTo(member)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+to.addr+target, nil)
 	if err != nil {
 		return nil, err
 	}
 	r.Header = header
-	return nodeTransport{l.transport.Load(), member.ID}.RoundTrip(r)
+	return to.RoundTrip(r)
 }
 
 // Get reads from any member. It calls room with the size of the response before reading it.
@@ -156,11 +158,27 @@ func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target
 // that name.
 type nodeTransport struct {
 	*http.Transport
-	node string
+	node, addr string
+	peerPort   bool // addr is the node's Raft address
+}
+
+// peerPortKey is the context key that marks a request to a Raft address.
+type peerPortKey struct{}
+
+func (l *Link) usesPeerPort() bool { return l.peerPort != nil && l.peerPort.InUse() }
+
+func (l *Link) transportTo(member node.Peer) nodeTransport {
+	if l.usesPeerPort() {
+		return nodeTransport{l.transport.Load(), member.ID, member.RaftAddr, true}
+	}
+	return nodeTransport{l.transport.Load(), member.ID, member.HTTPAddr, false}
 }
 
 // RoundTrip implements http.RoundTripper.
 func (o nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if o.peerPort {
+		r = r.WithContext(context.WithValue(r.Context(), peerPortKey{}, true))
+	}
 	resp, err := o.Transport.RoundTrip(r)
 	if err != nil {
 		return nil, err

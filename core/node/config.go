@@ -38,6 +38,10 @@ type Config struct {
 	// [Node.Encryption].
 	EncryptionChange uint64
 
+	// SharedHTTPAddrs lets this node, as leader, admit members that have the same HTTP address. Set it
+	// only if nodes do not call each other there.
+	SharedHTTPAddrs bool
+
 	// Nonvoter makes the node join as a nonvoter. An existing member keeps its role.
 	Nonvoter bool
 

@@ -153,7 +153,7 @@ func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
 		clash := ""
 		if string(s.Address) == r.RaftAddr {
 			clash = r.RaftAddr
-		} else if r.HTTPAddr != "" && n.peer(string(s.ID), "").HTTPAddr == r.HTTPAddr {
+		} else if r.HTTPAddr != "" && !n.cfg.SharedHTTPAddrs && n.peer(string(s.ID), "").HTTPAddr == r.HTTPAddr {
 			clash = r.HTTPAddr
 		}
 		if clash != "" {

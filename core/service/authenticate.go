@@ -30,7 +30,7 @@ type sender struct {
 // authInfo holds the credentials that count for a call, before they are checked.
 type authInfo struct {
 	Credentials
-	peer        bool   // a certificate proves that a cluster node sent it
+	peer        bool   // a certificate or the peer port proves that a cluster node sent it
 	certificate string // the name in the client certificate
 	from        string // the client's address
 }

@@ -199,32 +199,45 @@ func (c *Caller) TokenOwner(ctx context.Context, name string, kind commandpb.Tok
 }
 
 // MayEnforce refuses to enable access control if that would lock out nodes or users. If plainText is
-// true, the API's clients send passwords in plain text anyway. It then also allows a single node
-// without certificates, since no other node forwards calls to it. In that case no node can join until
-// done is called.
+// true, the API's clients send passwords in plain text anyway. It then also allows a cluster without
+// certificates, if it has a [PeerPort] or is a single node, to which no other forwards calls. In the
+// latter case no node can join until done is called.
 func (s *Service) MayEnforce(plainText bool) (done func(), err error) {
-	if secured := s.cfg.Secured(); secured || !plainText {
-		return func() {}, s.checkEnforceable(secured)
+	switch port, secured := s.cfg.PeerPort, s.cfg.Secured(); {
+	case port != nil && !secured && (plainText || port.ClientTLS()):
+		if err := port.CheckMembers(); err != nil {
+			return nil, &Error{NotSecured, err.Error() + "; nothing was changed"}
+		}
+		return func() {}, s.checkEnforceable(true, plainText)
+	case secured || !plainText:
+		return func() {}, s.checkEnforceable(secured, plainText)
 	}
 	if !s.joining.TryLock() {
 		return nil, fmt.Errorf("%w: a node is joining", node.ErrBusy)
 	}
-	members := s.cfg.Node.Cluster().Members
-	if err := s.checkEnforceable(len(members) == 1 && members[0].ID == s.cfg.Node.ID()); err != nil {
+	if err := s.checkEnforceable(s.alone(), plainText); err != nil {
 		s.joining.Unlock()
 		return nil, err
 	}
 	return s.joining.Unlock, nil
 }
 
-func (s *Service) checkEnforceable(secured bool) error {
+// alone reports whether this node is the only member.
+func (s *Service) alone() bool {
+	members := s.cfg.Node.Cluster().Members
+	return len(members) == 1 && members[0].ID == s.cfg.Node.ID()
+}
+
+func (s *Service) checkEnforceable(secured, plainText bool) error {
 	if s.cfg.Credentials == nil || !secured {
 		return &Error{NotSecured, "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed"}
 	}
+	// Installers for etcd prepare a single member, and then restart it with a CA for clients.
+	certificates := s.cfg.CertificateUsers || plainText && s.cfg.PeerPort != nil && s.alone()
 	rules := s.rules()
 	tokens := rules.Tokens()
 	canLogIn := func(u *access.User) bool {
-		return u.IsRoot() && (u.Password() != "" || s.cfg.CertificateUsers || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
+		return u.IsRoot() && (u.Password() != "" || certificates || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
 			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN
 		}))
 	}
@@ -234,11 +247,11 @@ func (s *Service) checkEnforceable(secured bool) error {
 	return &Error{NoRoot, "no user would be able to manage users: first add one with the role root and a password (POST /users); nothing was changed"}
 }
 
-// MayJoin refuses a second node if the first enforces access without certificates, and so could not
-// trust the user of a forwarded call. Call done when the join has ended.
+// MayJoin refuses a second node if the first enforces access without certificates or a [PeerPort], and
+// so could not trust the user of a forwarded call. Call done when the join has ended.
 func (s *Service) MayJoin() (done func(), err error) {
 	s.joining.RLock()
-	if s.cfg.Secured() || !s.rules().Enforced() {
+	if s.cfg.Secured() || s.cfg.PeerPort != nil || !s.rules().Enforced() {
 		return s.joining.RUnlock, nil
 	}
 	s.joining.RUnlock()

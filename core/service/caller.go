@@ -18,7 +18,8 @@ type Origin struct {
 // Proof is the evidence of a client's identity. It is consulted only when a decision needs it, and
 // must not block.
 type Proof interface {
-	// Node returns the cluster node that the client's certificate names, while that is accepted.
+	// Node returns the cluster node that the client's certificate names, while that is accepted, or
+	// that has called at the [PeerPort].
 	Node() (id string, ok bool)
 	// CertificateUser returns the user that the client's certificate names, or "".
 	CertificateUser() string
@@ -97,7 +98,8 @@ func (c *Caller) Relayed() bool {
 	return c.origin.Forwarded && (!c.s.rules().Enforced() || c.origin.isPeer())
 }
 
-// Encrypted reports whether the call came on an encrypted connection.
+// Encrypted reports whether the call came on an encrypted connection or, if it came through the
+// [PeerPort], whether those of clients are.
 func (c *Caller) Encrypted() bool { return c.origin.Encrypted }
 
 // Addr returns the address of the client, or of the node that forwarded the call.

@@ -39,6 +39,8 @@ type Config struct {
 	Credentials *credentials.Checker
 	// Secured reports whether nodes authenticate each other and passwords are encrypted in transit.
 	Secured func() bool
+	// PeerPort is nil unless nodes can be told from clients by the port that they call.
+	PeerPort PeerPort
 	// CertificateUsers says that users can authenticate with client certificates.
 	CertificateUsers bool
 	// Refer makes a follower refer clients to the leader where it can, instead of forwarding.
@@ -50,6 +52,16 @@ type Config struct {
 	Audit   *audit.Trail  // nil disables auditing
 	Timeout time.Duration // how long a login waits for current rules
 	Now     func() time.Time
+}
+
+// PeerPort is a port at which only nodes call. It allows access control without certificates that
+// tell nodes from clients.
+type PeerPort interface {
+	// CheckMembers returns an error if a member would forward calls to another port. It may block
+	// for a few seconds.
+	CheckMembers() error
+	// ClientTLS reports whether clients connect with TLS.
+	ClientTLS() bool
 }
 
 // Service is the state that the APIs of a node share. It is safe for concurrent use.

@@ -10,7 +10,8 @@
 //
 // An extra frame type lets a node ask a peer for its id and HTTP address, with the same
 // encryption and admission. Older nodes close the connection; the caller reports that and
-// retries. HTTP on this port would be a second server with its own limits.
+// retries. The same request can open a tunnel, which hands the connection to the programs at both
+// ends: see [rafttransport.Tunneler].
 //
 // [OpenOn] runs the transport on a listener and a dialer of the program, for a port that Raft
 // shares with other protocols.

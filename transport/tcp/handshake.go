@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"time"
 
@@ -32,6 +33,9 @@ import (
 // A dialer may instead ask for the node's HTTP address, which is returned in want. The
 // connection then closes. Releases that predate this request just close the connection.
 //
+// That request may want a tunnel. A node that serves tunnels says so, and the connection then
+// belongs to the programs at both ends. Other nodes and earlier releases ignore want.
+//
 // The magic and version fields are the same in every version, so that different versions
 // can at least recognize each other.
 const (
@@ -40,6 +44,8 @@ const (
 
 	offerNotices = "notices"
 	offerReports = "reports"
+
+	wantTunnel = "tunnel"
 
 	prefixLen = len(magic) + 1
 
@@ -54,6 +60,7 @@ const (
 	kindOtherNode
 	kindWhere
 	kindHere
+	kindTunnel
 )
 
 // untrustedError explains why a peer was rejected, completing a sentence that begins with
@@ -184,8 +191,8 @@ func introduce(c io.ReadWriter, self identity.Node, want string) (offers string,
 
 // receive is the acceptor's half of the handshake. It replies only to a peer that speaks
 // the protocol, so other clients learn nothing about this node. http is this node's HTTP
-// address.
-func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, error) {
+// address, and tunnels says whether it serves them.
+func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (identity.Node, error) {
 	hello, err := readFrame(c)
 	verdict := kindAccepted
 	var refused *untrustedError
@@ -194,6 +201,14 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 		verdict = kindOtherVersion
 	case err != nil:
 		return identity.Node{}, err
+	case hello.kind == kindWhere && hello.want == wantTunnel && tunnels:
+		if err := hello.from.Proven(certificate(c)); err != nil {
+			return hello.from, &untrustedError{reason: err.Error()}
+		}
+		if _, err := c.Write((frame{kindTunnel, self, ""}).encode()); err != nil {
+			return hello.from, err
+		}
+		return hello.from, errTunnel
 	case hello.kind == kindWhere:
 		if _, err := c.Write((frame{kindHere, self, http}).encode()); err != nil {
 			return hello.from, err
@@ -236,31 +251,40 @@ var errLocated = errors.New("the peer was told where this node serves HTTP")
 
 // Locate implements rafttransport.Locator.
 func (n *network) Locate(ctx context.Context, target raft.ServerAddress) (string, error) {
-	return n.layer.locate(ctx, string(target))
+	_, http, err := n.layer.locate(ctx, string(target), "")
+	return http, err
 }
 
-func (l *layer) locate(ctx context.Context, address string) (string, error) {
+// locate returns the HTTP address of the node at address or, if want is wantTunnel and the node
+// serves them, a tunnel.
+func (l *layer) locate(ctx context.Context, address, want string) (tunnel net.Conn, http string, err error) {
 	deadline := time.Now().Add(l.limit)
 	dialing, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	raw, err := l.dialer(dialing, address)
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
 	c, err := l.track(raw, false)
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
-	defer c.Close() //nolint:errcheck // the exchange is complete
-	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	if err := l.call(c, address, deadline); err != nil {
-		return "", peerError(address, err)
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	if err = l.call(c, address, deadline); err == nil {
+		http, err = queryHTTPAddr(c, l.self, want)
 	}
-	http, err := queryHTTPAddr(c, l.self)
+	if !stop() {
+		err = ctx.Err()
+	}
+	if errors.Is(err, errTunnel) {
+		tunnel, err = c.release()
+		return tunnel, "", err
+	}
+	_ = c.Close() // the exchange is complete
 	if err != nil {
-		return "", peerError(address, err)
+		return nil, "", peerError(address, err)
 	}
-	return http, nil
+	return nil, http, nil
 }
 
 // peerError prefixes err with the peer's address.
@@ -271,9 +295,10 @@ func peerError(address string, err error) error {
 	return fmt.Errorf("%s: %w", address, err)
 }
 
-// queryHTTPAddr asks the node at the other end of c for its HTTP address.
-func queryHTTPAddr(c io.ReadWriter, self identity.Node) (string, error) {
-	if _, err := c.Write((frame{kindWhere, self, ""}).encode()); err != nil {
+// queryHTTPAddr asks the node at the other end of c for its HTTP address. The error is errTunnel
+// if the node has granted a tunnel instead.
+func queryHTTPAddr(c io.ReadWriter, self identity.Node, want string) (string, error) {
+	if _, err := c.Write((frame{kindWhere, self, want}).encode()); err != nil {
 		return "", err
 	}
 	reply, err := readFrame(c)
@@ -285,6 +310,11 @@ func queryHTTPAddr(c io.ReadWriter, self identity.Node) (string, error) {
 		return "", untrustedf("hung up when asked for its HTTP address: if it is a keyval node, it uses TLS while this node does not, or it runs an older release")
 	case err != nil:
 		return "", err
+	case reply.kind == kindTunnel && want == wantTunnel:
+		if err := reply.from.Proven(certificate(c)); err != nil {
+			return "", &untrustedError{reason: err.Error()}
+		}
+		return "", errTunnel
 	case reply.kind != kindHere:
 		return "", untrustedf("sent a reply of unknown kind %d", reply.kind)
 	case reply.want == "":

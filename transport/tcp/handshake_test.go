@@ -100,7 +100,7 @@ func TestHandshakeChecksIdentity(t *testing.T) {
 			a, b := net.Pipe()
 			accepted := make(chan error, 1)
 			go func() {
-				peer, err := receive(b, identity.Node{Cluster: tt.acceptor, ID: "b"}, "")
+				peer, err := receive(b, identity.Node{Cluster: tt.acceptor, ID: "b"}, "", false)
 				if peer != (identity.Node{Cluster: tt.dialer, ID: "a"}) {
 					t.Errorf("the acceptor met %+v", peer)
 				}

@@ -85,6 +85,7 @@ type layer struct {
 
 	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
 	claims  rafttransport.ClaimObserver // may be nil
+	tunnels rafttransport.TunnelServer  // may be nil
 
 	serve func(*conn)     // handles an accepted connection, and closes it
 	ctx   context.Context // done once close has begun
@@ -115,6 +116,7 @@ func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encry
 
 		checker:     c.Peers,
 		claims:      c.Claims,
+		tunnels:     c.Tunnels,
 		encryption:  encryption,
 		acceptEnded: make(chan struct{}),
 	}
@@ -169,6 +171,10 @@ func (l *layer) admit(c *conn) {
 		go l.serve(c) // drain waits for it
 		return
 	}
+	if errors.Is(err, errTunnel) {
+		l.serveTunnel(c, peer)
+		return
+	}
 	_ = c.Close()
 	if l.ctx.Err() == nil && !errors.Is(err, errLocated) {
 		l.warnings.Refused(c.RemoteAddr(), peer.ID, err)
@@ -186,7 +192,7 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 	if err := l.acceptTLS(c); err != nil {
 		return identity.Node{}, err
 	}
-	peer, err := receive(c, l.self, l.http)
+	peer, err := receive(c, l.self, l.http, l.tunnels != nil)
 	if err != nil {
 		return peer, err
 	}

@@ -167,7 +167,7 @@ func TestPeerWithEndlessResponse(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		if _, err := receive(c, identity.Node{ID: "mad"}, ""); err != nil {
+		if _, err := receive(c, identity.Node{ID: "mad"}, "", false); err != nil {
 			t.Error(err)
 		}
 		_, err = io.WriteString(c, "\xdb\xff\xff\xff\xff") // an error with a text of 4 GiB

@@ -33,6 +33,10 @@ type HTTPSFiles struct {
 	// proves that its holder is a node.
 	SharedAuthority bool
 
+	// ClientsOnly says that other nodes need not call this port. The certificate is then accepted even
+	// if they could not verify it.
+	ClientsOnly bool
+
 	// MinVersion is the minimum TLS version for clients; 0 means 1.2.
 	MinVersion uint16
 
@@ -155,7 +159,7 @@ func (h *HTTPS) use(c httpsContents) (*x509.Certificate, error) {
 		if shown, err = c.nodes.keyPair(h.files.Nodes); err != nil {
 			return nil, err
 		}
-	} else if trust.clients != nil && verify(chain, poolOf(trust.clients...), x509.ExtKeyUsageClientAuth) != nil {
+	} else if trust.clients != nil && !h.files.ClientsOnly && verify(chain, poolOf(trust.clients...), x509.ExtKeyUsageClientAuth) != nil {
 		return nil, fmt.Errorf("%s: the other nodes would reject this one: without -raft-cert, it must be from a CA in %s and valid for clients too", h.files.Cert, h.files.Clients)
 	}
 	h.current.Store(&httpsSettings{
@@ -225,7 +229,7 @@ func (h *HTTPS) check(chain []*x509.Certificate, t trust) (roots *x509.CertPool,
 	if err := checkValidity(chain[0]); err != nil {
 		return nil, err
 	}
-	if h.host != "" {
+	if h.host != "" && !h.files.ClientsOnly {
 		if err := chain[0].VerifyHostname(h.host); err != nil {
 			return nil, fmt.Errorf("it does not name %s, where clients and other nodes reach this one: issue one that does, or name another host with -haddr-adv (%w)", h.host, err)
 		}
@@ -245,6 +249,9 @@ func (h *HTTPS) check(chain []*x509.Certificate, t trust) (roots *x509.CertPool,
 		}
 	}
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		if h.files.ClientsOnly {
+			return nil, nil
+		}
 		return nil, errors.New("other nodes could not verify it: it is not from the CA in -raft-ca or -http-ca, nor from one that the system trusts; append its CA's certificate to the same file")
 	}
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage {

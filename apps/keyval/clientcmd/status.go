@@ -89,6 +89,11 @@ var errNoAddress = errors.New("its HTTP address is not known")
 // diverged. If members is not nil, it parallels asked, and nodes that do not answer also get a row.
 func (s *session) status(ctx context.Context, asked []string, members []api.Member) error {
 	answers, errs := s.ask(ctx, asked)
+	for i, m := range members {
+		if id := answers[i].Node.ID; errs[i] == nil && id != m.ID { // as behind a load balancer
+			answers[i], errs[i] = api.Status{}, fmt.Errorf("%s answers at its address", id)
+		}
+	}
 	show := s.statusTable
 	if s.format == formatJSON {
 		show = s.statusJSON

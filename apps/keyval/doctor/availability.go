@@ -25,6 +25,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		r.add("not-ready", m.ID, "running, but not serving requests: %s", FailureReason(m.Err))
 	case isThrottled(m.Err):
 		r.add("throttled", m.ID, "running, but %s", FailureReason(m.Err))
+	case errors.Is(m.Err, errSharedAddress) && (x.running(m) || !x.hasContacts()):
+		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", m.Err.Error()})
 	case x.running(m):
 		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, FailureReason(m.Err))
 	default:

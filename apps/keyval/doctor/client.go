@@ -31,6 +31,9 @@ type Client struct {
 	// Fallback optionally returns the URLs of other members, which are asked for the membership if
 	// no endpoint reports it.
 	Fallback func() []string
+	// URLOf optionally returns the URL of a member, or "" if it is unknown. By default, members are
+	// asked at their HTTP addresses.
+	URLOf func(api.Member) string
 }
 
 // Asker is the former name of [Client].

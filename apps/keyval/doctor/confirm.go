@@ -101,7 +101,7 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 	for _, m := range x.Members {
 		if isTimeout(m.Err) {
 			hung = append(hung, m)
-		} else if !errors.Is(m.Err, errNoAddress) {
+		} else if !errors.Is(m.Err, errNoAddress) && !errors.Is(m.Err, errSharedAddress) {
 			asking.Go(func() { cl.recheck(ctx, m) })
 		}
 	}

@@ -28,7 +28,10 @@ const (
 // ErrSeveralClusters is returned when the endpoints belong to different clusters.
 var ErrSeveralClusters = errors.New("the endpoints belong to different clusters")
 
-var errNoAddress = errors.New("its HTTP address is unknown")
+var (
+	errNoAddress     = errors.New("its HTTP address is unknown")
+	errSharedAddress = errors.New("other members advertise the same address: give its own with -endpoints")
+)
 
 // An Examination holds the responses of a cluster's members.
 type Examination struct {
@@ -180,16 +183,33 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 	}
 	x.Cluster = *best
 	for _, m := range best.Members {
-		one := &Member{Member: m, URL: "http://" + m.HTTPAddr}
-		if best.HTTPS {
-			one.URL = "https://" + m.HTTPAddr
-		}
-		if m.HTTPAddr == "" && known[m.ID] == "" {
-			one.Err = errNoAddress
-		}
+		one := &Member{Member: m}
+		one.URL, one.Err = cl.locate(best, m, known[m.ID])
 		x.Members = append(x.Members, one)
 	}
 	return x, known, nil
+}
+
+// locate returns the URL of a member, and an error if it cannot be asked. Endpoint is where it has
+// already answered, or "".
+func (cl *Client) locate(c *api.Cluster, m api.Member, endpoint string) (url string, err error) {
+	switch {
+	case cl.URLOf != nil:
+		url = cl.URLOf(m)
+	case m.HTTPAddr == "":
+	case c.HTTPS:
+		url = "https://" + m.HTTPAddr
+	default:
+		url = "http://" + m.HTTPAddr
+	}
+	shared := cl.URLOf == nil && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.ID != m.ID && o.HTTPAddr == m.HTTPAddr })
+	switch {
+	case url == "" && endpoint == "":
+		err = errNoAddress
+	case shared && (endpoint == "" || endpoint == url): // a load balancer may pass each request to another member
+		err = errSharedAddress
+	}
+	return url, err
 }
 
 // fromLeader reports whether c includes information that only the leader has.

@@ -153,6 +153,7 @@ var Conditions = []Condition{
 	{"memory", Warning, "a node uses more than 90% of its memory limit", "give NODE more memory, or lower the quota"},
 	{"heartbeats", Warning, "members have different heartbeat timeouts, which makes reads with leader consistency unsafe", "start all members with the same -heartbeat-timeout"},
 	{"open-port", Warning, "a port is reachable from other machines without authentication", "secure the cluster with keyval secure, or restrict it to a trusted network and pass -ignore open-port"},
+	{"peer-port-root", Warning, "authentication is enabled, but access to the peer port amounts to root, as in etcd", "give the peer port a CA of its own with --peer-trusted-ca-file, or let only members reach it and pass -ignore peer-port-root"},
 	{"data-readable", Warning, "other users on the machine can read the data", "run chmod -R go= on the data directory"},
 	{"network-disk", Warning, "the data directory is on a network file system, whose locks and syncs may be unreliable", "use a local disk"},
 

@@ -43,6 +43,24 @@ func healthy(n int) *Examination {
 	return x
 }
 
+func TestSharedAddressIsUnknownRatherThanDown(t *testing.T) {
+	x := healthy(3)
+	for _, m := range x.Members {
+		m.HTTPAddr = "balancer:1"
+		x.Cluster.Members = append(x.Cluster.Members, m.Member)
+	}
+	for i, endpoint := range []string{"http://node0:1", "http://balancer:1", ""} {
+		m := x.Members[i]
+		if _, m.Err = new(Client).locate(&x.Cluster, m.Member, endpoint); m.Err != nil {
+			m.Status, m.Diagnostics, m.Readiness = nil, nil, nil
+		}
+	}
+	r := NewReport()
+	if x.Diagnose(r); len(r.Findings) != 0 || len(r.Unknown) != 2 {
+		t.Errorf("got the findings %v and the unknowns %v, want only two unknowns", r.Findings, r.Unknown)
+	}
+}
+
 // A fault breaks one thing in a healthy cluster.
 type fault struct {
 	code    string
@@ -133,6 +151,7 @@ func faults() []fault {
 		{"memory", 3, func(x *Examination) { x.Members[1].Diagnostics.MemoryBytes = 999 }, "999B of its 1000B"},
 		{"heartbeats", 3, func(x *Examination) { x.Members[1].Status.HeartbeatTimeoutMS = 500 }, "1s (node0, node2) and 500ms (node1)"},
 		{"open-port", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[0].Address = ":11000" }, "http at :11000"},
+		{"peer-port-root", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[1].GrantsRoot = true }, "share a CA"},
 		{"one-voter", 1, func(*Examination) {}, "one voter"},
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},

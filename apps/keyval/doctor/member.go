@@ -114,6 +114,9 @@ func (m *Member) judgeDiagnostics(r *Report) {
 	}
 	var open []string
 	for _, p := range d.Ports {
+		if p.GrantsRoot {
+			r.add("peer-port-root", m.ID, "%s can act as root", peerPortUsers(p))
+		}
 		if !p.Authenticated && !address.IsLoopback(p.Address) {
 			open = append(open, p.Name+" at "+p.Address)
 		}
@@ -124,6 +127,14 @@ func (m *Member) judgeDiagnostics(r *Report) {
 			r.last().Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics right"
 		}
 	}
+}
+
+// peerPortUsers describes who can use a port that grants root.
+func peerPortUsers(p api.Port) string {
+	if p.Authenticated {
+		return "clients and nodes share a CA, so a client that reaches the peer port " + p.Address + " with a certificate that is also valid for servers"
+	}
+	return "the peer port " + p.Address + " has no authentication, so a client that reaches it"
 }
 
 func judgeCertificate(r *Report, nodeID string, c api.Certificate, now time.Time) {

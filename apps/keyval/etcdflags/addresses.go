@@ -2,7 +2,6 @@ package etcdflags
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -19,8 +18,9 @@ const (
 // addresses holds a node's listen and advertised addresses.
 type addresses struct {
 	clients    []endpoint // listen addresses; the first is the main one
+	plain      []endpoint // listen addresses without TLS, if those in clients have it
 	advertised []endpoint // from --advertise-client-urls
-	client     endpoint   // what is actually advertised, to clients and other nodes
+	client     endpoint   // the HTTP address in the node's member record
 	peer       endpoint   // the Raft listen address
 	raft       endpoint   // the advertised Raft address
 	metrics    []endpoint
@@ -45,12 +45,11 @@ func (g *given) addresses(own string, alone, remote bool) (a addresses, err erro
 			a.clients = append(a.clients, p)
 		}
 	}
+	a.clients, a.plain = splitPlain(a.clients)
 	if a.advertised, err = g.endpoints("advertise-client-urls", ""); err != nil {
 		return a, err
 	}
-	if a.client, err = g.clientAddress(a, alone, remote); err != nil {
-		return a, err
-	}
+	a.client = a.clientAddress(remote)
 	if a.metrics, err = g.endpoints("listen-metrics-urls", ""); err != nil {
 		return a, err
 	}
@@ -95,25 +94,26 @@ func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) erro
 	return nil
 }
 
-// clientAddress returns the client address to advertise. In etcd only clients use it, so it
-// may be unreachable for the other nodes; in keyval the nodes also call each other there.
-func (g *given) clientAddress(a addresses, alone, remote bool) (endpoint, error) {
-	good := func(p endpoint) bool { return p.reachable(remote) }
-	for _, all := range [][]endpoint{a.advertised, a.clients} {
-		if i := slices.IndexFunc(all, good); i >= 0 {
-			return all[i], nil
-		}
+// clientAddress returns the address at which keyval's commands look for this node, as do nodes that
+// cannot use the peer port. It prefers one that they can reach.
+func (a addresses) clientAddress(remote bool) endpoint {
+	all := slices.Concat(a.advertised, a.clients)
+	if len(a.plain) > 0 {
+		all, _ = splitPlain(all)
 	}
 	// A wildcard listener is also reachable at the host of the Raft address.
 	for _, p := range a.clients {
-		if there := p.at(a.raft.host()); address.IsWildcard(p.addr) && good(there) {
-			return there, nil
+		if address.IsWildcard(p.addr) {
+			all = append(all, p.at(a.raft.host()))
 		}
 	}
-	if alone {
-		return a.clients[0].at("localhost"), nil
+	if i := slices.IndexFunc(all, func(p endpoint) bool { return p.reachable(remote) }); i >= 0 {
+		return all[i]
 	}
-	return endpoint{}, g.invalid("advertise-client-urls", "the other nodes also use a client URL: listen on an address of this host with --listen-client-urls, and advertise it")
+	if i := slices.IndexFunc(all, func(p endpoint) bool { return p.reachable(false) }); i >= 0 {
+		return all[i]
+	}
+	return a.clients[0].at("localhost")
 }
 
 // An endpoint is a parsed etcd URL: HOST:PORT, and whether it uses TLS.
@@ -166,16 +166,19 @@ func (g *given) endpoints(name, otherwise string) (all []endpoint, err error) {
 	return all, nil
 }
 
-// encrypted reports whether all endpoints use TLS. A mix is an error, because keyval does not
-// support it.
-func encrypted(all []endpoint) (bool, error) {
-	if len(all) == 0 {
-		return false, nil
+// splitPlain separates the endpoints without TLS from the others, if there are both.
+func splitPlain(all []endpoint) (main, plain []endpoint) {
+	for _, p := range all {
+		if p.https {
+			main = append(main, p)
+		} else {
+			plain = append(plain, p)
+		}
 	}
-	if slices.ContainsFunc(all, func(p endpoint) bool { return p.https != all[0].https }) {
-		return false, errors.New("some begin with http:// and some with https://: keyval uses TLS on all of them or on none")
+	if len(main) == 0 {
+		return plain, nil
 	}
-	return all[0].https, nil
+	return main, plain
 }
 
 // members maps the nodes in --initial-cluster to their Raft addresses. A node has only one, so

@@ -4,13 +4,14 @@ import (
 	"crypto/tls"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
 // certificates describes the TLS setup of both ports.
 type certificates struct {
-	forClients, forPeers   bool // with certificates that cannot be verified
+	forClients, forPeers   bool // the port uses TLS
 	autoClients, autoPeers bool // with certificates that cannot be verified
 	minVersion             uint16
 }
@@ -26,12 +27,14 @@ var certificateFlags = []preset{
 }
 
 func (g *given) certificates(a addresses) (c certificates, err error) {
-	if c.forClients, err = encrypted(a.clients); err != nil {
-		return c, g.invalid("listen-client-urls", "%w", err)
-	}
-	if c.forClients {
+	if c.forClients = a.clients[0].https; c.forClients {
 		if err := g.clientCertificates(&c); err != nil {
 			return c, err
+		}
+	}
+	for _, p := range a.plain {
+		if g.has("trusted-ca-file") && !address.IsLoopback(p.addr) {
+			return c, g.invalid("listen-client-urls", "http://%s would admit other machines without the certificate that --trusted-ca-file requires: use https:// there, or a loopback address", p.addr)
 		}
 	}
 	if c.forPeers = a.peer.https; !c.forPeers {

@@ -103,6 +103,10 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	for _, p := range n.clients[1:] {
 		cfg.AlsoHTTP = append(cfg.AlsoHTTP, p.addr)
 	}
+	for _, p := range n.plain {
+		cfg.PlainHTTP = append(cfg.PlainHTTP, p.addr)
+	}
+	cfg.PeerPort = true
 	for _, p := range n.advertised {
 		if p.host() != n.client.host() && !address.IsWildcard(p.addr) && !address.IsLoopback(p.addr) {
 			cfg.AllowedHosts = append(cfg.AllowedHosts, p.host())
@@ -175,10 +179,6 @@ func (n *Node) Log(log *slog.Logger) {
 	g.warnOfLimits(log)
 	if len(n.addresses.unused) > 0 {
 		log.Warn("a node listens on only one peer URL", "listens", n.peer.addr, "not", n.addresses.unused)
-	}
-	if len(n.advertised) > 0 && !slices.Contains(n.advertised, n.client) {
-		log.Warn("the advertised client URLs are unreachable for others: advertising another address to clients and nodes",
-			"advertised", g.text["advertise-client-urls"], "told", n.client.addr)
 	}
 }
 

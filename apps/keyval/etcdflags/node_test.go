@@ -56,6 +56,7 @@ func TestConfig(t *testing.T) {
 		{"", func(c *server.Config) {
 			c.ID, c.Dir = "default", "default.etcd"
 			c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise = "localhost:2379", "localhost:2379", "localhost:2380", "localhost:2380"
+			c.PeerPort = true
 			c.ClusterToken, c.LogFormat, c.Ready = "etcd-cluster", "json", "ready to serve client requests"
 		}},
 		{"--name a --data-dir=/d", func(c *server.Config) { c.ID, c.Dir = "a", "/d" }},
@@ -88,6 +89,10 @@ func TestConfig(t *testing.T) {
 			c.ID, c.Dir, c.HTTPAddr, c.HTTPAdvertise, c.RaftAdvertise = "a", "a.etcd", "h1:79", "h1:79", "h1:2380"
 			c.Peers, c.ClusterToken = peers, "x"
 		}},
+		{"--name a --listen-client-urls http://127.0.0.1:79 --listen-peer-urls http://h1:2380" + three, func(c *server.Config) {
+			c.ID, c.Dir, c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise = "a", "a.etcd", "127.0.0.1:79", "127.0.0.1:79", "h1:2380", "h1:2380"
+			c.Peers, c.BootstrapExpect = peers, 3
+		}},
 		{"--initial-cluster default=http://localhost:2380", func(*server.Config) {}},
 		{"KEYVAL_JOIN=h2:2379 --name a --listen-client-urls http://h1:79" + three, func(c *server.Config) {
 			c.ID, c.Dir, c.HTTPAddr, c.HTTPAdvertise, c.RaftAdvertise = "a", "a.etcd", "h1:79", "h1:79", "h1:2380"
@@ -97,6 +102,13 @@ func TestConfig(t *testing.T) {
 		{"KEYVAL_JOIN=localhost:1 --initial-cluster-state existing", func(c *server.Config) { c.Join = []string{"http://localhost:1"} }},
 
 		// Certificates.
+		{"--listen-client-urls http://127.0.0.1:78,https://h:79 --advertise-client-urls http://127.0.0.1:78,https://h:79 --cert-file c --key-file k --trusted-ca-file ca", func(c *server.Config) {
+			c.HTTPAddr, c.HTTPAdvertise, c.PlainHTTP = "h:79", "h:79", []string{"127.0.0.1:78"}
+			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true}
+		}},
+		{"--listen-client-urls https://h:79 --listen-client-http-urls http://h:78 --auto-tls", func(c *server.Config) {
+			c.HTTPAddr, c.HTTPAdvertise, c.PlainHTTP, c.HTTPS = "h:79", "h:79", []string{"h:78"}, server.HTTPS{Auto: true}
+		}},
 		{"--listen-client-urls https://h:79 --cert-file c --key-file k --trusted-ca-file ca --client-cert-auth --tls-min-version TLS1.3", func(c *server.Config) {
 			c.HTTPAddr, c.HTTPAdvertise = "h:79", "h:79"
 			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true, MinVersion: tls.VersionTLS13}
@@ -169,9 +181,9 @@ func TestRejectsUnsupportedFlags(t *testing.T) {
 		{"--listen-client-urls localhost:2379", "use only http://HOST:PORT"},
 		{"--listen-client-urls http://localhost", "expected host:port"},
 		{"--listen-client-urls unix://localhost:2379", "keyval does not serve Unix sockets"},
-		{"--listen-client-urls http://a:1,https://a:2", "some begin with http:// and some with https://"},
+		{"--listen-client-urls http://a:1,https://a:2 --cert-file c --key-file k --trusted-ca-file ca", "http://a:1 would admit other machines"},
+		{"--listen-client-urls http://0.0.0.0:1,https://a:2 --cert-file c --key-file k --trusted-ca-file ca", "http://0.0.0.0:1 would admit other machines"},
 		{"--listen-metrics-urls https://a:1", "use http://"},
-		{"--name a --listen-client-urls http://localhost:79" + three, "the other nodes also use a client URL"},
 		{"--name a --initial-cluster a=http://0.0.0.0:2380,b=http://h2:2380", "the other nodes cannot connect to"},
 
 		{"--name x" + three, "this node is called x, and is not in it"},
@@ -279,7 +291,6 @@ func TestLog(t *testing.T) {
 		"ETCD_PRE_VOTE=true ETCD_PORT=tcp://x --max-wals 3 --snapshot-count 100000 --enable-pprof --cert-file c --auto-compaction-retention=1": "[--auto-compaction-retention --cert-file --enable-pprof --max-wals ETCD_PRE_VOTE --snapshot-count]",
 		"ETCD_ROOT_PASSWORD=secret":                                                          "[ETCD_ROOT_PASSWORD]",
 		"--listen-peer-urls http://localhost:1,http://localhost:2":                           "listens=localhost:1 not=[localhost:2]",
-		"--listen-client-urls http://0.0.0.0:79 --advertise-client-urls http://0.0.0.0:79":   "told=localhost:79",
 		"--listen-client-urls http://127.0.0.1:79 --advertise-client-urls http://1.2.3.4:79": "",
 	} {
 		n, _, err := start(strings.Fields(line)...)

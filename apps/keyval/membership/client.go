@@ -18,6 +18,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -33,9 +34,17 @@ type Client struct {
 	// [RaftScheme] cannot be used.
 	Locate func(ctx context.Context, raftAddr string) (httpAddr string, err error)
 
+	// PeerPort, while it is in use, carries the requests to members and to addresses with
+	// [RaftScheme], and Locate is not needed. It may be nil.
+	PeerPort leaderlink.PeerPort
+
 	// BeforeTry is called before each round of [Client.Retry], which returns its error. It may be
 	// nil.
 	BeforeTry func(ctx context.Context) error
+
+	// AuthAdvice explains why a cluster that requires authentication refuses this node. Empty means
+	// that the node has no certificate.
+	AuthAdvice string
 
 	Heartbeat time.Duration // this node's heartbeat timeout
 
@@ -125,13 +134,21 @@ func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, 
 		}
 		body = bytes.NewReader(b)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, urlOf(addr)+path, body)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.HTTP.Do(req)
+	send := c.HTTP.Do
+	addr, tunneled := strings.CutPrefix(addr, RaftScheme)
+	if tunneled {
+		send = c.RoundTrip
+	}
+	resp, err := send(req)
 	if err != nil {
+		if tunneled {
+			return errors.New(address.PlainError(err).Error()) // as in httpAddr
+		}
 		if strings.Contains(err.Error(), "malformed HTTP") {
 			return &NotKeyvalError{addr, "it does not speak HTTP"}
 		}
@@ -175,15 +192,15 @@ func isGatewayError(status int) bool {
 	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 }
 
-// RaftScheme is the prefix of a Raft address. The node's HTTP address is looked up there for each
-// request.
+// RaftScheme is the prefix of a Raft address. Each request goes through that port, or to the HTTP
+// address that is looked up there.
 const RaftScheme = "raft://"
 
-// httpAddr returns the HTTP address of the node at addr. It never returns a network error, even if
-// one was the cause: a failure at a Raft address says nothing about the HTTP port.
+// httpAddr returns where the node at addr serves HTTP to this one. It never returns a network error,
+// even if one was the cause: a failure at a Raft address says nothing about the HTTP port.
 func (c *Client) httpAddr(ctx context.Context, addr string) (string, error) {
 	peer, isRaft := strings.CutPrefix(addr, RaftScheme)
-	if !isRaft {
+	if !isRaft || c.usesPeerPort() {
 		return addr, nil
 	}
 	if c.Locate == nil {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,14 +53,14 @@ func (c *Client) ClusterID(ctx context.Context, addr string) (string, error) {
 
 // authRequired explains why a node without a certificate cannot join a cluster that requires
 // authentication.
-const authRequired = "it requires authentication, and this node cannot prove who it is: start it with a certificate like the other nodes'; if they have none, disable authentication with etcdctl auth disable, and create certificates with keyval secure"
+const authRequired = "it requires authentication, and this node cannot prove who it is: start it like the other nodes, with a certificate or with etcd's --initial-cluster; or else disable authentication with etcdctl auth disable, and create certificates with keyval secure"
 
 // member returns the status of a node that belongs to a cluster.
 func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 	s, err := c.Status(ctx, addr)
 	var r *Refusal
 	if errors.As(err, &r) && r.code == "unauthorized" {
-		return api.Status{}, &Refusal{at: addr, code: r.code, why: authRequired}
+		return api.Status{}, &Refusal{at: addr, code: r.code, why: cmp.Or(c.AuthAdvice, authRequired)}
 	}
 	if err != nil {
 		return api.Status{}, err

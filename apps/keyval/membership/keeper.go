@@ -85,7 +85,7 @@ func (k *Keeper) locate(ctx context.Context, lost *bool) {
 			k.Node.Locate(r.Node.ID, r.Node.RaftAddr)
 		}
 	}
-	if !found && !*lost && len(k.Node.PeerHTTPAddrs()) > 0 {
+	if !found && !*lost && len(k.memberAddrs()) > 0 {
 		*lost = true
 		k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
 			"asked", k.addresses())
@@ -123,10 +123,11 @@ func (k *Keeper) measure(ctx context.Context, leader node.Peer) bool {
 	if leader.ID == k.Node.ID() {
 		return k.Node.CaughtUp() // true after its first command, unless it loses leadership first
 	}
-	if leader.HTTPAddr == "" {
+	addr := k.Client.AddrOf(leader)
+	if addr == "" {
 		return false // its record has not arrived yet
 	}
-	s, err := k.Client.Status(ctx, leader.HTTPAddr)
+	s, err := k.Client.Status(ctx, addr)
 	if err != nil {
 		k.Client.Log.Debug("cannot get the leader's status", "error", err)
 		return false
@@ -170,8 +171,19 @@ func (k *Keeper) ask(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) addresses() []string {
-	return append(k.Node.PeerHTTPAddrs(), k.Addrs...)
+func (k *Keeper) addresses() []string { return append(k.memberAddrs(), k.Addrs...) }
+
+// memberAddrs returns the recorded addresses of the other members.
+func (k *Keeper) memberAddrs() (addrs []string) {
+	if !k.Client.usesPeerPort() {
+		return k.Node.PeerHTTPAddrs()
+	}
+	for _, m := range k.Node.Cluster().Members {
+		if m.ID != k.Node.ID() {
+			addrs = append(addrs, k.Client.AddrOf(m.Peer))
+		}
+	}
+	return addrs
 }
 
 // compareInterval is how often a node compares its state with the other members'.
@@ -201,11 +213,12 @@ func CompareStates(ctx context.Context, n comparedNode, c *Client) {
 func compareOnce(ctx context.Context, n comparedNode, c *Client) {
 	cluster, others := n.Cluster(), map[string]map[uint64]uint64{}
 	for _, m := range cluster.Members {
-		if m.ID == n.ID() || m.HTTPAddr == "" {
+		addr := c.AddrOf(m.Peer)
+		if m.ID == n.ID() || addr == "" {
 			continue
 		}
 		var answer api.Checksums
-		if err := c.Call(ctx, RequestTimeout, http.MethodGet, m.HTTPAddr, "/checksums", nil, &answer); err != nil {
+		if err := c.Call(ctx, RequestTimeout, http.MethodGet, addr, "/checksums", nil, &answer); err != nil {
 			c.Log.Debug("cannot compare state with a member", "member", m.ID, "error", err)
 			continue
 		}

@@ -74,11 +74,7 @@ func TestEtcdFlagsWithCertificates(t *testing.T) {
 			c := etcdCluster(t, "bolt", "https", strings.Fields(tt.flags)...)
 			c.http.Transport.(*http.Transport).DialContext = (&tls.Dialer{Config: tt.as}).DialContext
 			for range 3 {
-				n := c.node()
-				cert, key := ca.issue(t, n)
-				n.give("ca.crt", ca.cert(t))
-				n.give("node.crt", cert)
-				n.give("node.key", key)
+				ca.equip(t, c.node())
 			}
 			c.begin(c.nodes...)
 			c.oneCluster()

@@ -19,6 +19,7 @@ import (
 //	matrix_test.go         the credentials of users, and what ends them
 //	matrixnodes_test.go    the same for nodes
 //	matrixoutages_test.go  restarts and partitions
+//	matrixpeerport_test.go clusters with etcd's flags, and one CA or no TLS
 //	matrixplaces_test.go   the places, and what each needs
 //	matrixroutes_test.go   all routes, and the proof that the tables are complete
 //	matrixcells_test.go    how a cell is judged
@@ -32,6 +33,7 @@ func TestAccessMatrix(t *testing.T) {
 	var running sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
 		"users": testUserEndings, "nodes": testNodeEndings, "node off": testNodeOff, "partition": testPartition,
+		"without TLS": testWithoutTLS, "one CA": testOneAuthority,
 	} {
 		running.Go(func() { t.Run(name, test) })
 	}

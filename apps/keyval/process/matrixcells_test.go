@@ -35,7 +35,9 @@ type trial struct {
 }
 
 // tries reports whether the trial includes a place.
-func (tr *trial) tries(needs abilities) bool { return !tr.repeated || tr.can.include(needs) }
+func (tr *trial) tries(needs abilities) bool {
+	return needs&tr.m.absent == 0 && (!tr.repeated || tr.can.include(needs))
+}
 
 // An openStream is a stream that was accepted.
 type openStream struct {

@@ -5,6 +5,7 @@ package process_test
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -24,6 +25,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -118,8 +120,13 @@ func (m *matrix) visit(c *credential, at *node) *visitor {
 	v.http1 = &http.Transport{TLSClientConfig: v.tls()}
 	v.http2 = &http.Transport{TLSClientConfig: v.tls(), Protocols: new(http.Protocols)}
 	v.http2.Protocols.SetHTTP2(true)
+	secure := credentials.NewTLS(v.tls())
+	if m.plain { // only gRPC is served over HTTP/2 then
+		v.http1, v.http2 = &http.Transport{DialTLSContext: dialPlain}, &http.Transport{DialTLSContext: dialPlain}
+		secure = insecure.NewCredentials()
+	}
 	var err error
-	v.grpc, err = grpc.NewClient("passthrough:///"+at.haddr, grpc.WithNoProxy(), grpc.WithTransportCredentials(credentials.NewTLS(v.tls())))
+	v.grpc, err = grpc.NewClient("passthrough:///"+at.haddr, grpc.WithNoProxy(), grpc.WithTransportCredentials(secure))
 	if err != nil {
 		panic(err) // the options are constant
 	}
@@ -144,7 +151,7 @@ func (v *visitor) tls() *tls.Config {
 		ClientSessionCache: c.sessions,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if c.certificate == nil {
-				return new(tls.Certificate), nil
+				return cmp.Or(v.m.anyClient, new(tls.Certificate)), nil
 			}
 			return c.certificate()
 		},
@@ -245,9 +252,13 @@ func unending(ctx context.Context, first []byte) io.Reader {
 	}{io.MultiReader(bytes.NewReader(first), rest), rest}
 }
 
-// dial opens a TLS connection that is closed when ctx ends.
+// dial opens a connection that is closed when ctx ends.
 func (v *visitor) dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := (&tls.Dialer{Config: v.tls()}).DialContext(ctx, "tcp", addr)
+	dial := (&tls.Dialer{Config: v.tls()}).DialContext
+	if v.m.plain {
+		dial = dialPlain
+	}
+	conn, err := dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, networkVerdict(err)
 	}

@@ -119,6 +119,9 @@ func (tr *trial) sweep() error {
 	}
 	for _, route := range spelledOut(routeFormat, protectedRoutes) {
 		method, path, _ := strings.Cut(pathParameter.ReplaceAllString(route, "1"), " ")
+		if strings.HasPrefix(path, "/certificate/") && tr.m.absent.include(canFetchKey) {
+			continue
+		}
 		try(route, func(ctx context.Context) error { return v.call(ctx, v.http2, method, path, nil, struct{}{}, nil) })
 	}
 	for _, method := range spelledOut(methodFormat, protectedMethods) {

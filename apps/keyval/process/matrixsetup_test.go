@@ -46,6 +46,11 @@ type matrix struct {
 	backup    string
 	tried     map[string]bool // credentials that were tried in every place
 	swept     map[string]bool // credentials that were tried at every route
+
+	// For a cluster without a CA of its own.
+	absent    abilities        // the places that need one of these are not tried
+	plain     bool             // it has no TLS
+	anyClient *tls.Certificate // presented with credentials that have no certificate
 }
 
 func startMatrix(t *testing.T, flags ...string) *matrix {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
@@ -30,7 +31,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		o.Trace = s.traces.Requests()
 	}
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
-	s.identifyPeers(&o)
+	s.security.ConfigureAPI(&o)
 	h := httpapi.New(s.node, o)
 	s.api.Store(h)
 	etcd := etcdapi.New(etcdapi.Config{
@@ -40,7 +41,9 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	s.etcd.Store(etcd)
 	served := etcd.Handler(h)
 	web.RegisterOnShutdown(h.EndStreams)
-	s.openGate(served, o.Credentials, h.ReadBarrier, h.Reconnect)
+	s.gate.serve(s.security.Protect(served, ports.API{
+		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.ReadBarrier, Reconnect: h.Reconnect, GRPC: etcd,
+	}))
 	s.onClose(func() error {
 		defer h.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), requestGrace)

@@ -39,6 +39,7 @@ type Config struct {
 
 	HTTPAddr      string   // listen address, host:port
 	AlsoHTTP      []string // additional listen addresses
+	PlainHTTP     []string // additional listen addresses that need no TLS, although HTTPS is set
 	HTTPAdvertise string   // advertised address; empty means HTTPAddr
 	MetricsAddr   string   // listen address for metrics; empty disables it
 	AlsoMetrics   []string // additional listen addresses for metrics
@@ -48,6 +49,10 @@ type Config struct {
 	Join          []string // base URLs of nodes to join through, such as http://localhost:11000
 	Peers         []string // Raft addresses of such nodes, used to look up their HTTP addresses
 	joinsHTTPS    bool     // a Join address was given with https://
+
+	// PeerPort makes nodes call each other only at their Raft addresses, if the transport can. A peer
+	// that Raft's port admits can then act as any user.
+	PeerPort bool
 
 	// BootstrapExpect is the number of nodes that form a new cluster together, or 0 if this node is
 	// not started that way.

@@ -189,7 +189,7 @@ func (d diagnosis) checkDoctor(t *testing.T, after time.Duration, at int) {
 func (d diagnosis) checkOverview(t *testing.T, after time.Duration, at int) {
 	c := newSimCluster(t, d.fault)
 	n := simNode{c, at}
-	o := &overview{id: n.ID(), self: simURL(at), peers: func() []string { return peerURLs(n) }, http: n, last: new(doctor.Examination)}
+	o := &overview{self: n.Cluster().Members[at].Peer, members: n.Cluster, peers: byHTTPAddr{n}, last: new(doctor.Examination)}
 	c.sleepUntil(-overviewEvery)
 	if got := o.build(t.Context(), true).Health.Title; got != allHealthy {
 		t.Fatalf("before the fault, the title is %q", got)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -48,6 +49,9 @@ func (s *server) ports() []api.Port {
 	all := []api.Port{web, peers}
 	for _, web.Address = range s.cfg.AlsoHTTP {
 		all = append(all, web)
+	}
+	for _, addr := range s.cfg.PlainHTTP {
+		all = append(all, api.Port{Name: web.Name, Address: addr, Authenticated: s.node.Access().Enforced()})
 	}
 	for _, addr := range s.cfg.metricsAddrs() {
 		all = append(all, api.Port{Name: "metrics", Address: addr})
@@ -121,10 +125,9 @@ const overviewEvery = time.Second
 
 // overview polls the status of all members, as keyval doctor does.
 type overview struct {
-	id    string
-	self  string          // the URL of this node
-	peers func() []string // the URLs of the other members
-	http  http.RoundTripper
+	self    node.Peer
+	members func() node.Cluster
+	peers   peerClient
 
 	asking sync.Mutex // held while polling
 	at     time.Time  // when the last examination began
@@ -133,26 +136,28 @@ type overview struct {
 }
 
 func (s *server) newOverview() *overview {
-	return &overview{
-		id: s.id.nodeID, self: "http://" + s.cfg.peerHTTPAddr(), peers: func() []string { return peerURLs(s.node) },
-		http: s.reach.http, last: new(doctor.Examination),
-	}
+	self := node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr()}
+	return &overview{self: self, members: s.node.Cluster, peers: s.peers, last: new(doctor.Examination)}
 }
 
-// peerURLs returns the URLs of the members other than n.
-func peerURLs(n reachable) (urls []string) {
-	for _, m := range n.Cluster().Members {
-		if m.ID != n.ID() && m.HTTPAddr != "" {
-			urls = append(urls, "http://"+m.HTTPAddr)
+// peerClient is the part of a membership.Client that sends arbitrary requests to members.
+type peerClient interface {
+	http.RoundTripper
+	URLOf(member node.Peer) string
+}
+
+// otherURLs returns the URLs of the other members.
+func (o *overview) otherURLs() (urls []string) {
+	for _, m := range o.members().Members {
+		if url := o.peers.URLOf(m.Peer); m.ID != o.self.ID && url != "" {
+			urls = append(urls, url)
 		}
 	}
 	return urls
 }
 
-// RoundTrip sends a request to a node. The scheme is always http, because the dialer adds TLS.
-func (o *overview) RoundTrip(r *http.Request) (*http.Response, error) {
-	r.URL.Scheme = "http"
-	return o.http.RoundTrip(r)
+func (o *overview) urlOf(m api.Member) string {
+	return o.peers.URLOf(node.Peer{ID: m.ID, RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr})
 }
 
 // build returns the response to GET /overview.
@@ -161,7 +166,7 @@ func (o *overview) build(ctx context.Context, all bool) api.Overview {
 	if !all {
 		x = x.WithoutMetrics()
 	}
-	result := x.Overview(o.id)
+	result := x.Overview(o.self.ID)
 	result.At = at
 	return result
 }
@@ -174,7 +179,8 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 		return o.last, o.at
 	}
 	began := time.Now()
-	x, err := (&doctor.Client{Transport: o, Earlier: o.last, Fallback: o.peers}).Examine(ctx, []string{o.self})
+	c := &doctor.Client{Transport: o.peers, Earlier: o.last, Fallback: o.otherURLs, URLOf: o.urlOf}
+	x, err := c.Examine(ctx, []string{o.peers.URLOf(o.self)})
 	if err != nil { // this node cannot even reach itself
 		x = new(doctor.Examination)
 	}
@@ -194,7 +200,7 @@ const (
 
 // peerProber checks whether this node can reach the other members.
 type peerProber struct {
-	http http.RoundTripper
+	peers peerClient
 
 	asking sync.Mutex // held while probing
 	at     time.Time
@@ -235,6 +241,11 @@ func (p *peerProber) others(n reachable) []api.PeerReach {
 		work.Go(func() { peer.RaftError = errorText(p.byRaft(ctx, n, peer.ID)) })
 	}
 	work.Wait()
+	for i, peer := range all {
+		if peer.RaftError != "" && strings.HasPrefix(p.urlOf(&peer), membership.RaftScheme) {
+			all[i].HTTPError = "" // the same port has failed twice
+		}
+	}
 	p.last, p.at = all, time.Now()
 	return all
 }
@@ -249,16 +260,21 @@ func errorText(err error) string {
 	return address.PlainError(err).Error()
 }
 
+func (p *peerProber) urlOf(peer *api.PeerReach) string {
+	return p.peers.URLOf(node.Peer{ID: peer.ID, RaftAddr: peer.RaftAddr, HTTPAddr: peer.HTTPAddr})
+}
+
 // byHTTP requests /healthz, which needs no authentication.
 func (p *peerProber) byHTTP(ctx context.Context, peer *api.PeerReach) error {
-	if peer.HTTPAddr == "" {
+	url := p.urlOf(peer)
+	if url == "" {
 		return errors.New("its HTTP address is unknown")
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+peer.HTTPAddr+"/healthz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/healthz", nil)
 	if err != nil {
 		return err
 	}
-	answer, err := p.http.RoundTrip(request)
+	answer, err := p.peers.RoundTrip(request)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,11 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
+// byHTTPAddr is a peerClient that calls members at their HTTP addresses.
+type byHTTPAddr struct{ http.RoundTripper }
+
+func (byHTTPAddr) URLOf(m node.Peer) string { return "http://" + m.HTTPAddr }
+
 // slowNode fails each request, after a delay longer than results are cached.
 type slowNode struct{}
 
@@ -25,7 +30,7 @@ func (slowNode) RoundTrip(*http.Request) (*http.Response, error) {
 
 func TestSlowExaminationIsReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := &overview{self: "http://node", http: slowNode{}, last: new(doctor.Examination)}
+		o := &overview{self: node.Peer{HTTPAddr: "node"}, members: func() (none node.Cluster) { return none }, peers: byHTTPAddr{slowNode{}}, last: new(doctor.Examination)}
 		first, _ := o.examine(t.Context())
 		if next, _ := o.examine(t.Context()); next != first {
 			t.Error("a request that waited for an examination began another one")
@@ -76,7 +81,7 @@ func (m *members) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestPeerProberReportsEachMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(members)
-		r := peerProber{http: m}
+		r := peerProber{peers: byHTTPAddr{m}}
 		began := time.Now()
 		got := r.others(m)
 		if took := time.Since(began); took != reachTimeout {

@@ -84,7 +84,7 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 func (c Config) browserHosts() hostcheck.Names {
 	names := slices.Concat(c.AllowedHosts, c.CertHosts)
 	own := []string{c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise}
-	for _, addr := range slices.Concat(own, c.AlsoHTTP, c.metricsAddrs()) {
+	for _, addr := range slices.Concat(own, c.AlsoHTTP, c.PlainHTTP, c.metricsAddrs()) {
 		if host, _, err := net.SplitHostPort(addr); err == nil && host != "" {
 			names = append(names, host)
 		}

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net"
-	"net/http"
 	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
@@ -12,9 +11,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
-	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/httpapi"
-	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -67,7 +63,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 				SharedAuthority: h.SharedAuthority, MinVersion: h.MinVersion, CipherSuites: h.CipherSuites,
 			},
 		},
-		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0,
+		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0, PeerPort: c.PeerPort,
 		RaftAddr: c.peerRaftAddr(), HTTPAddr: c.peerHTTPAddr(), Hosts: c.hosts(), Transport: c.Transport.Name,
 		Peers: s.peers, JoinAddrs: s.joinAddrs(), Logger: s.log,
 	})
@@ -75,7 +71,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 		return err
 	}
 	s.onClose(s.security.Close)
-	s.reach.http = s.peers.HTTP.Transport
+	s.reach.peers = s.peers
 	return nil
 }
 
@@ -93,12 +89,4 @@ func (id *identity) forPorts() ports.Identity {
 
 func (s *server) ensureCertificate(ctx context.Context) error {
 	return s.security.EnsureCertificate(ctx, s.id.forPorts())
-}
-
-// identifyPeers sets the options that depend on certificates.
-func (s *server) identifyPeers(o *httpapi.Options) { s.security.ConfigureAPI(o) }
-
-// openGate serves h behind the checks of node certificates.
-func (s *server) openGate(h http.Handler, checker *credentials.Checker, barrier func(context.Context, node.ReadOptions) error, reconnect func()) {
-	s.gate.serve(s.security.Protect(h, ports.API{Starting: s.gate.refuse, Credentials: checker, ReadBarrier: barrier, Reconnect: reconnect, GRPC: s.etcd.Load()}))
 }

@@ -103,6 +103,7 @@ type server struct {
 	listeners listeners
 	limits    resources
 	listener  net.Listener // of the HTTP port
+	plainHTTP net.Listener // of Config.PlainHTTP; nil if there is none
 	web       *http.Server
 	security  *ports.Security
 	peers     *membership.Client
@@ -236,10 +237,18 @@ func inOrder(ctx context.Context, parts ...func(context.Context) error) error {
 	return nil
 }
 
-func (s *server) listen(ctx context.Context) error {
-	l, err := ports.Listen(ctx, append([]string{s.cfg.HTTPAddr}, s.cfg.AlsoHTTP...)...)
+func (s *server) listen(ctx context.Context) (err error) {
+	s.listener, err = s.listenAt(ctx, append([]string{s.cfg.HTTPAddr}, s.cfg.AlsoHTTP...))
+	if err == nil && len(s.cfg.PlainHTTP) > 0 {
+		s.plainHTTP, err = s.listenAt(ctx, s.cfg.PlainHTTP)
+	}
+	return err
+}
+
+func (s *server) listenAt(ctx context.Context, addrs []string) (net.Listener, error) {
+	l, err := ports.Listen(ctx, addrs...)
 	if failed := (*ports.ListenError)(nil); errors.As(err, &failed) {
-		return fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.Addr, address.PlainError(err), listenAdvice(err))
+		return nil, fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.Addr, address.PlainError(err), listenAdvice(err))
 	}
 	s.onClose(func() error {
 		if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
@@ -247,8 +256,7 @@ func (s *server) listen(ctx context.Context) error {
 		}
 		return nil
 	})
-	s.listener = l
-	return nil
+	return l, nil
 }
 
 func listenAdvice(err error) string {
@@ -268,7 +276,7 @@ func (s *server) serveHTTP(context.Context) error {
 	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
 	s.cfg.Keepalive.Configure(web.HTTP2)
 	var serving sync.WaitGroup
-	for _, l := range s.security.ConfigureServer(web, s.listener) {
+	for _, l := range s.security.ConfigureServer(web, s.listener, s.plainHTTP) {
 		serving.Go(func() {
 			if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				s.fail(fmt.Errorf("HTTP server: %w", err))
@@ -387,6 +395,7 @@ func (s *server) tryLogStore(flag string, p plugs.Choice) error {
 func (s *server) tryTransport() error {
 	c := s.transportConfig()
 	c.ID, c.Logger = cmp.Or(s.cfg.ID, s.cfg.defaultID()), nil
+	c.HTTPAddr, c.Tunnels = "", nil
 	t, err := s.startTransport(c)
 	if err != nil {
 		return err
@@ -401,6 +410,7 @@ func (s *server) tryTransport() error {
 func (s *server) startTransport(c rafttransport.Config) (rafttransport.Transport, error) {
 	t, err := s.plugs.Transports[s.cfg.Transport.Name](c)
 	if err == nil {
+		s.security.UseTunnels(t)
 		return t, nil
 	}
 	err = fmt.Errorf("transport %s: %w", s.cfg.Transport.Name, err)

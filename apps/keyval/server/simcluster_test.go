@@ -67,7 +67,7 @@ type simCluster struct {
 func newSimCluster(t *testing.T, f fault) *simCluster {
 	c := &simCluster{fault: f, began: time.Now().Add(warmUp)}
 	for i := range c.probers {
-		c.probers[i].http = simNode{c, i}
+		c.probers[i].peers = byHTTPAddr{simNode{c, i}}
 		t.Cleanup(func() { _ = c.probers[i].close() }) // it has no error
 	}
 	t.Cleanup(func() { time.Sleep(raftTimeout) }) // lets abandoned requests finish

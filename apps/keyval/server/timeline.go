@@ -144,10 +144,11 @@ func (c *timelineCollector) parts(ctx context.Context, q api.TimelineQuery, own 
 }
 
 func (c *timelineCollector) ask(ctx context.Context, m node.Peer, q api.TimelineQuery) (api.Timeline, error) {
-	if m.HTTPAddr == "" {
+	url := c.s.peers.URLOf(m)
+	if url == "" {
 		return api.Timeline{}, errors.New("its HTTP address is unknown")
 	}
-	t, err := (&doctor.Client{Transport: c}).Timeline(ctx, "http://"+m.HTTPAddr, q)
+	t, err := (&doctor.Client{Transport: c}).Timeline(ctx, url, q)
 	switch {
 	case err != nil:
 		return api.Timeline{}, err
@@ -160,5 +161,5 @@ func (c *timelineCollector) ask(ctx context.Context, m node.Peer, q api.Timeline
 // RoundTrip sends a request that only a node of this cluster serves.
 func (c *timelineCollector) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Header.Set(api.HeaderCluster, c.s.id.clusterID)
-	return c.s.reach.http.RoundTrip(r)
+	return c.s.peers.RoundTrip(r)
 }

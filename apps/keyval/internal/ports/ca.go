@@ -71,6 +71,9 @@ func (c *clusterCA) open() (err error) {
 	if c.seed, err = authority.FromToken(c.cfg.JoinToken); err != nil {
 		return cmdline.Usagef("invalid join token: %w", err)
 	}
+	if c.seed != nil {
+		c.cfg.Peers.AuthAdvice = "it does not accept the secret of keyval token new, which ends with keyval cert rotate: create a token with keyval token join, and pass that with -join-token-file"
+	}
 	c.current.Store(int32(required))
 	c.interim, err = authority.InterimTLS()
 	return err
@@ -104,6 +107,11 @@ func (c *clusterCA) unload() error {
 // removeCertificates leaves nothing behind that would make this node look secured. A temporary folder
 // keeps its lock, since the node may use it again.
 func (c *clusterCA) removeCertificates() error {
+	if c.id.Dir != "" { // a node that was killed while it removed them has restarted without its folder
+		if err := c.openFolder(); err != nil {
+			return err
+		}
+	}
 	if err := c.unload(); err != nil || c.folder == "" {
 		return err
 	}

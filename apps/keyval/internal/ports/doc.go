@@ -10,6 +10,12 @@
 //   - files: the operator provides certificates for one port or both. This lasts until the node stops.
 //   - clusterCA: the cluster issues the certificates, by the rules of package authority.
 //
+// # The peer port
+//
+// Nodes normally send their HTTP requests to each other's HTTP ports, where only a certificate can tell
+// them from clients. With [Config.PeerPort] they send them through Raft's port instead, unless the mode
+// is clusterCA: see peerport.go.
+//
 // # Steps
 //
 // A running cluster moves between plaintext and its own CA in replicated steps. Nodes at adjacent

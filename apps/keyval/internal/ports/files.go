@@ -1,6 +1,8 @@
 package ports
 
 import (
+	"cmp"
+	"crypto/x509"
 	"errors"
 	"net"
 	"net/http"
@@ -80,7 +82,7 @@ func (f *files) openHTTPS() (*certs.HTTPS, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.HTTP.Nodes = c.Raft
+	c.HTTP.Nodes, c.HTTP.ClientsOnly = c.Raft, f.cfg.PeerPort
 	return certs.OpenHTTPS(c.HTTP, host, f.log)
 }
 
@@ -131,26 +133,48 @@ func (f *files) configureAPI(o *httpapi.Options) {
 	}
 }
 
-// peerNode takes a certificate that names no node as valid for any node.
 func (f *files) peerNode(r *http.Request) (id string, ok bool) {
 	leaf := f.web.Node(r.TLS)
 	if leaf == nil {
 		return "", false
 	}
+	return f.holderOf(leaf)
+}
+
+// holderOf returns the node that a verified certificate from the operator belongs to, unless that is not
+// a member any more. A certificate that names no node is valid for any, and is described instead.
+func (m *member) holderOf(leaf *x509.Certificate) (id string, ok bool) {
 	peer, named, err := nodecert.Of(leaf)
-	if err != nil || named && (peer.Cluster != "" && peer.Cluster != f.id.Cluster || f.node.WasRemoved(peer.Incarnation)) {
+	switch {
+	case err != nil:
+		return "", false
+	case !named:
+		return describe(leaf), true
+	case peer.Cluster != "" && peer.Cluster != m.id.Cluster, m.node.WasRemoved(peer.Incarnation):
 		return "", false
 	}
 	return peer.ID, true
 }
 
+// describe returns a name for the holder of a certificate, for the audit log.
+func describe(leaf *x509.Certificate) string {
+	switch {
+	case len(leaf.DNSNames) > 0:
+		return leaf.DNSNames[0]
+	case len(leaf.IPAddresses) > 0:
+		return leaf.IPAddresses[0].String()
+	}
+	return cmp.Or(leaf.Subject.CommonName, "unnamed")
+}
+
 // requireClientCert is middleware that admits only clients with a verified certificate. Others can
-// only check liveness and readiness, since probes rarely have a certificate.
+// only check liveness and readiness, since probes rarely have a certificate. It does not apply to
+// tunnels, or to an unencryptedListener.
 func requireClientCert(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 		switch {
-		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
+		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0, tunnelOf(r) != nil, r.Context().Value(unencryptedKey{}) != nil:
 			next.ServeHTTP(w, r)
 		case reads && r.URL.Path == "/healthz":
 			reply.JSON(w, http.StatusOK, api.Liveness{Live: true})

@@ -2,7 +2,10 @@ package ports
 
 import (
 	"bytes"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +14,19 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 )
+
+func TestUnnamedCertificateIsDescribed(t *testing.T) {
+	for want, leaf := range map[string]*x509.Certificate{
+		"node.example": {DNSNames: []string{"node.example"}},
+		"192.0.2.1":    {IPAddresses: []net.IP{net.IPv4(192, 0, 2, 1)}},
+		"peer":         {Subject: pkix.Name{CommonName: "peer"}},
+		"unnamed":      {},
+	} {
+		if got, ok := new(member).holderOf(leaf); !ok || got != want {
+			t.Errorf("got %q, %t, want %q", got, ok, want)
+		}
+	}
+}
 
 // A node logs one warning if its HTTP port is on a remote address and admits any client.
 func TestOpenWarnsOfUnprotectedHTTPPort(t *testing.T) {

@@ -130,8 +130,7 @@ type modeListener struct {
 
 func newModeListener(inner net.Listener, node string, current func() port) *modeListener {
 	l := &modeListener{Listener: inner, port: current, node: node, waiting: make(chan struct{}, maxPendingConns), plain: make(map[net.Conn]struct{})}
-	l.sorted = &connQueue{all: make(chan net.Conn), addr: inner.Addr()}
-	l.sorted.ctx, l.sorted.stop = context.WithCancel(context.Background())
+	l.sorted = newConnQueue(inner.Addr())
 	return l
 }
 
@@ -176,11 +175,7 @@ func (l *modeListener) sort(c net.Conn, conf *tls.Config) {
 	} else {
 		c = l.inPlain(c, first)
 	}
-	select {
-	case l.sorted.all <- c:
-	case <-l.sorted.ctx.Done():
-		_ = c.Close()
-	}
+	l.sorted.add(c)
 }
 
 // inPlain wraps c for a plaintext server, and tracks it until it is closed.
@@ -205,6 +200,20 @@ func (l *modeListener) closePlain() {
 	clear(l.plain)
 }
 
+// unencryptedListener serves plain HTTP beside a port that requires TLS.
+type unencryptedListener struct{ net.Listener }
+
+// unencryptedKey is the context key that marks the requests of an unencryptedListener.
+type unencryptedKey struct{}
+
+// withUnencrypted is the BaseContext hook that sets unencryptedKey.
+func withUnencrypted(l net.Listener) context.Context {
+	if _, is := l.(unencryptedListener); is {
+		return context.WithValue(context.Background(), unencryptedKey{}, true)
+	}
+	return context.Background()
+}
+
 // prefixConn is a connection that replays bytes that were already read from it.
 type prefixConn struct {
 	net.Conn
@@ -227,6 +236,21 @@ type connQueue struct {
 	addr net.Addr
 	ctx  context.Context
 	stop context.CancelFunc
+}
+
+func newConnQueue(addr net.Addr) *connQueue {
+	q := &connQueue{all: make(chan net.Conn), addr: addr}
+	q.ctx, q.stop = context.WithCancel(context.Background())
+	return q
+}
+
+// add waits until c is accepted, or closes it if q is closed first.
+func (q *connQueue) add(c net.Conn) {
+	select {
+	case q.all <- c:
+	case <-q.ctx.Done():
+		_ = c.Close()
+	}
 }
 
 // Accept implements net.Listener.

@@ -32,6 +32,7 @@ func (s *Security) Ports() (web, peers api.Port) {
 	web = api.Port{Name: "http", Encrypted: m.httpPort().step == required, Authenticated: s.node.Access().Enforced() || s.cfg.Files.HTTP.Clients != ""}
 	peers = api.Port{Name: "raft", Encrypted: m.raftPort().step == required}
 	peers.Authenticated = peers.Encrypted && !s.cfg.Files.AutoRaft && !s.steps.anonymousPeers
+	peers.GrantsRoot = s.peerPort.grantsRoot(peers.Authenticated)
 	return web, peers
 }
 

@@ -28,6 +28,7 @@ type Config struct {
 	Secured   bool         // the node starts with the cluster's CA, and so without Files
 	JoinToken pinned.Token // the zero value means none
 	Together  bool         // the node starts together with others, to form a cluster
+	PeerPort  bool         // nodes call each other through Raft's port, if the transport has tunnels
 
 	RaftAddr, HTTPAddr string   // as advertised
 	Hosts              []string // for the node's certificates
@@ -76,10 +77,11 @@ func (m *member) leads() bool {
 // Security encrypts and authenticates the connections of one node.
 type Security struct {
 	*member
-	base  mode // plaintext or files: the mode unless ca is in use
-	ca    *clusterCA
-	steps *steps
-	grpc  atomic.Pointer[etcdapi.Server] // nil until Protect
+	base     mode // plaintext or files: the mode unless ca is in use
+	ca       *clusterCA
+	steps    *steps
+	peerPort *peerPort
+	grpc     atomic.Pointer[etcdapi.Server] // nil until Protect
 }
 
 func (s *Security) mode() mode {
@@ -94,7 +96,8 @@ func Open(cfg Config) (_ *Security, err error) {
 	m := &member{cfg: cfg, log: cfg.Logger}
 	ca := &clusterCA{member: m, opened: make(chan struct{})}
 	s := &Security{member: m, base: plaintext{}, ca: ca, steps: &steps{clusterCA: ca}}
-	cfg.Peers.HTTP = membership.NewHTTP(s.dialWith(new(net.Dialer)))
+	s.peerPort = &peerPort{s: s, accepted: newConnQueue(&net.TCPAddr{})}
+	cfg.Peers.HTTP, cfg.Peers.PeerPort = membership.NewHTTP(s.dialWith(new(net.Dialer))), s.peerPort
 	if cfg.Secured {
 		return s, ca.open()
 	}
@@ -125,15 +128,25 @@ func (s *Security) Load(id Identity, waiting func(reason string)) error {
 func (s *Security) Invited() bool { return s.ca.invited() }
 
 // ConfigureServer prepares web for the connections of l, and returns the listeners that it must
-// serve. Call it once web is otherwise configured.
-func (s *Security) ConfigureServer(web *http.Server, l net.Listener) []net.Listener {
+// serve. Unless unencrypted is nil, its clients need neither TLS nor a certificate. Call it once web is
+// otherwise configured.
+func (s *Security) ConfigureServer(web *http.Server, l, unencrypted net.Listener) (all []net.Listener) {
+	if s.cfg.PeerPort {
+		next := web.ConnContext
+		web.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return next(withTunnel(ctx, c), c) }
+		all = append(all, s.peerPort.accepted)
+	}
+	if unencrypted != nil {
+		web.BaseContext = withUnencrypted
+		all = append(all, unencryptedListener{httpapi.Listener(unencrypted)})
+	}
 	if s.cfg.Files.HTTP.Clients != "" {
 		web.Handler = requireClientCert(web.Handler)
 	}
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
 	etcdapi.RouteHTTP2(web, s.grpcRoutes())
 	s.steps.listener = newModeListener(l, s.id.ID, func() port { return s.mode().httpPort() })
-	return []net.Listener{s.steps.listener, s.steps.listener.sorted}
+	return append(all, s.steps.listener, s.steps.listener.sorted)
 }
 
 // AcceptsGreeting reports whether the sender of r may take part in forming a cluster.
@@ -171,9 +184,11 @@ func (s *Security) JoinAtStep(ctx context.Context) error {
 // before the node joins.
 func (s *Security) SetJoinAddrs(addrs []string) { s.cfg.JoinAddrs = addrs }
 
-// ConfigureNode sets what the node's member record says about its encryption.
+// ConfigureNode sets what the node's member record says about its encryption, and what it requires
+// of other members.
 func (s *Security) ConfigureNode(c *node.Config) {
 	c.TransportName, c.EncryptionChange = s.transportName(s.mode().raftPort().step), s.steps.progress.Change
+	c.SharedHTTPAddrs = s.peerPort.InUse()
 }
 
 // UseNode makes certificate checks use the state of n from now on.
@@ -200,12 +215,15 @@ func (s *Security) EnableAuth(ctx context.Context) error {
 // ConfigureAPI sets the options that depend on certificates.
 func (s *Security) ConfigureAPI(o *httpapi.Options) {
 	o.Dial = s.dialWith(peerDialer())
+	if s.peerPort.available() {
+		o.PeerPort = s.peerPort
+	}
 	if f, ok := s.base.(*files); ok {
 		f.configureAPI(o)
 		return
 	}
 	o.PeerNode = func(r *http.Request) (string, bool) { return s.mode().peerNode(r) }
-	o.Encryption = s.steps
+	o.Encryption = securable{s.steps, s.peerPort}
 }
 
 // Protect returns next behind the checks of the current mode.

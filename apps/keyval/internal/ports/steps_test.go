@@ -97,7 +97,7 @@ func (n *loneNode) start(founding bool) {
 	n.must(err)
 	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir}
 	n.must(n.Load(id, nil))
-	n.ConfigureServer(new(http.Server), new(connQueue))
+	n.ConfigureServer(new(http.Server), new(connQueue), nil)
 	n.must(n.EnsureCertificate(ctx, id))
 
 	var opened rafttransport.Config
@@ -254,6 +254,23 @@ func TestStepIsRetriedUntilItIsStored(t *testing.T) {
 		}
 		n.must(os.Remove(file))
 		n.reach(sent, nil)
+	})
+}
+
+// The node is killed after it has deleted the first file, and so restarts in plaintext.
+func TestInterruptedReturnToPlaintextRemovesKeys(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(accepted, nil)
+		folder := n.ca.folder
+		n.must(n.ca.propose(n.t.Context(), command.EncryptionGoal(plain)))
+		n.must(n.steps.advance(n.t.Context(), n.steps.observe()))
+		n.stop()
+		n.must(os.Remove(folder.CA()))
+		n.start(false)
+		n.reach(plain, nil)
+		if files, err := os.ReadDir(string(folder)); !errors.Is(err, os.ErrNotExist) {
+			n.t.Errorf("got %v, %v, want no folder", files, err)
+		}
 	})
 }
 

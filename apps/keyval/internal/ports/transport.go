@@ -11,11 +11,14 @@ import (
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
-// ConfigureTransport sets the TLS of a transport that is about to be opened.
+// ConfigureTransport sets the TLS and the tunnels of a transport that is about to be opened.
 func (s *Security) ConfigureTransport(c *rafttransport.Config) {
 	c.TLS = s.mode().raftPort().conf
 	if s.followsCluster() {
 		c.Peers = s.ca
+	}
+	if s.cfg.PeerPort {
+		c.Tunnels = s.peerPort
 	}
 }
 
