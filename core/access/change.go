@@ -139,7 +139,7 @@ func (r *Rules) deleteUser(name string) error {
 // setPassword also revokes the user's logins, which locks out clients that knew the old password.
 func (r *Rules) setPassword(p *pb.SetPassword) error {
 	return r.changeUser(p.GetUser(), func(u *pb.User) error {
-		u.Password = p.GetPassword()
+		u.Password, u.EtcdPassword = p.GetPassword(), p.GetEtcdPassword()
 		r.dropTokens(func(t *pb.Token) bool { return t.GetUser() == u.GetId() && t.GetKind() == pb.Token_KIND_LOGIN })
 		return nil
 	})

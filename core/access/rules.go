@@ -197,7 +197,11 @@ func (r *Rules) Hash() uint64 {
 
 func hashUser(u *pb.User) uint64 {
 	b := appendStrings(appendNumbers(nil, 'u', u.GetId()), u.GetName(), u.GetPassword())
-	return xxhash.Sum64(appendStrings(appendNumbers(b, 'r', uint64(len(u.GetRoles()))), u.GetRoles()...))
+	b = appendStrings(appendNumbers(b, 'r', uint64(len(u.GetRoles()))), u.GetRoles()...)
+	if u.GetEtcdPassword() != "" { // the hashes of users from before this field stay the same
+		b = appendStrings(b, u.GetEtcdPassword())
+	}
+	return xxhash.Sum64(b)
 }
 
 func hashRole(r *pb.Role) uint64 {

@@ -1,6 +1,10 @@
 package command
 
-import pb "github.com/forkbikash/keyval/core/command/commandpb"
+import (
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
 
 // As sets the user that c runs as, and returns c. The command is rejected if the user lacks
 // permission when it is applied.
@@ -26,8 +30,25 @@ func DeleteUser(name string) *pb.Command {
 
 // SetPassword returns a command that sets a user's password hash; an empty hash removes the
 // password. It ends the user's logins.
-func SetPassword(user, hash string) *pb.Command {
-	return changeAccess(&pb.ChangeAccess{Change: &pb.ChangeAccess_SetPassword{SetPassword: &pb.SetPassword{User: user, Password: hash}}})
+func SetPassword(user, hash string) *pb.Command { return SetEtcdPassword(user, hash, "") }
+
+// SetEtcdPassword is like [SetPassword], but also stores a bcrypt hash of the same password, which
+// etcd can check. A cluster that does not use version 9 yet omits it.
+func SetEtcdPassword(user, hash, bcrypt string) *pb.Command {
+	return changeAccess(&pb.ChangeAccess{Change: &pb.ChangeAccess_SetPassword{SetPassword: &pb.SetPassword{User: user, Password: hash, EtcdPassword: bcrypt}}})
+}
+
+// withoutEtcdPassword returns c without a bcrypt hash for etcd. It does not change c.
+func withoutEtcdPassword(c *pb.Command) *pb.Command {
+	switch change := c.GetChangeAccess(); {
+	case change.GetAddUser().GetEtcdPassword() != "":
+		c = proto.CloneOf(c)
+		c.GetChangeAccess().GetAddUser().EtcdPassword = ""
+	case change.GetSetPassword().GetEtcdPassword() != "":
+		c = proto.CloneOf(c)
+		c.GetChangeAccess().GetSetPassword().EtcdPassword = ""
+	}
+	return c
 }
 
 // GrantRole returns a command that gives a user a role.

@@ -44,6 +44,9 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	if b[0] < 5 {
 		c = beforeVersion5(c)
 	}
+	if b[0] < 9 {
+		c = withoutEtcdPassword(c)
+	}
 	if b[0] < since(c) {
 		return entry, ErrTooNew
 	}

@@ -66,6 +66,23 @@ func Hash(ctx context.Context, password string) (string, error) {
 	return argon{memory: memoryKiB, passes: passes, lanes: lanes, salt: salt, hash: hash}.String(), nil
 }
 
+// maxBcryptPassword is the longest password that bcrypt and etcd accept, in bytes.
+const maxBcryptPassword = 72
+
+// HashForEtcd returns a bcrypt hash of a password, as etcd stores it by default. It returns "" if the
+// password is too long for that. Like [Hash], it may wait.
+func HashForEtcd(ctx context.Context, password string) (string, error) {
+	if len(password) > maxBcryptPassword {
+		return "", nil
+	}
+	if err := hashSlots.Acquire(ctx, 1); err != nil {
+		return "", err
+	}
+	defer hashSlots.Release(1)
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost) // etcd does not normalize
+	return string(hash), err
+}
+
 // normalize converts a password to NFC, so that the same characters are the same bytes on any
 // keyboard.
 func normalize(password string) []byte { return norm.NFC.Bytes([]byte(password)) }

@@ -143,6 +143,9 @@ func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	if !s.since(version5) && strings.Contains(name, ":") {
 		return 0, fmt.Errorf("%w, and no colon while a member runs an older release: upgrade all nodes first", access.ErrName)
 	}
+	if !s.since(version9) && cmp.Or(c.GetAddUser().GetEtcdPassword(), c.GetSetPassword().GetEtcdPassword()) != "" {
+		return 0, fmt.Errorf("%w: password hashes for etcd require version %d", ErrMinVersion, version9)
+	}
 	changed, given, err := s.Access().Change(c, s.lastID+1)
 	if err != nil {
 		return 0, err

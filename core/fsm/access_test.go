@@ -133,3 +133,44 @@ func TestRulesNeedTheVersion(t *testing.T) {
 		t.Errorf("in an old entry, a user gave %+v", r)
 	}
 }
+
+// The hash for etcd is replicated from version 9 on, and never outlives its password.
+func TestEtcdPassword(t *testing.T) {
+	set := command.SetEtcdPassword("anna", "new", "for etcd")
+	for version, want := range map[uint32]string{version8: "", version9: "for etcd"} {
+		s := New()
+		apply := func(c *pb.Command) (etcdPassword string) {
+			t.Helper()
+			entry, err := command.Append([]byte{byte(version)}, c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			decoded, err := command.Decode(entry)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := s.ApplyEntry(Entry{Version: version, Commands: decoded}, nil)[0]; r.Err != nil {
+				t.Fatal(r.Err)
+			}
+			return s.Access().Records().Users[0].GetEtcdPassword()
+		}
+		if got := apply(command.AddUser(&pb.User{Name: "anna", Password: "old", EtcdPassword: "for etcd"})); got != want {
+			t.Errorf("version %d: a new user has %q, want %q", version, got, want)
+		}
+		if got := apply(command.SetPassword("anna", "other")); got != "" {
+			t.Errorf("version %d: %q has outlived its password", version, got)
+		}
+		if got := apply(set); got != want {
+			t.Errorf("version %d: a new password has %q, want %q", version, got, want)
+		}
+		if r := s.Apply(1, 1, []*pb.Command{set})[0]; errors.Is(r.Err, ErrMinVersion) != (version == version8) {
+			t.Errorf("version %d: applying the hash gave %v", version, r.Err)
+		}
+	}
+	with, without := withUsers(t), withUsers(t)
+	applyNewest(with, set)
+	applyNewest(without, command.SetPassword("anna", "new"))
+	if with.Access().Hash() == without.Access().Hash() {
+		t.Error("the checksum does not cover the hash")
+	}
+}

@@ -279,14 +279,27 @@ type Composer struct {
 
 // Compose starts a backup at a revision. Restoring the backup also applies the given settings.
 func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, error) {
+	// Version 4 is sufficient, and lets clusters with older members restore the backup.
+	return compose(w, New(), version4, revision, settings)
+}
+
+// ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
+// exceed lastID. Only a cluster that uses version 9 can restore it.
+func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
 	s := New()
+	s.access.Store(rules)
+	s.lastID = lastID
+	return compose(w, s, version9, revision, settings)
+}
+
+func compose(w io.Writer, s *State, version uint32, revision uint64, settings *pb.Settings) (*Composer, error) {
 	c, err := s.cluster.withSettings(settings)
 	if err != nil {
 		return nil, err
 	}
 	s.setCluster(c)
-	// Version 4 is sufficient, and lets clusters with older members restore the backup.
 	s.version, s.revision, s.history.oldest = version4, revision, revision
+	s.upgradeTo(version)
 	b, err := newBlockWriter(w)
 	if err != nil {
 		return nil, err
@@ -320,13 +333,13 @@ func (c *Composer) Add(kv KeyValue) error {
 	return c.keys.write(rec)
 }
 
-// End completes the backup. leases must list every lease, with its id and TTL.
+// End completes the backup. leases must list every lease, with its id, TTL and owner.
 func (c *Composer) End(leases []Lease) error {
 	for _, l := range leases {
 		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
 			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)
 		}
-		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1}) //nolint:gosec // it is positive
+		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1, owner: l.Owner}) //nolint:gosec // it is positive
 	}
 	for id := range c.attached {
 		if !c.state.leases.exists(id) {
@@ -334,6 +347,9 @@ func (c *Composer) End(leases []Lease) error {
 		}
 	}
 	others, all := c.state.copyOthers(), c.state.Summary()
-	return errors.Join(c.keys.flush(), (&othersWriter{b: c.keys.b}).write(&others),
-		c.keys.b.message(blockTrailer, &snapshotpb.Trailer{Keys: all.Keys, Checksum: all.Checksum}))
+	err := errors.Join(c.keys.flush(), (&othersWriter{b: c.keys.b}).write(&others))
+	if c.state.since(version8) {
+		err = errors.Join(err, (&journalWriter{b: c.keys.b}).write(&others.clock, &others.journal, c.state.version))
+	}
+	return errors.Join(err, c.keys.b.message(blockTrailer, &snapshotpb.Trailer{Keys: all.Keys, Checksum: all.Checksum}))
 }

@@ -17,8 +17,11 @@ type pin struct {
 	slots   []slot // the keys of saved
 }
 
-func (s *State) pin() *pin {
-	p := &pin{history: s.history.from(s.history.floor)}
+func (s *State) pin() *pin { return s.pinFrom(s.history.floor) }
+
+// pinFrom pins the state before the change floor, which the history must hold or add next.
+func (s *State) pinFrom(floor uint64) *pin {
+	p := &pin{history: s.history.from(floor)}
 	s.pins = append(s.pins, p)
 	return p
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"io"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -68,7 +69,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 		return err
 	}
 	keys := recordWriter{b: b, kind: blockKeys}
-	for c := (cursor{snapshot: sn}); c.next(); {
+	for c := (cursor{state: sn.state, pin: sn.pin}); c.next(); {
 		for _, rec := range c.records {
 			if err := keys.write(rec); err != nil {
 				return err
@@ -79,15 +80,8 @@ func (sn *Snapshot) write(b *blockWriter) error {
 		return err
 	}
 	changes := recordWriter{b: b, kind: blockChangeLog, raw: keys.raw}
-	log := &sn.pin.history
-	for n := log.floor; n < log.next; n++ {
-		var err error
-		if rec := log.change(n).rec; rec != "" {
-			err = changes.write(rec)
-		} else {
-			err = sn.writeBulk(&changes, log.bulk(n))
-		}
-		if err != nil {
+	for rec := range sn.state.changesOf(sn.pin) {
+		if err := changes.write(rec); err != nil {
 			return err
 		}
 	}
@@ -110,24 +104,38 @@ func (sn *Snapshot) write(b *blockWriter) error {
 	return b.message(blockTrailer, &snapshotpb.Trailer{Keys: summary.Keys, Checksum: summary.Checksum})
 }
 
-// writeBulk writes the deletions of a bulk, each as a change.
-func (sn *Snapshot) writeBulk(w *recordWriter, b *bulk) error {
-	var deleted []record
-	for from, more := "", true; more; more = from != "" {
-		sn.state.mu.RLock()
-		slots, next := b.trees.take(from, scanChunk)
-		deleted, from = deleted[:0], next
-		for _, at := range slots {
-			deleted = append(deleted, newTombstone(sn.state.space.entries.key(at), b.revision))
-		}
-		sn.state.mu.RUnlock()
-		for _, rec := range deleted {
-			if err := w.write(rec); err != nil {
-				return err
+// changesOf yields the changes that p holds, and the deletions of a bulk one by one.
+func (s *State) changesOf(p *pin) iter.Seq[record] {
+	return func(yield func(record) bool) {
+		log := &p.history
+		for n, more := log.floor, true; more && n < log.next; n++ {
+			if rec := log.change(n).rec; rec != "" {
+				more = yield(rec)
+			} else {
+				more = s.yieldBulk(log.bulk(n), yield)
 			}
 		}
 	}
-	return nil
+}
+
+// yieldBulk yields the tombstones of a bulk, and reports whether yield wants more.
+func (s *State) yieldBulk(b *bulk, yield func(record) bool) bool {
+	var deleted []record
+	for from, more := "", true; more; more = from != "" {
+		s.mu.RLock()
+		slots, next := b.trees.take(from, scanChunk)
+		deleted, from = deleted[:0], next
+		for _, at := range slots {
+			deleted = append(deleted, newTombstone(s.space.entries.key(at), b.revision))
+		}
+		s.mu.RUnlock()
+		for _, rec := range deleted {
+			if !yield(rec) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
@@ -200,12 +208,13 @@ func (w *recordWriter) flush() error {
 // scanChunk bounds how many entries are examined while holding the lock.
 const scanChunk = 256
 
-// cursor iterates over the records of a snapshot's base state in key order, a chunk at a time.
+// cursor iterates over the records of a pin's base state in key order, a chunk at a time.
 type cursor struct {
-	snapshot *Snapshot
-	records  []record
-	from     string // every key below this one was listed
-	end      bool
+	state   *State
+	pin     *pin
+	records []record
+	from    string // every key below this one was listed
+	end     bool
 }
 
 // next collects the next chunk of records, which may be empty. It returns false after the last
@@ -214,13 +223,13 @@ func (c *cursor) next() bool {
 	if c.end {
 		return false
 	}
-	s := c.snapshot.state
+	s := c.state
 	c.records = c.records[:0]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	found, next := s.listedBefore(c.snapshot.pin.history.floor).take(c.from, scanChunk)
+	found, next := s.listedBefore(c.pin.history.floor).take(c.from, scanChunk)
 	for _, at := range found {
-		if rec, live := s.pinned(c.snapshot.pin, at); live {
+		if rec, live := s.pinned(c.pin, at); live {
 			c.records = append(c.records, rec)
 		}
 	}

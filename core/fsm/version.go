@@ -24,6 +24,7 @@ const (
 	// The history follows a clock that goes back, keeps a year of times, and records restores and the
 	// ends of leases. A revert can target a span. A restore into another cluster skips revisions.
 	// Members can be announced, and have ids and URLs for etcd's API.
+	// A user can have a second password hash, for etcd.
 	version9 = 9
 
 	newest = command.Version

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -44,13 +46,22 @@ func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInf
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
 	defer w.streamCaller().AfterRevoked(nil, revoke)()
-	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
+	if err := h.WriteBackup(&w.caller, sinkWriter{ctx, to}, snapshot, revision); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
+	}
+	return nil
+}
+
+// WriteBackup writes a backup of a revision for a caller, slowly enough to leave CPU time for other
+// requests. It reports a complete one to the metrics and to [Options.OnBackup].
+func (h *Handler) WriteBackup(c *service.Caller, to io.Writer, backup io.WriterTo, revision uint64) error {
+	if _, err := backup.WriteTo(throttle.NewWriter(to)); err != nil {
+		return err
 	}
 	now := h.opts.Now()
 	h.lastBackup.Store(&now)
 	if h.opts.OnBackup != nil {
-		h.opts.OnBackup(w.caller.Name(""), revision)
+		h.opts.OnBackup(c.Name(""), revision)
 	}
 	return nil
 }

@@ -53,6 +53,7 @@ type Node struct {
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
 
 	startupLog startupLog
+	replays    replays
 	catchUpTo  atomic.Uint64           // the index passed to MarkCatchUp, plus one
 	caughtUp   atomic.Bool             // never reverts to false
 	tail       atomic.Pointer[logTail] // see ReadAhead
@@ -88,6 +89,7 @@ func Open(cfg Config) (*Node, error) {
 		membership:  make(chan struct{}, 1),
 		handingOver: make(chan struct{}, 1),
 		removed:     make(chan struct{}),
+		replays:     replays{slot: make(chan struct{}, 1)},
 		compared:    comparisons{with: map[string]comparison{}},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())

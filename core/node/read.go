@@ -500,6 +500,9 @@ func (n *Node) Newest(q fsm.Query, before uint64) (fsm.Page, error) {
 // Snapshot pins this node's current state. The caller must release it.
 func (n *Node) Snapshot() *fsm.Snapshot { return n.state().Snapshot() }
 
+// View pins this node's current state, as [fsm.State.View] does. The caller must release it.
+func (n *Node) View() *fsm.View { return n.state().View() }
+
 // Oldest returns the oldest revision in this node's history.
 func (n *Node) Oldest() uint64 { return n.state().Oldest() }
 

@@ -34,6 +34,7 @@ type etcdImport struct {
 	*session
 	*etcdFlags
 	source etcdsource.Source
+	extras ownExtras
 }
 
 // maxAttempts limits how often the import starts over because etcd compacted the revision being
@@ -46,7 +47,10 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
-	i := &etcdImport{s, f, source}
+	i := &etcdImport{session: s, etcdFlags: f, source: source}
+	if err := i.readExtras(ctx); err != nil {
+		return err
+	}
 	apply := i.restore
 	switch {
 	case dry:
@@ -101,7 +105,7 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 		_ = write.CloseWithError(err) // always returns nil
 		done <- composed{d, leases}
 	}()
-	revision, err := i.Restore(ctx, read, client.RestoreOptions{})
+	revision, err := i.Restore(ctx, read, client.RestoreOptions{Access: i.extras.rules != nil})
 	_ = read.CloseWithError(cmp.Or(err, io.ErrClosedPipe)) // likewise
 	was := <-done
 	restored := time.Now()
@@ -126,11 +130,12 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 
 // compose writes the backup.
 func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.Contents, d *digest) ([]fsm.Lease, error) {
-	settings, err := i.currentSettings(ctx)
+	current, err := i.currentSettings(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c, err := fsm.Compose(to, from.Revision(), settings)
+	settings := i.extras.over(current)
+	c, err := i.extras.compose(to, from.Revision(), settings)
 	if err != nil {
 		return nil, err
 	}
@@ -152,13 +157,14 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	if err != nil {
 		return nil, err
 	}
+	i.extras.setOwners(leases)
 	if err := c.End(leases); err != nil {
 		return nil, err
 	}
 	if show.End(); uint64(longest) > settings.GetMaxValueBytes() {
 		i.note("the longest value has %d bytes, but new values are limited to %d: run keyval settings max_value_bytes=%d to allow rewriting it", longest, settings.GetMaxValueBytes(), longest)
 	}
-	if err := i.checkSettings(ctx, settings); err != nil {
+	if err := i.checkSettings(ctx, current); err != nil {
 		return nil, err
 	}
 	return leases, i.checkEmpty(ctx) // a client may have started writing meanwhile
@@ -383,8 +389,11 @@ func (i *etcdImport) importAccess(ctx context.Context) error {
 	if len(there.Users)+len(there.Roles) == 0 {
 		return nil
 	}
+	i.completeAccess(&there)
 	roles, users, err := i.present(ctx)
-	if err == nil {
+	if rules := i.extras.rules; err == nil && rules != nil { // they came with the keys
+		err = i.line(fmt.Sprintf("imported %s, %s and %s", counted(len(there.Users), "user"), counted(len(there.Roles), "role"), counted(len(rules.Tokens()), "token")))
+	} else if err == nil {
 		err = i.addAccess(ctx, there, roles, users)
 	}
 	if err != nil {

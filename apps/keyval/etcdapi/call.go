@@ -242,7 +242,11 @@ func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInf
 		return err
 	}
 	ctx := withCaller(on.Context(), c)
-	if err := s.admitStream(ctx, info.FullMethod); err != nil {
+	admit := s.admitStream
+	if info.FullMethod == pb.Maintenance_Snapshot_FullMethodName {
+		admit = s.admitSnapshot
+	}
+	if err := admit(ctx, info.FullMethod); err != nil {
 		return asStatus(err)
 	}
 	ctx, end, errorOf := s.supervise(ctx, info.FullMethod)

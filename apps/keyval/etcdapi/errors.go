@@ -93,7 +93,7 @@ func asStatus(err error) error {
 		return refusedStatus(refused)
 	case errors.Is(err, fsm.ErrAnswerTooLarge), errors.Is(err, access.ErrName), errors.Is(err, credentials.ErrPassword), errors.Is(err, credentials.ErrHash):
 		return status.Error(codes.InvalidArgument, err.Error())
-	case errors.Is(err, access.ErrTooMany), errors.Is(err, command.ErrTooNew):
+	case errors.Is(err, access.ErrTooMany), errors.Is(err, command.ErrTooNew), errors.Is(err, node.ErrNoCopy):
 		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.As(err, &shared):
 		return status.Error(serviceCode(shared.Reason), shared.Detail)

@@ -19,13 +19,16 @@ import (
 )
 
 // Status implements pb.MaintenanceServer. The size is what counts toward the quota.
-func (s *Server) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	now := s.node.Status()
+func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
+	now, err := s.replayedStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
 	size := int64(max(1, now.StateBytes)) // etcdctl divides by it
 	answer := &pb.StatusResponse{
 		Header: s.header(now.Revision), Version: Version, StorageVersion: storageVersion,
 		DbSize: size, DbSizeInUse: size, DbSizeQuota: int64(now.QuotaBytes),
-		RaftIndex: now.CommitIndex, RaftTerm: now.Term, RaftAppliedIndex: now.AppliedIndex,
+		RaftIndex: max(now.CommitIndex, now.AppliedIndex), RaftTerm: now.Term, RaftAppliedIndex: now.AppliedIndex,
 		DowngradeInfo: &pb.DowngradeInfo{},
 	}
 	if now.Leader != nil {
@@ -42,10 +45,36 @@ func (s *Server) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse,
 	return answer, nil
 }
 
+// replayedStatus returns the node's status, but not that of an older state than it had before it
+// restarted. Scripts compact to its revision, and operators look for the member with the newest data.
+func (s *Server) replayedStatus(ctx context.Context) (node.Status, error) {
+	if s.source == nil || s.source.Replayed() {
+		return s.node.Status(), nil
+	}
+	return s.source.StoredStatus(ctx)
+}
+
+// requireReplayed makes a call wait until a restarted node has applied its log.
+func (s *Server) requireReplayed() error {
+	if s.source != nil && !s.source.Replayed() {
+		return node.ErrNotCaughtUp
+	}
+	return nil
+}
+
+// replayedHeader returns the header of a call that neither reads nor proposes anything.
+func (s *Server) replayedHeader() (*pb.ResponseHeader, error) {
+	if err := s.requireReplayed(); err != nil {
+		return nil, err
+	}
+	return s.header(s.node.Revision()), nil
+}
+
 // Defragment implements pb.MaintenanceServer. It does nothing: the state is in memory, and log
 // stores reclaim space automatically.
 func (s *Server) Defragment(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
-	return &pb.DefragmentResponse{Header: s.header(s.node.Revision())}, nil
+	header, err := s.replayedHeader()
+	return &pb.DefragmentResponse{Header: header}, err
 }
 
 // MoveLeader implements pb.MaintenanceServer.
@@ -63,11 +92,6 @@ func (s *Server) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.M
 		return nil, err
 	}
 	return &pb.MoveLeaderResponse{Header: s.header(s.node.Revision())}, nil
-}
-
-// Snapshot implements pb.MaintenanceServer.
-func (s *Server) Snapshot(*pb.SnapshotRequest, pb.Maintenance_SnapshotServer) error {
-	return status.Error(codes.Unimplemented, "etcd's snapshot format is not supported: write a backup with keyval backup FILE, and restore it with keyval restore FILE")
 }
 
 // Downgrade implements pb.MaintenanceServer.
@@ -140,6 +164,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // HashKV implements pb.MaintenanceServer. The hash covers the keys that exist at a revision
 // but not their older versions, which members may have compacted at different times.
 func (s *Server) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
+	if err := s.requireReplayed(); err != nil {
+		return nil, err
+	}
 	for {
 		at, err := s.nodeRevision(r.Revision)
 		if err != nil {

@@ -158,9 +158,7 @@ func TestMoveLeader(t *testing.T) {
 func TestUnimplementedCallsNameAlternative(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	ctx := t.Context()
-	snapshot := must[pb.Maintenance_SnapshotClient](t)(n.MaintenanceClient.Snapshot(ctx, &pb.SnapshotRequest{}))
 	for want, call := range map[string]func() (any, error){
-		"keyval backup":   func() (any, error) { return snapshot.Recv() },
 		"keyval restore":  func() (any, error) { return n.Downgrade(ctx, &pb.DowngradeRequest{Version: "3.6"}) },
 		"endpoint hashkv": func() (any, error) { return n.Hash(ctx, &pb.HashRequest{}) },
 	} {

@@ -125,6 +125,9 @@ type Server struct {
 
 	caughtUp atomic.Bool // see hasCaughtUp
 
+	source *node.Node    // the node behind Node; nil if there is none
+	saving chan struct{} // holds a value while a snapshot is being sent
+
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer
 	pb.UnimplementedLeaseServer
@@ -165,7 +168,8 @@ func New(c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Config: c, node: c.Node, source: c.Node.Status().Source(), cluster: idOf(c.Node.Status().ClusterID)}
+	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID)}
+	s.source, s.saving = c.Node.Status().Source(), make(chan struct{}, 1)
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
 	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
 	s.newGRPCServers()

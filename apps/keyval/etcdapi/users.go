@@ -6,12 +6,12 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -19,20 +19,25 @@ import (
 	"github.com/forkbikash/keyval/core/service"
 )
 
-// passwordHash returns the hash to store for a password, or for a hash made by etcd. If both
-// are empty, the user cannot log in with a password.
-func passwordHash(ctx context.Context, password, hashed string) (string, error) {
+// passwordHashes returns the hashes to store for a password, or for a hash made by etcd. If both
+// are empty, the user cannot log in with a password. forEtcd lets the password work in an etcd that
+// is restored from a snapshot.
+func passwordHashes(ctx context.Context, password, hashed string) (hash, forEtcd string, err error) {
 	switch {
 	case password != "":
-		return credentials.Hash(ctx, password)
+		if hash, err = credentials.Hash(ctx, password); err != nil {
+			return "", "", err
+		}
+		forEtcd, err = credentials.HashForEtcd(ctx, password)
+		return hash, forEtcd, err
 	case hashed == "":
-		return "", nil
+		return "", "", nil
 	}
-	hash, err := base64.StdEncoding.DecodeString(hashed)
+	given, err := base64.StdEncoding.DecodeString(hashed)
 	if err != nil {
-		return "", credentials.ErrHash
+		return "", "", credentials.ErrHash
 	}
-	return string(hash), credentials.CheckHash(string(hash))
+	return string(given), "", credentials.CheckHash(string(given))
 }
 
 // UserAdd implements pb.AuthServer.
@@ -46,7 +51,7 @@ func (s *Server) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	u := &commandpb.User{Name: r.Name}
 	if !r.Options.GetNoPassword() {
 		var err error
-		if u.Password, err = passwordHash(ctx, r.Password, r.HashedPassword); err != nil {
+		if u.Password, u.EtcdPassword, err = passwordHashes(ctx, r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -59,11 +64,11 @@ func (s *Server) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
-	hash, err := passwordHash(ctx, r.Password, r.HashedPassword)
+	hash, forEtcd, err := passwordHashes(ctx, r.Password, r.HashedPassword)
 	if err != nil {
 		return nil, err
 	}
-	header, err := s.changeAccess(ctx, command.SetPassword(r.Name, hash))
+	header, err := s.changeAccess(ctx, command.SetEtcdPassword(r.Name, hash, forEtcd))
 	return &pb.AuthUserChangePasswordResponse{Header: header}, err
 }
 
@@ -136,27 +141,6 @@ func permissionOf(key, end []byte, may authpb.Permission_Type) *commandpb.Permis
 	}
 }
 
-// etcdPermission converts a permission to etcd's form.
-func etcdPermission(p *commandpb.Permission) *authpb.Permission {
-	shown := &authpb.Permission{Key: p.GetFrom(), RangeEnd: p.GetTo(), PermType: authpb.Permission_READWRITE}
-	switch {
-	case !p.GetWrite():
-		shown.PermType = authpb.Permission_READ
-	case !p.GetRead():
-		shown.PermType = authpb.Permission_WRITE
-	}
-	switch {
-	case len(p.GetTo()) == 0:
-		shown.RangeEnd = allFrom
-	case len(p.GetFrom()) > 0 && bytes.Equal(p.GetTo(), append(slices.Clone(p.GetFrom()), 0)):
-		shown.RangeEnd = nil // it is one key
-	}
-	if len(p.GetFrom()) == 0 {
-		shown.Key = allFrom
-	}
-	return shown
-}
-
 // RoleAdd implements pb.AuthServer. The root role always exists, but etcd's clients add it
 // first.
 func (s *Server) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb.AuthRoleAddResponse, error) {
@@ -164,7 +148,8 @@ func (s *Server) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb.Aut
 	case "":
 		return nil, rpctypes.ErrGRPCRoleEmpty
 	case access.Root:
-		return &pb.AuthRoleAddResponse{Header: s.header(s.node.Revision())}, nil
+		header, err := s.replayedHeader()
+		return &pb.AuthRoleAddResponse{Header: header}, err
 	}
 	header, err := s.changeAccess(ctx, command.AddRole(&commandpb.Role{Name: r.Name}))
 	return &pb.AuthRoleAddResponse{Header: header}, err
@@ -194,7 +179,7 @@ func (s *Server) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.Aut
 		answer.Perm = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: allFrom}}
 	}
 	for _, p := range role.GetPermissions() {
-		answer.Perm = append(answer.Perm, etcdPermission(p))
+		answer.Perm = append(answer.Perm, etcdsnap.Permission(p))
 	}
 	return answer, nil
 }
@@ -224,7 +209,8 @@ func (s *Server) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPer
 	case len(r.Perm.Key) == 0:
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	case r.Name == access.Root:
-		return &pb.AuthRoleGrantPermissionResponse{Header: s.header(s.node.Revision())}, nil
+		header, err := s.replayedHeader()
+		return &pb.AuthRoleGrantPermissionResponse{Header: header}, err
 	}
 	header, err := s.changeAccess(ctx, command.Grant(&commandpb.RolePermission{
 		Role: r.Name, Permission: permissionOf(r.Perm.Key, r.Perm.RangeEnd, r.Perm.PermType),

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
@@ -355,7 +356,7 @@ func TestPermissionsRoundTrip(t *testing.T) {
 		{Key: []byte{0}, RangeEnd: []byte("b")},
 		{Key: []byte{0}},
 	} {
-		if got := etcdPermission(permissionOf(p.Key, p.RangeEnd, p.PermType)); got.String() != p.String() {
+		if got := etcdsnap.Permission(permissionOf(p.Key, p.RangeEnd, p.PermType)); got.String() != p.String() {
 			t.Errorf("%v became %v", p, got)
 		}
 	}

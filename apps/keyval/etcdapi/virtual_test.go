@@ -35,6 +35,7 @@ type virtualCluster struct {
 
 type virtualNode struct {
 	*node.Node
+	config node.Config
 	server *Server
 	trans  *raft.InmemTransport
 	ports  chan net.Conn
@@ -110,17 +111,33 @@ func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (w *virtualCluster) start(id string, bootstrap bool) {
 	w.t.Helper()
-	n := &virtualNode{ports: make(chan net.Conn)}
+	n := w.open(node.Config{
+		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: bootstrap,
+		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots),
+	})
+	if !bootstrap {
+		if _, err := w.leader().Join(w.t.Context(), n.Record()); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	w.await("a node knows the leader", func() bool {
+		leader, known := n.Leader()
+		return known && leader.HTTPAddr != ""
+	})
+}
+
+// open runs a node, and connects it to the others.
+func (w *virtualCluster) open(c node.Config) *virtualNode {
+	w.t.Helper()
+	n, id := &virtualNode{config: c, ports: make(chan net.Conn)}, c.ID
 	_, n.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), 500*time.Millisecond)
 	for _, other := range w.nodes {
 		n.trans.Connect(other.trans.LocalAddr(), other.trans)
 		other.trans.Connect(n.trans.LocalAddr(), n.trans)
 	}
 	var err error
-	n.Node, err = node.Open(node.Config{
-		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: bootstrap,
-		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: n.trans,
-	})
+	c.Transport = n.trans
+	n.Node, err = node.Open(c)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -166,15 +183,7 @@ func (w *virtualCluster) start(id string, bootstrap bool) {
 		_ = n.conn.Close()
 		n.stop()
 	})
-	if !bootstrap {
-		if _, err := w.leader().Join(w.t.Context(), n.Record()); err != nil {
-			w.t.Fatal(err)
-		}
-	}
-	w.await("a node knows the leader", func() bool {
-		leader, known := n.Leader()
-		return known && leader.HTTPAddr != ""
-	})
+	return n
 }
 
 // isolate cuts a node off from the others.

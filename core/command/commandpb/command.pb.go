@@ -3185,7 +3185,10 @@ type User struct {
 	// tokens or a certificate.
 	Password string `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
 	// Ascending.
-	Roles         []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
+	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
+	// A bcrypt hash of the same password, for snapshots in etcd's format; may be empty. Logins never
+	// use it. Since version 9.
+	EtcdPassword  string `protobuf:"bytes,5,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3246,6 +3249,13 @@ func (x *User) GetRoles() []string {
 		return x.Roles
 	}
 	return nil
+}
+
+func (x *User) GetEtcdPassword() string {
+	if x != nil {
+		return x.EtcdPassword
+	}
+	return ""
 }
 
 // Role is a set of permissions and rights. The role root may do everything.
@@ -3748,9 +3758,11 @@ func (*ChangeAccess_UseToken) isChangeAccess_Change() {}
 func (*ChangeAccess_Enforce) isChangeAccess_Change() {}
 
 type SetPassword struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	Password      string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	User     string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Password string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	// As in a user. It replaces the previous one even if it is empty. Since version 9.
+	EtcdPassword  string `protobuf:"bytes,3,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3795,6 +3807,13 @@ func (x *SetPassword) GetUser() string {
 func (x *SetPassword) GetPassword() string {
 	if x != nil {
 		return x.Password
+	}
+	return ""
+}
+
+func (x *SetPassword) GetEtcdPassword() string {
+	if x != nil {
+		return x.EtcdPassword
 	}
 	return ""
 }
@@ -4410,12 +4429,13 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x04goal\x18\x01 \x01(\x0e2\x1d.keyval.command.v1.EncryptionH\x00R\x04goal\x123\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1d.keyval.command.v1.EncryptionH\x00R\x04step\x12\x1c\n" +
 	"\tauthority\x18\x03 \x01(\tR\tauthorityB\b\n" +
-	"\x06change\"\\\n" +
+	"\x06change\"\x81\x01\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
 	"\bpassword\x18\x03 \x01(\tR\bpassword\x12\x14\n" +
-	"\x05roles\x18\x04 \x03(\tR\x05roles\"\x8d\x01\n" +
+	"\x05roles\x18\x04 \x03(\tR\x05roles\x12#\n" +
+	"\retcd_password\x18\x05 \x01(\tR\fetcdPassword\"\x8d\x01\n" +
 	"\x04Role\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12?\n" +
 	"\vpermissions\x18\x02 \x03(\v2\x1d.keyval.command.v1.PermissionR\vpermissions\x120\n" +
@@ -4462,10 +4482,11 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\rrevoke_tokens\x18\v \x01(\v2\x1f.keyval.command.v1.RevokeTokensH\x00R\frevokeTokens\x12:\n" +
 	"\tuse_token\x18\f \x01(\v2\x1b.keyval.command.v1.UseTokenH\x00R\buseToken\x126\n" +
 	"\aenforce\x18\r \x01(\v2\x1a.keyval.command.v1.EnforceH\x00R\aenforceB\b\n" +
-	"\x06change\"=\n" +
+	"\x06change\"b\n" +
 	"\vSetPassword\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
-	"\bpassword\x18\x02 \x01(\tR\bpassword\"2\n" +
+	"\bpassword\x18\x02 \x01(\tR\bpassword\x12#\n" +
+	"\retcd_password\x18\x03 \x01(\tR\fetcdPassword\"2\n" +
 	"\bUserRole\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\"\x93\x01\n" +

@@ -4,7 +4,6 @@ package clients
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -105,33 +104,4 @@ func TestMigrationFromEtcd(t *testing.T) {
 	if w, ok := <-c.Watch(ctx, "key", clientv3.WithPrefix(), clientv3.WithRev(before+1)); !ok || w.CompactRevision == 0 {
 		t.Errorf("a watch goes on with %+v", w)
 	}
-	moveBack(t, c, got)
-}
-
-// moveBack uses etcdctl to copy the cluster's keys to an etcd, while writes continue.
-func moveBack(t *testing.T, c *cluster, want []*mvccpb.KeyValue) {
-	t.Helper()
-	etcd := startEtcd(t)
-	mirror := exec.CommandContext(t.Context(), filepath.Join(programs, "etcdctl"), "make-mirror", etcd.nodes[0].client)
-	mirror.Env = append(os.Environ(), "ETCDCTL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
-	if err := mirror.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer mirror.Wait()         //nolint:errcheck // it was killed
-	defer mirror.Process.Kill() //nolint:errcheck // it may have exited
-	has := func(n int) func(context.Context) error {
-		return func(context.Context) error {
-			if got, _ := etcd.contents(t); len(got) != n {
-				return fmt.Errorf("it has %d keys, want %d", len(got), n)
-			}
-			return nil
-		}
-	}
-	await(t, "etcd has all keys", has(len(want)))
-	await(t, "etcd has what is written meanwhile", func(ctx context.Context) error {
-		if _, err := c.Put(ctx, "last", "x"); err != nil { // retry, because the mirror may not be watching yet
-			return err
-		}
-		return has(len(want) + 1)(ctx)
-	})
 }

@@ -1,0 +1,100 @@
+package clientcmd
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
+	"github.com/forkbikash/keyval/core/access"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// ownExtras is what an import takes from a snapshot that keyval wrote, beyond etcd's own data.
+type ownExtras struct {
+	*etcdsnap.Extras // nil for any other source
+	// settings is nil unless the import replaces the cluster's data with all of the snapshot.
+	settings *pb.Settings
+	// rules replace those of a cluster that has no users or roles. That alone preserves tokens.
+	rules *access.Rules
+}
+
+// readExtras decides which of the source's extras the import takes.
+func (i *etcdImport) readExtras(ctx context.Context) (err error) {
+	source, has := i.source.(interface {
+		Extras() (*etcdsnap.Extras, error)
+	})
+	if !has {
+		return nil
+	}
+	e := &i.extras
+	if e.Extras, err = source.Extras(); e.Extras == nil || i.merge || i.prefix != "" {
+		return err
+	}
+	e.settings = e.Settings
+	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 {
+		return nil
+	}
+	roles, users, err := i.present(ctx)
+	if delete(roles, access.Root); err != nil || len(roles)+len(users) > 0 {
+		return nil //nolint:nilerr // importAccess adds to them, or reports the error
+	}
+	e.rules, err = access.Load(*e.Access, e.LastID)
+	return err
+}
+
+// over returns the cluster's settings with those of the snapshot.
+func (e *ownExtras) over(cluster *pb.Settings) *pb.Settings {
+	both := proto.CloneOf(cluster)
+	if e.settings != nil {
+		proto.Merge(both, e.settings)
+	}
+	return both
+}
+
+// compose starts the backup that the import restores.
+func (e *ownExtras) compose(to io.Writer, revision uint64, settings *pb.Settings) (*fsm.Composer, error) {
+	if e.rules == nil {
+		return fsm.Compose(to, revision, settings)
+	}
+	return fsm.ComposeWithAccess(to, revision, settings, e.rules, e.LastID)
+}
+
+// setOwners gives leases their owners, if the users keep their ids.
+func (e *ownExtras) setOwners(leases []fsm.Lease) {
+	if e.rules == nil {
+		return
+	}
+	for at, l := range leases {
+		leases[at].Owner = e.Leases[l.ID].Owner
+	}
+}
+
+// completeAccess adds the rights to roles that are about to be imported one by one, and says what is
+// lost on the way.
+func (i *etcdImport) completeAccess(a *etcdsource.Access) {
+	e := &i.extras
+	switch {
+	case e.Extras == nil || e.rules != nil:
+		return
+	case e.Access == nil:
+		i.note("skipped keyval's rights and tokens, because etcd has changed users or roles since keyval wrote them")
+		return
+	case len(e.Access.Tokens) > 0:
+		i.note("skipped %s: only a complete import into a cluster without users and roles keeps them", counted(len(e.Access.Tokens), "token"))
+	}
+	for at, r := range a.Roles {
+		if own := slices.IndexFunc(e.Access.Roles, func(own *pb.Role) bool { return own.GetName() == r.Name }); own >= 0 {
+			for _, right := range e.Access.Roles[own].GetRights() {
+				a.Roles[at].Rights = append(a.Roles[at].Rights, access.NameOf(right))
+			}
+		}
+	}
+	for at, u := range a.Users {
+		a.Users[at].NoPassword = u.Hash == ""
+	}
+}
