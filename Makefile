@@ -26,18 +26,27 @@ cross: $(PLATFORMS:%=dist/%) ## build dist/OS/ARCH/keyval for every platform, wi
 cross-check: ## type-check the program for every platform, which is much quicker than cross
 	cd tools && GOWORK=off $(MODULES) typecheck apps/keyval $(PLATFORMS)
 
+# Before dist/%, because make 3.81 takes the first rule that matches.
+dist/etcd/%: FORCE
+	cd tools/etcd && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -trimpath -buildvcs=false -ldflags '-s -w' \
+		-o '$(CURDIR)/$@/' go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
+
 dist/%: FORCE
 	CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(LINK) -o $@/ $(PACKAGE)
 
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 
+# Empty skips the image in etcd's shape, whose etcdctl and etcdutl take minutes to build.
+ETCD_IMAGE := 1
+ETCD_DIST   = $(if $(ETCD_IMAGE),$(addprefix dist/etcd/,$(filter linux/%,$(PLATFORMS))))
+
 # The same commit gives the same bytes, wherever and whenever it is packaged.
-package: build cross ## build archives, .deb, .rpm, images and module lists in dist/packages: PLATFORMS=linux/amd64
+package: build cross $(ETCD_DIST) ## build archives, .deb, .rpm, images and module lists in dist/packages: PLATFORMS=linux/amd64 ETCD_IMAGE=
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' \
-		-keyval bin/keyval $(PLATFORMS)
+		-keyval bin/keyval $(if $(ETCD_IMAGE),-etcd-image) $(PLATFORMS)
 
 package-check: ## install, upgrade, run and remove packages in isolated root file systems: needs root and debootstrap
-	$(MAKE) package PLATFORMS=linux/amd64
+	$(MAKE) package PLATFORMS=linux/amd64 ETCD_IMAGE=
 	sh scripts/debianroot.sh bin/debian
 	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -count=1 -v .
 

@@ -18,7 +18,8 @@ import (
 	"time"
 )
 
-// A file is an entry in an archive. An entry without data may be a directory.
+// A file is an entry in an archive. An entry without data may be a directory. The data of a
+// symbolic link is its target.
 type file struct {
 	name string
 	mode fs.FileMode
@@ -40,6 +41,9 @@ func writeTar(to io.Writer, files []file, at time.Time) error {
 		}
 		if f.mode.IsDir() {
 			h.Typeflag, h.Name = tar.TypeDir, f.name+"/"
+		}
+		if f.mode&fs.ModeSymlink != 0 {
+			h.Typeflag, h.Linkname, h.Size, f.data = tar.TypeSymlink, string(f.data), 0, nil
 		}
 		if f.mode&fs.ModeSticky != 0 {
 			h.Mode |= 0o1000
@@ -79,7 +83,7 @@ func writeZip(to io.Writer, files []file, at time.Time) error {
 
 // archive creates the archive for manual installation.
 func (r *release) archive(p platform) error {
-	files := append(r.texts.archived(p), p.program, file{"THIRD-PARTY-LICENSES", 0o644, p.modules.licenses(), 0})
+	files := append(r.texts.archived(p), p.program, file{"THIRD-PARTY-LICENSES", 0o644, p.modules.licenses("keyval"), 0})
 	for i := range files {
 		files[i].name = r.nameOf(p) + "/" + files[i].name
 	}

@@ -25,32 +25,65 @@ const (
 	imageHome = "/home/keyval"
 )
 
-// tree returns the files of the image: the program, and enough for HTTPS, a login and a
-// data directory.
-func tree(program []byte) []file {
+// An imageSet is one image, for each platform that was built so far.
+type imageSet struct {
+	file            string // part of the names of its archives
+	repository, tag string
+	built           []v1.Image
+}
+
+func dir(name string, mode fs.FileMode, uid int) file {
+	return file{name: name, mode: fs.ModeDir | mode, uid: uid}
+}
+
+// baseTree returns the files of every image: enough for HTTPS and temporary files.
+func baseTree() []file {
 	var roots bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
 			_ = pem.Encode(&roots, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // writing to a buffer cannot fail
 		}
 	}
-	dir := func(name string, mode fs.FileMode, uid int) file {
-		return file{name: name, mode: fs.ModeDir | mode, uid: uid}
-	}
 	return []file{
 		dir("etc", 0o755, 0), dir("etc/ssl", 0o755, 0), dir("etc/ssl/certs", 0o755, 0),
-		dir("home", 0o755, 0), dir("usr", 0o755, 0), dir("usr/bin", 0o755, 0), dir("var", 0o755, 0), dir("var/lib", 0o755, 0),
-		dir("tmp", 0o777|fs.ModeSticky, 0), dir(imageHome[1:], 0o700, imageUser), dir(imageData[1:], 0o700, imageUser),
-		{name: "etc/passwd", mode: 0o644, data: []byte("root:x:0:0::/:/\nkeyval:x:65532:65532::" + imageHome + ":/\n")},
-		{name: "etc/group", mode: 0o644, data: []byte("root:x:0:\nkeyval:x:65532:\n")},
+		dir("usr", 0o755, 0), dir("var", 0o755, 0), dir("var/lib", 0o755, 0), dir("tmp", 0o777|fs.ModeSticky, 0),
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, data: roots.Bytes()},
-		{name: "usr/bin/keyval", mode: 0o755, data: program},
 	}
 }
 
-func (r *release) build(p platform) (v1.Image, error) {
+// image creates keyval's own image: the program, and enough for a login and a data directory.
+func (r *release) image(p platform) error {
+	r.own.file, r.own.repository = "image", "docker.io/library/keyval"
+	r.own.tag = strings.NewReplacer("~", "-", "+", "-").Replace(r.version)
+	files := append(baseTree(),
+		dir("home", 0o755, 0), dir("usr/bin", 0o755, 0), dir(imageHome[1:], 0o700, imageUser), dir(imageData[1:], 0o700, imageUser),
+		file{name: "etc/passwd", mode: 0o644, data: []byte("root:x:0:0::/:/\nkeyval:x:65532:65532::" + imageHome + ":/\n")},
+		file{name: "etc/group", mode: 0o644, data: []byte("root:x:0:\nkeyval:x:65532:\n")},
+		file{name: "usr/bin/keyval", mode: 0o755, data: p.program.data},
+	)
+	return r.addImage(&r.own, p, files, v1.Config{
+		Entrypoint: []string{"/usr/bin/keyval"}, Cmd: []string{"serve"},
+		Env:  []string{"PATH=/usr/bin", "KEYVAL_DIR=" + imageData},
+		User: "65532:65532", WorkingDir: imageHome,
+		Volumes:      map[string]struct{}{imageData: {}},
+		ExposedPorts: map[string]struct{}{"11000/tcp": {}, "12000/tcp": {}},
+		// Check liveness, not readiness: a node that is waiting for a quorum is not ready,
+		// but must not be restarted.
+		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/usr/bin/keyval", "ready", "-live"}, Interval: 10 * time.Second, Timeout: 6 * time.Second},
+		Labels:      r.labels("MIT"),
+	})
+}
+
+func (r *release) labels(licenses string) map[string]string {
+	return map[string]string{
+		"org.opencontainers.image.title": "keyval", "org.opencontainers.image.version": r.version,
+		"org.opencontainers.image.source": repository, "org.opencontainers.image.licenses": licenses,
+	}
+}
+
+func (r *release) build(p platform, files []file, c v1.Config) (v1.Image, error) {
 	var layer bytes.Buffer
-	if err := writeTar(&layer, tree(p.program.data), r.time); err != nil {
+	if err := writeTar(&layer, files, r.time); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(layer.Bytes())), nil }
@@ -70,35 +103,23 @@ func (r *release) build(p platform) (v1.Image, error) {
 	}
 	config = config.DeepCopy()
 	config.OS, config.Architecture, config.Created = p.os, p.arch, created
-	config.Config = v1.Config{
-		Entrypoint: []string{"/usr/bin/keyval"}, Cmd: []string{"serve"},
-		Env:  []string{"PATH=/usr/bin", "KEYVAL_DIR=" + imageData},
-		User: "65532:65532", WorkingDir: imageHome,
-		Volumes:      map[string]struct{}{imageData: {}},
-		ExposedPorts: map[string]struct{}{"11000/tcp": {}, "12000/tcp": {}},
-		// Check liveness, not readiness: a node that is waiting for a quorum is not ready,
-		// but must not be restarted.
-		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/usr/bin/keyval", "ready", "-live"}, Interval: 10 * time.Second, Timeout: 6 * time.Second},
-		Labels: map[string]string{
-			"org.opencontainers.image.title": "keyval", "org.opencontainers.image.version": r.version,
-			"org.opencontainers.image.source": repository, "org.opencontainers.image.licenses": "MIT",
-		},
-	}
+	config.Config = c
 	return mutate.ConfigFile(img, config)
 }
 
-// image creates a single-platform image archive that every version of docker load accepts.
-func (r *release) image(p platform) error {
-	img, err := r.build(p)
+// addImage creates a single-platform image archive that every version of docker load accepts.
+func (r *release) addImage(set *imageSet, p platform, files []file, c v1.Config) error {
+	img, err := r.build(p, files, c)
 	if err != nil {
 		return err
 	}
-	r.built = append(r.built, img)
+	set.built = append(set.built, img)
 	manifest, err := img.Manifest()
 	if err != nil {
 		return err
 	}
-	saved := []map[string]any{{"Config": blobName(manifest.Config.Digest), "RepoTags": []string{"keyval:" + r.tag()}, "Layers": []string{blobName(manifest.Layers[0].Digest)}}}
+	name := strings.TrimPrefix(set.repository, "docker.io/library/") + ":" + set.tag
+	saved := []map[string]any{{"Config": blobName(manifest.Config.Digest), "RepoTags": []string{name}, "Layers": []string{blobName(manifest.Layers[0].Digest)}}}
 	text, err := json.Marshal(saved)
 	if err != nil {
 		return err
@@ -107,14 +128,14 @@ func (r *release) image(p platform) error {
 	if err != nil {
 		return err
 	}
-	return r.writeImage("keyval_"+r.version+"_image_"+p.arch+".tar", one, append(blobs, file{name: "manifest.json", mode: 0o644, data: text}))
+	return r.writeImage(set, "_"+p.arch, one, append(blobs, file{name: "manifest.json", mode: 0o644, data: text}))
 }
 
 // images creates an archive with a multi-platform image, in the form that registries use.
-func (r *release) images() error {
+func (r *release) images(set *imageSet) error {
 	index := v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex}
 	var all []file
-	for _, img := range r.built {
+	for _, img := range set.built {
 		one, blobs, err := contents(img)
 		if err != nil {
 			return err
@@ -131,7 +152,7 @@ func (r *release) images() error {
 		return err
 	}
 	both := v1.Descriptor{MediaType: types.OCIImageIndex, Size: size, Digest: digest}
-	return r.writeImage("keyval_"+r.version+"_image.tar", both, append(all, file{name: blobName(digest), mode: 0o644, data: text}))
+	return r.writeImage(set, "", both, append(all, file{name: blobName(digest), mode: 0o644, data: text}))
 }
 
 // contents returns the descriptor and the blobs of an image.
@@ -183,13 +204,10 @@ func contents(img v1.Image) (one v1.Descriptor, blobs []file, err error) {
 
 func blobName(h v1.Hash) string { return path.Join("blobs", h.Algorithm, h.Hex) }
 
-// tag returns the version, using only characters that are valid in an image tag.
-func (r *release) tag() string { return strings.NewReplacer("~", "-", "+", "-").Replace(r.version) }
-
 // writeImage writes an OCI image layout as an archive.
-func (r *release) writeImage(name string, one v1.Descriptor, blobs []file) error {
+func (r *release) writeImage(set *imageSet, suffix string, one v1.Descriptor, blobs []file) error {
 	one.Annotations = map[string]string{
-		"org.opencontainers.image.ref.name": r.tag(), "io.containerd.image.name": "docker.io/library/keyval:" + r.tag(),
+		"org.opencontainers.image.ref.name": set.tag, "io.containerd.image.name": set.repository + ":" + set.tag,
 	}
 	index, err := json.Marshal(v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{one}})
 	if err != nil {
@@ -203,5 +221,5 @@ func (r *release) writeImage(name string, one v1.Descriptor, blobs []file) error
 	if err != nil {
 		return err
 	}
-	return r.write(name, b.Bytes())
+	return r.write("keyval_"+r.version+"_"+set.file+suffix+".tar", b.Bytes())
 }

@@ -60,7 +60,7 @@ func TestImageForAllPlatforms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.images(); err != nil {
+	if err := r.images(&r.own); err != nil {
 		t.Fatal(err)
 	}
 	index, one := openIndex(t, filepath.Join(r.out, "keyval_0.2.0~rc.1_image.tar"))

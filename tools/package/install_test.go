@@ -177,7 +177,7 @@ func TestBuildIsReproducible(t *testing.T) {
 	if out, err := copying.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	making := exec.Command("make", "package", "PLATFORMS=linux/amd64", "VERSION="+os.Getenv("VERSION"), "SOURCE_DATE_EPOCH="+os.Getenv("SOURCE_DATE_EPOCH"))
+	making := exec.Command("make", "package", "PLATFORMS=linux/amd64", "ETCD_IMAGE=", "VERSION="+os.Getenv("VERSION"), "SOURCE_DATE_EPOCH="+os.Getenv("SOURCE_DATE_EPOCH"))
 	making.Dir = elsewhere
 	making.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MAKE") || strings.HasPrefix(v, "GOWORK=") })
 	if out, err := making.CombinedOutput(); err != nil {

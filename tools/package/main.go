@@ -10,8 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
 func main() {
@@ -22,6 +20,7 @@ func main() {
 	flag.Int64Var(&epoch, "time", 0, "timestamp for all files, in seconds since 1970")
 	flag.StringVar(&r.keyval, "keyval", "", "a keyval program that runs on this machine, to generate the manual")
 	flag.StringVar(&r.out, "out", filepath.Join("dist", "packages"), "output directory, relative to -root; its contents are deleted")
+	flag.BoolVar(&r.withEtcd, "etcd-image", false, "also build an image in etcd's shape, with the programs in dist/etcd")
 	flag.Parse()
 	r.time = time.Unix(epoch, 0).UTC()
 	err := os.Chdir(*root)
@@ -42,7 +41,9 @@ type release struct {
 	version  string // in a form that package managers can compare
 	out      string
 	texts    texts
-	built    []v1.Image // the Linux images
+	withEtcd bool // also build the image in etcd's shape
+
+	own, etcd imageSet
 }
 
 // A platform is a target that the program was built for.
@@ -70,7 +71,7 @@ func (r *release) make(platforms []string) (err error) {
 		}
 		steps := []func(platform) error{r.archive, r.inventory}
 		if p.os == "linux" {
-			steps = append(steps, r.systemPackages, r.image)
+			steps = append(steps, r.systemPackages, r.image, r.etcdImageIfWanted)
 		}
 		for _, step := range steps {
 			if err := step(p); err != nil {
@@ -78,12 +79,25 @@ func (r *release) make(platforms []string) (err error) {
 			}
 		}
 	}
-	if len(r.built) > 1 {
-		if err := r.images(); err != nil {
-			return fmt.Errorf("multi-platform image: %w", err)
+	for _, set := range []*imageSet{&r.own, &r.etcd} {
+		if len(set.built) > 1 {
+			if err := r.images(set); err != nil {
+				return fmt.Errorf("multi-platform %s: %w", set.file, err)
+			}
 		}
 	}
 	return r.sums()
+}
+
+func (r *release) etcdImageIfWanted(p platform) error {
+	if !r.withEtcd {
+		return nil
+	}
+	tools, err := readEtcdTools(p)
+	if err != nil {
+		return err
+	}
+	return r.etcdImage(p, tools)
 }
 
 func readPlatform(name string) (p platform, err error) {

@@ -46,7 +46,7 @@ func readModules(program string) (all modules, err error) {
 		return nil, err
 	}
 	all = modules{std}
-	for _, m := range info.Deps {
+	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
 		if strings.HasPrefix(m.Path, ours) {
 			continue
 		}
@@ -100,10 +100,10 @@ func (l *linked) readLicenses(dir string) error {
 	return nil
 }
 
-// licenses returns the license text that must accompany the program.
-func (all modules) licenses() []byte {
+// licenses returns the license text that must accompany a program.
+func (all modules) licenses(program string) []byte {
 	var b bytes.Buffer
-	b.WriteString("keyval is made with these modules, whose licenses follow.\n")
+	b.WriteString(program + " is made with these modules, whose licenses follow.\n")
 	for _, l := range all {
 		fmt.Fprintf(&b, "\n%s\n%s %s\n", strings.Repeat("=", 80), l.path, l.version)
 		for _, t := range l.texts {

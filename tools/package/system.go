@@ -84,7 +84,7 @@ func (r *release) installed(p platform, stage string) (files.Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	copyright := append(bytes.Clone(r.texts["LICENSE"]), "\n"+string(p.modules.licenses())...)
+	copyright := append(bytes.Clone(r.texts["LICENSE"]), "\n"+string(p.modules.licenses("keyval"))...)
 	var all files.Contents
 	for _, f := range []struct {
 		to       string
