@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
 // staged holds the uploaded parts of a backup to restore, which together form a snapshot. Parts are
@@ -267,89 +265,3 @@ func (s *State) reassignLeases(then *access.Rules, before *State) {
 
 // noUser is an id that is never assigned to a user. Only root can use what it owns.
 const noUser = 1<<64 - 1
-
-// A Composer writes a backup from the keys of another store, preserving their revisions, versions
-// and leases. It streams the keys and does not keep them in memory.
-type Composer struct {
-	state    *State // everything except the keys
-	keys     recordWriter
-	last     string
-	attached map[uint64]struct{} // leases that have keys attached
-}
-
-// Compose starts a backup at a revision. Restoring the backup also applies the given settings.
-func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, error) {
-	// Version 4 is sufficient, and lets clusters with older members restore the backup.
-	return compose(w, New(), version4, revision, settings)
-}
-
-// ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
-// exceed lastID. Only a cluster that uses version 9 can restore it.
-func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
-	s := New()
-	s.access.Store(rules)
-	s.lastID = lastID
-	return compose(w, s, version9, revision, settings)
-}
-
-func compose(w io.Writer, s *State, version uint32, revision uint64, settings *pb.Settings) (*Composer, error) {
-	c, err := s.cluster.withSettings(settings)
-	if err != nil {
-		return nil, err
-	}
-	s.setCluster(c)
-	s.version, s.revision, s.history.oldest = version4, revision, revision
-	s.upgradeTo(version)
-	b, err := newBlockWriter(w)
-	if err != nil {
-		return nil, err
-	}
-	if err := b.start(s.version); err != nil {
-		return nil, err
-	}
-	top := s.Snapshot()
-	defer top.Release()
-	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, attached: map[uint64]struct{}{}},
-		b.message(blockSnapshotHeader, top.header(top.Summary()))
-}
-
-// Add adds a key. Keys must be added in ascending order, and must not have been written after the
-// backup's revision.
-func (c *Composer) Add(kv KeyValue) error {
-	switch {
-	case kv.Key <= c.last:
-		return fmt.Errorf("key %q is out of order", kv.Key)
-	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
-		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
-	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.revision || kv.Version == 0:
-		return fmt.Errorf("key %q has impossible revisions", kv.Key)
-	}
-	if kv.Lease != 0 {
-		c.attached[kv.Lease] = struct{}{}
-	}
-	rec := kv.record()
-	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
-	c.last = rec.key()
-	return c.keys.write(rec)
-}
-
-// End completes the backup. leases must list every lease, with its id, TTL and owner.
-func (c *Composer) End(leases []Lease) error {
-	for _, l := range leases {
-		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
-			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)
-		}
-		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1, owner: l.Owner}) //nolint:gosec // it is positive
-	}
-	for id := range c.attached {
-		if !c.state.leases.exists(id) {
-			return fmt.Errorf("%w: %d, which has keys attached", ErrNoLease, id)
-		}
-	}
-	others, all := c.state.copyOthers(), c.state.Summary()
-	err := errors.Join(c.keys.flush(), (&othersWriter{b: c.keys.b}).write(&others))
-	if c.state.since(version8) {
-		err = errors.Join(err, (&journalWriter{b: c.keys.b}).write(&others.clock, &others.journal, c.state.version))
-	}
-	return errors.Join(err, c.keys.b.message(blockTrailer, &snapshotpb.Trailer{Keys: all.Keys, Checksum: all.Checksum}))
-}

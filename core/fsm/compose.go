@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/forkbikash/keyval/core/access"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+// A Composer writes a backup from the keys of another store, preserving their revisions, versions
+// and leases. It streams the keys and does not keep them in memory.
+type Composer struct {
+	state    *State // everything except the keys
+	keys     recordWriter
+	last     string
+	attached map[uint64]struct{} // leases that have keys attached
+}
+
+// MaxTTL is the longest TTL of a lease.
+const MaxTTL = maxTTL * time.Millisecond
+
+// Compose starts a backup at a revision. Restoring the backup also applies the given settings.
+func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, error) {
+	// Version 4 is sufficient, and lets clusters with older members restore the backup.
+	return composeBackup(w, New(), version4, revision, settings)
+}
+
+// ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
+// exceed lastID. Only a cluster that uses version 9 can restore it.
+func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
+	s := New()
+	s.access.Store(rules)
+	s.lastID = lastID
+	return composeBackup(w, s, version9, revision, settings)
+}
+
+func composeBackup(w io.Writer, s *State, version uint32, revision uint64, settings *pb.Settings) (*Composer, error) {
+	c, err := s.cluster.withSettings(settings)
+	if err != nil {
+		return nil, err
+	}
+	s.setCluster(c)
+	s.version, s.revision, s.history.oldest = version4, revision, revision
+	s.upgradeTo(version)
+	return compose(w, s)
+}
+
+// An Origin is the state that a new cluster starts from, apart from its keys and leases.
+type Origin struct {
+	ClusterID   string
+	Index, Term uint64 // of the snapshot in Raft's log
+	Revision    uint64
+	Settings    *pb.Settings // those that are present count as set explicitly
+	Access      access.Records
+	LastID      uint64 // no id in Access is higher
+}
+
+// ComposeOrigin is like [Compose], but starts the first snapshot of a new cluster. Unlike a restore,
+// that takes no revision and keeps whether access is enforced. The cluster has the newest version.
+func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
+	s := New()
+	c, err := s.cluster.withExplicit(o.Settings)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := access.Load(o.Access, o.LastID)
+	if err != nil {
+		return nil, err
+	}
+	s.setCluster(c.changed(func(n *cluster) { n.id, n.minVersion = o.ClusterID, newest }))
+	s.access.Store(rules)
+	s.index, s.term, s.lastID = o.Index, o.Term, o.LastID
+	s.revision, s.history.oldest = o.Revision, o.Revision
+	s.upgradeTo(newest)
+	for i := range s.journal.lost { // any key may have been deleted before
+		s.journal.lost[i] = o.Revision
+	}
+	return compose(w, s)
+}
+
+func compose(w io.Writer, s *State) (*Composer, error) {
+	b, err := newBlockWriter(w)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.start(s.version); err != nil {
+		return nil, err
+	}
+	top := s.Snapshot()
+	defer top.Release()
+	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, attached: map[uint64]struct{}{}},
+		b.message(blockSnapshotHeader, top.header(top.Summary()))
+}
+
+// Add adds a key. Keys must be added in ascending order, and must not have been written after the
+// backup's revision.
+func (c *Composer) Add(kv KeyValue) error {
+	switch {
+	case kv.Key <= c.last:
+		return fmt.Errorf("key %q is out of order", kv.Key)
+	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
+		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
+	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.revision || kv.Version == 0:
+		return fmt.Errorf("key %q has impossible revisions", kv.Key)
+	}
+	if kv.Lease != 0 {
+		c.attached[kv.Lease] = struct{}{}
+	}
+	rec := kv.record()
+	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
+	c.last = rec.key()
+	return c.keys.write(rec)
+}
+
+// Size returns the bytes that count toward the quota, of all that was added so far.
+func (c *Composer) Size() uint64 { return c.state.size }
+
+// End completes the backup. leases must list every lease, with its id, TTL and any owner.
+func (c *Composer) End(leases []Lease) error {
+	for _, l := range leases {
+		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
+			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)
+		}
+		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1, owner: l.Owner}) //nolint:gosec // it is positive
+	}
+	for id := range c.attached {
+		if !c.state.leases.exists(id) {
+			return fmt.Errorf("%w: %d, which has keys attached", ErrNoLease, id)
+		}
+	}
+	others, all := c.state.copyOthers(), c.state.Summary()
+	err := errors.Join(c.keys.flush(), (&othersWriter{b: c.keys.b}).write(&others))
+	if err == nil && c.state.since(version8) {
+		err = (&journalWriter{b: c.keys.b}).write(&others.clock, &others.journal, c.state.version)
+	}
+	return errors.Join(err, c.keys.b.message(blockTrailer, &snapshotpb.Trailer{Keys: all.Keys, Checksum: all.Checksum}))
+}
