@@ -104,6 +104,9 @@ type Usage struct {
 	LogBytes      uint64  `json:"log_bytes"`
 	SnapshotBytes uint64  `json:"snapshot_bytes"`
 	FreeBytes     *uint64 `json:"free_bytes,omitempty"`
+	// EtcdBytes is the size of the files that etcd left in the data directory before a conversion.
+	// A purge does not reach them.
+	EtcdBytes uint64 `json:"etcd_bytes,omitempty"`
 	// OpenFiles includes connections, and is absent if unknown. OpenFilesLimit is absent if
 	// there is no limit.
 	OpenFiles      uint64 `json:"open_files,omitempty"`

@@ -18,6 +18,9 @@ type Config struct {
 	Expect      int    // how many nodes form the cluster, this one included
 	Token       string // shared by all of them; may be empty
 
+	// Data is what the node has from etcd. Either all nodes have some, or none.
+	Data Data
+
 	// Promised is the last value passed to Keep, in this or an earlier run.
 	Promised string
 
@@ -48,7 +51,7 @@ type Node struct {
 // New returns the node that c describes.
 func New(c Config) *Node {
 	n := &Node{
-		self: Greeting{ID: c.ID, Incarnation: fmt.Sprintf("%016x", c.Incarnation), Expect: c.Expect, Token: c.Token},
+		self: Greeting{ID: c.ID, Incarnation: fmt.Sprintf("%016x", c.Incarnation), Expect: c.Expect, Token: c.Token, Data: c.Data},
 		keep: c.Keep,
 	}
 	// Ignore a cluster that this protocol did not create, and one from a data directory that this
@@ -99,7 +102,8 @@ func (n *Node) round(ctx context.Context, meet GreetFunc) (o Outcome, why string
 	greeting, before := n.greeting()
 	answers := meet(ctx, greeting)
 	if c := existing(answers); c != "" {
-		return n.join(c), "", nil
+		o, why = n.join(c)
+		return o, why, nil
 	}
 	all := candidates(greeting, answers)
 	if err := n.review(all, before); err != nil {
@@ -122,12 +126,17 @@ func (n *Node) greeting() (g Greeting, changes int) {
 	return g, n.changes
 }
 
-// join commits the node to an existing cluster. It makes no promises after that.
-func (n *Node) join(cluster string) Outcome {
+// join commits the node to an existing cluster. It makes no promises after that. A node with data
+// joins only the cluster that it has promised to join, since any other may lack that data.
+func (n *Node) join(cluster string) (o Outcome, why string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.self.Data != (Data{}) && cluster != n.promised {
+		return o, "the other members run cluster " + cluster + ", which was not made from this node's data: " +
+			"stop them and restore the same snapshot there, or empty this data directory to join them"
+	}
 	n.settled = true
-	return Outcome{Cluster: cluster}
+	return Outcome{Cluster: cluster}, ""
 }
 
 // review records which nodes are present. It releases the node from a promise whose founder no
@@ -174,7 +183,8 @@ func (n *Node) claim(ctx context.Context, meet GreetFunc) (o Outcome, why string
 	greeting.Claim = greeting.Promised == mine
 	answers := meet(ctx, greeting)
 	if c := existing(answers); c != "" {
-		return n.join(c), "", nil
+		o, why = n.join(c)
+		return o, why, nil
 	}
 	all := candidates(greeting, answers)
 	if why := disagreement(greeting, all, answers); why != "" {
@@ -222,12 +232,13 @@ func (n *Node) promiseSelf() (changes int, err error) {
 
 // Greet answers another node's greeting. It grants a claim only if it has seen the claimant at one
 // of its own join addresses, and either has not promised another node or can yield its own claim to
-// the smaller ID.
+// a node that takes precedence. It never promises to a node that may lack some of its data.
 func (n *Node) Greet(g Greeting) (Greeting, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	mine, theirs := n.self.cluster(), g.cluster()
-	free := n.promised == "" || n.promised == theirs || n.promised == mine && g.ID < n.self.ID
+	free := n.promised == "" || n.promised == theirs || n.promised == mine && precedence(g, n.self) < 0
+	free = free && conflict(g, n.self) == "" && compareData(g.Data, n.self.Data) <= 0
 	if g.Claim && theirs != mine && free && !n.settled && n.met[theirs] && g.Expect == n.self.Expect && g.sameToken(n.self) {
 		if err := n.promise(theirs); err != nil {
 			return Greeting{}, err
@@ -247,6 +258,8 @@ type Greeting struct {
 	// Token separates nodes of different clusters that were given each other's addresses by
 	// mistake. It is not a secret.
 	Token string `json:"token,omitempty"`
+
+	Data Data `json:"data,omitzero"`
 
 	// Promised is the cluster that the node is bound to join; empty for none.
 	Promised string `json:"promised,omitempty"`
@@ -302,7 +315,7 @@ func ClusterLost(answers []Answer) bool {
 // Deprecated: Use [ClusterLost].
 func Gone(answers []Answer) bool { return ClusterLost(answers) }
 
-// candidates returns the nodes without a cluster, including self, sorted by ID. Several addresses
+// candidates returns the nodes without a cluster, including self, by precedence. Several addresses
 // may lead to the same node.
 func candidates(self Greeting, answers []Answer) []Greeting {
 	all := []Greeting{self}
@@ -312,9 +325,14 @@ func candidates(self Greeting, answers []Answer) []Greeting {
 		}
 	}
 	slices.SortFunc(all, func(a, b Greeting) int {
-		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Incarnation, b.Incarnation))
+		return cmp.Or(precedence(a, b), strings.Compare(a.Incarnation, b.Incarnation))
 	})
 	return slices.CompactFunc(all, func(a, b Greeting) bool { return a.cluster() == b.cluster() })
+}
+
+// precedence orders first the node that is to found the cluster.
+func precedence(a, b Greeting) int {
+	return cmp.Or(compareData(a.Data, b.Data), strings.Compare(a.ID, b.ID))
 }
 
 // disagreement returns why the answers do not match the set of nodes that self expects, or "" if
@@ -325,8 +343,11 @@ func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 			return fmt.Sprintf("waiting for the node at %s: %s", a.From, a.Err)
 		}
 	}
+	if why := conflicts(all); why != "" {
+		return why
+	}
 	for i, g := range all {
-		if i > 0 && g.ID == all[i-1].ID {
+		if slices.ContainsFunc(all[:i], func(other Greeting) bool { return other.ID == g.ID }) {
 			return fmt.Sprintf("two nodes have the id %s: give each its own -id", g.ID)
 		}
 		if g.Expect != self.Expect {

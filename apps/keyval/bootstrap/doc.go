@@ -18,5 +18,8 @@
 // address. The transport cannot open without a cluster id, so package server answers with a
 // temporary one until then.
 //
+// Nodes that replace the members of an etcd cluster have [Data]. The one with the newest data then
+// takes the place of the smallest ID, and they join no cluster but its own.
+//
 // The package does no I/O: the caller sends the greetings and stores the promise.
 package bootstrap

@@ -32,6 +32,7 @@ type machine struct {
 	id     string
 	expect int
 	token  string
+	data   Data
 	join   []string // the names of machines
 
 	disk    disk
@@ -124,7 +125,7 @@ func (m *machine) start() {
 
 func (m *machine) nodeLocked(p *process) *Node {
 	return New(Config{
-		ID: m.id, Incarnation: m.disk.incarnation, Expect: m.expect, Token: m.token, Promised: m.disk.promised,
+		ID: m.id, Incarnation: m.disk.incarnation, Expect: m.expect, Token: m.token, Data: m.data, Promised: m.disk.promised,
 		Keep: func(cluster string) error { return m.write(p, func(d *disk) { d.promised = cluster }) },
 	})
 }

@@ -38,13 +38,18 @@ func (s *session) awaitPurge(ctx context.Context) {
 			index = answers[at].AppliedIndex
 		}
 		unfinished, working := unfinishedPurges(c.Members, answers, errs, index)
-		if len(unfinished) == 0 {
-			return
+		if len(unfinished) > 0 && working && time.Now().Before(end) && ctx.Err() == nil {
+			continue
 		}
-		if !working || time.Now().After(end) || ctx.Err() != nil {
+		for i, a := range answers {
+			if errs[i] == nil && a.Usage != nil && a.Usage.EtcdBytes > 0 {
+				s.note("%s still has etcd's files, which may hold the purged versions: delete member/etcd in its data directory", c.Members[i].ID)
+			}
+		}
+		if len(unfinished) > 0 {
 			s.note("the purged versions may still be in the files of %s: each member removes them on its own when it can; %s", strings.Join(unfinished, ", "), check)
-			return
 		}
+		return
 	}
 }
 

@@ -22,14 +22,11 @@ const (
 
 	// originalLog is the log file of the program that keyval grew out of.
 	originalLog = "raft.db"
-
-	// etcdMember is where etcd keeps its log and its database.
-	etcdMember = "member"
 )
 
 // IsDataDir reports whether dir is a node's data directory.
 func IsDataDir(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, markerName))
+	_, err := os.Stat(filepath.Join(home(dir), markerName))
 	return err == nil
 }
 
@@ -40,7 +37,7 @@ func Marked(dir string) bool { return IsDataDir(dir) }
 
 // SecurityDir returns the directory for the cluster-issued certificates of the node in dir. It may
 // not exist.
-func SecurityDir(dir string) string { return filepath.Join(dir, securityName) }
+func SecurityDir(dir string) string { return filepath.Join(home(dir), securityName) }
 
 // checkContents rejects a directory that has no marker but contains files that keyval does not
 // create before the marker.
@@ -86,22 +83,11 @@ func (d *Dir) listContents() (marked bool, err error) {
 			}
 		}
 	}
-	if foreign != "" && err == nil && holdsEtcd(d.file(etcdMember)) {
-		err = fmt.Errorf("%s holds etcd's data (%s), which keyval cannot use in place: "+
-			"use another directory, and copy the keys with keyval import -from-etcd", d.path, etcdMember)
-	}
 	if foreign != "" && err == nil {
 		err = fmt.Errorf("%s is not a keyval data directory: it has no %s and holds %s: use an empty or a new directory",
 			d.path, markerName, foreign)
 	}
 	return marked, err
-}
-
-// holdsEtcd reports whether member contains etcd's data.
-func holdsEtcd(member string) bool {
-	_, wal := os.Stat(filepath.Join(member, "wal"))
-	_, snap := os.Stat(filepath.Join(member, "snap"))
-	return wal == nil || snap == nil
 }
 
 // anyFile reports whether any of dirs holds anything.
@@ -124,7 +110,7 @@ func Encrypted(dir string) ([]string, error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 		return nil, nil // Open reports this
 	}
-	b, err := os.ReadFile(filepath.Join(dir, encryptedName))
+	b, err := os.ReadFile(filepath.Join(home(dir), encryptedName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -25,7 +25,8 @@ var (
 // Dir is a data directory that this process has locked. It is safe for concurrent use. Methods that
 // change the marker return once the change is durable.
 type Dir struct {
-	path     string
+	root     string // as the operator names it
+	path     string // root, or a directory in its member folder
 	made     createdFiles
 	readOnly bool
 
@@ -34,7 +35,8 @@ type Dir struct {
 	marker Marker
 }
 
-// Path returns the directory's absolute path.
+// Path returns the absolute path of the directory with the node's files. With [Options.EtcdLayout],
+// that can be below the directory that was opened.
 func (d *Dir) Path() string { return d.path }
 
 // LogDir returns the log store's directory, as named in the marker. It exists.

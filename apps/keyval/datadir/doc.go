@@ -8,6 +8,13 @@
 //	DIR/snapshots/      managed by hashicorp/raft's FileSnapshotStore
 //	DIR/security/       certificates and keys of a secured cluster's node, see package authority
 //
+// A node that is started with etcd's flags keeps all of that in the folder that etcd's operators move,
+// replace and delete. This package finds it there when it is given DIR.
+//
+//	DIR/member/keyval/         the files above, unless DIR had them before
+//	DIR/member/wal/keyval.wal  the guard, which keeps etcd from starting without keys
+//	DIR/member/etcd/           etcd's own snap/ and wal/, after a conversion
+//
 // Every error is one line that names the directory and the fix. In-memory nodes do not use this
 // package.
 package datadir

@@ -29,6 +29,11 @@ type Options struct {
 	// its mode until SetGuard.
 	Guard string
 
+	// EtcdLayout is for a node that was started with etcd's flags. A new node keeps its files in the
+	// folder member and ignores all others, and etcd is kept from starting on the directory. If the
+	// directory is etcd's, the caller must convert the files that [FindEtcd] returns.
+	EtcdLayout bool
+
 	// HasState reports whether the log store and snapshots of m hold any Raft state. Open calls it
 	// only if the requested node ID or log store differs from the marker's and m has files. If it
 	// is nil, any such file counts as state.
@@ -53,10 +58,17 @@ func at(dir string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
-	return &Dir{path: path}, nil
+	return &Dir{root: path, path: home(path)}, nil
 }
 
 func (d *Dir) open(o Options) error {
+	if info, err := os.Stat(d.root); o.EtcdLayout && !exists(d.root, markerName) && (err != nil || info.IsDir()) {
+		d.path = nested(d.root)
+	}
+	converts, err := d.checkMember(o)
+	if err != nil {
+		return err
+	}
 	if err := d.create(); err != nil {
 		return err
 	}
@@ -67,7 +79,10 @@ func (d *Dir) open(o Options) error {
 	if err := d.acquire(); err != nil {
 		return err
 	}
-	return d.load(o)
+	if err := d.load(o); err != nil || !o.EtcdLayout || converts {
+		return err
+	}
+	return d.guard()
 }
 
 func (d *Dir) create() error {
@@ -359,6 +374,7 @@ func (d *Dir) inUse() error {
 type createdFiles struct {
 	dirs   []string // outermost first
 	lock   bool     // the lock file
+	guard  string   // the file that stops etcd
 	marker bool     // the directory was unclaimed, so everything in it is new
 }
 
@@ -379,8 +395,12 @@ func (d *Dir) Discard() error {
 		remove(os.RemoveAll(d.LogDir()))
 		remove(os.RemoveAll(d.file(snapshotsName)))
 		remove(os.RemoveAll(d.ShadowDir()))
-		remove(os.RemoveAll(SecurityDir(d.path)))
+		remove(os.RemoveAll(d.file(securityName)))
+		remove(os.Remove(d.file(forcedName)))
 		remove(os.Remove(d.file(markerName)))
+	}
+	if made.guard != "" {
+		remove(os.Remove(made.guard))
 	}
 	if made.lock && isAt(d.lock, d.file(lockName)) {
 		// Remove the file before unlocking, so that no other process locks a removed file. Windows

@@ -130,7 +130,7 @@ func TestForeignDirectories(t *testing.T) {
 		{"a start cut short within the marker", []string{"LOCK", "keyval.json.tmp"}, nil},
 		{"the original's", []string{"raft.db", "snapshots/1-2-3/state.bin"}, []string{"original keyval", "another directory", "GET and POST"}},
 		{"someone's home", []string{"photos/cat.png"}, []string{"not a keyval data directory", "photos", "empty or a new directory"}},
-		{"an etcd's", []string{"member/wal/0.wal", "member/snap/db"}, []string{"etcd's data", "another directory", "keyval import -from-etcd"}},
+		{"an etcd's", []string{"member/wal/0000000000000000-0000000000000000.wal", "member/snap/db"}, []string{"etcd's data", "keyval etcd", "another directory", "keyval import -from-etcd"}},
 		{"something of that name", []string{"member/list.txt"}, []string{"not a keyval data directory", "member"}},
 		{"a log without a marker", []string{"LOCK", "log/raft.db"}, []string{"not a keyval data directory", "log"}},
 	} {

@@ -156,6 +156,7 @@ func faults() []fault {
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
+		{"etcd-files", 3, func(x *Examination) { x.Members[2].Status.Usage.EtcdBytes = 1 << 30 }, "take 1GiB"},
 		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "is only 1024"},
 		{"quota-over-memory", 3, func(x *Examination) { x.Members[2].Status.Usage.QuotaBytes = 4 << 30 }, "the quota is 4GiB"},
 	}

@@ -69,6 +69,9 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		for _, dir := range old {
 			r.add("old-log", ThisMachine, "%s is left over from a log migration", dir)
 		}
+		if kept := d.KeptEtcd(); kept != "" && !d.Converting() {
+			r.add("etcd-files", ThisMachine, "%s holds etcd's files from before the conversion", kept)
+		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.IsDataDir(m.Dir) {
 		r.missing("the data directory's node ID", err.Error())

@@ -86,6 +86,9 @@ func (m *Member) judgeUsage(r *Report) {
 			r.advise("shortage", m.ID, w)
 		}
 	}
+	if u.EtcdBytes > 0 {
+		r.add("etcd-files", m.ID, "etcd's files from before the conversion take %s", size(u.EtcdBytes))
+	}
 	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < minOpenFiles {
 		r.add("few-files", m.ID, "the open file limit, which includes connections, is only %d", u.OpenFilesLimit)
 	}

@@ -32,6 +32,7 @@ var groups = []group{
 		{"initial-cluster", "NAME=URL,...", "all nodes with their peer URLs (default: only this node)"},
 		{"initial-cluster-state", "STATE", "new to form a cluster of these nodes, or existing to join one (default: new)"},
 		{"initial-cluster-token", "TOKEN", "only nodes with the same token form a cluster (default: etcd-cluster)"},
+		{"force-new-cluster", "", "continue with this node's data and without the other members, once"},
 	}},
 	{"Certificates", []flag{
 		{"cert-file", "FILE", "the certificate for https:// at the client URLs"},
@@ -167,7 +168,6 @@ var refused = map[string]refusal{
 	"peer-cert-allowed-hostname":   {instead: noList},
 	"peer-cert-allowed-cn":         {instead: noList},
 	"tls-max-version":              {harmless: "TLS1.3", instead: "the nodes need TLS 1.3 among themselves"},
-	"force-new-cluster":            {isSwitch: true, instead: "use keyval recover to continue with one node of a cluster"},
 	"enable-distributed-tracing":   {isSwitch: true, instead: "name a collector that takes OTLP over HTTP, as in keyval -trace-endpoint http://localhost:4318 etcd"},
 	"enable-log-rotation":          {isSwitch: true, instead: "rotate the file externally, for example with logrotate and copytruncate"},
 	"enable-v2":                    {isSwitch: true, instead: "keyval has no v2 API: see docs/api.md for HTTP"},

@@ -50,7 +50,8 @@ func Read(args, environ []string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.bootstrap, err = g.bootstrap(n.self, all, datadir.IsDataDir(n.dir)); err != nil {
+	etcds, _ := datadir.FindEtcd(n.dir) // the node reports the error
+	if n.bootstrap, err = g.bootstrap(n.self, all, etcds != nil || datadir.IsDataDir(n.dir)); err != nil {
 		return nil, err
 	}
 	remote := slices.ContainsFunc(n.peers, func(addr string) bool { return !address.IsLoopback(addr) })
@@ -98,8 +99,9 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	if err != nil {
 		return cfg, Translate(err)
 	}
-	cfg.Dir, cfg.Ready = n.dir, ready
 	cfg.EtcdMetrics, cfg.ExtensiveMetrics = true, n.given.text["metrics"] == "extensive"
+	cfg.Dir, cfg.EtcdLayout, cfg.Ready = n.dir, true, ready
+	cfg.ForceNewCluster = n.given.on("force-new-cluster")
 	for _, p := range n.clients[1:] {
 		cfg.AlsoHTTP = append(cfg.AlsoHTTP, p.addr)
 	}

@@ -211,7 +211,6 @@ func TestRejectsUnsupportedFlags(t *testing.T) {
 		{"--discovery-srv example.com", "keyval does not have this: name the members with --initial-cluster"},
 		{"--discovery-token x --discovery-endpoints y", "name the members"},
 		{"--wal-dir /fast", "keyval keeps its log in --data-dir"},
-		{"--force-new-cluster", "keyval recover"},
 		{"--client-crl-file x", "keyval reads no revocation lists"},
 		{"--peer-cert-allowed-cn x", "keyval accepts any certificate"},
 		{"ETCD_WAL_DIR=d", `ETCD_WAL_DIR: keyval does not have this`},

@@ -2,6 +2,7 @@ package etcdsource
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -10,6 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // roleRoot may do everything, in etcd as in keyval.
@@ -66,17 +70,51 @@ func (a *Access) add(name string, permissions []*authpb.Permission) {
 }
 
 func permission(p *authpb.Permission) api.Permission {
-	access := map[authpb.Permission_Type]string{
+	kind := map[authpb.Permission_Type]string{
 		authpb.Permission_READ: api.AccessRead, authpb.Permission_WRITE: api.AccessWrite, authpb.Permission_READWRITE: api.AccessReadWrite,
 	}[p.GetPermType()]
 	from, to := string(p.GetKey()), string(p.GetRangeEnd())
 	switch {
 	case to == "":
-		return api.OneKey(access, from)
+		return api.OneKey(kind, from)
 	case !slices.Equal(p.GetRangeEnd(), end):
-		return api.Permission{Access: access, From: from, To: to}
+		return api.Permission{Access: kind, From: from, To: to}
 	case from == to:
 		from = "" // all keys
 	}
-	return api.Permission{Access: access, From: from}
+	return api.Permission{Access: kind, From: from}
+}
+
+// Rules returns a as keyval's rules, and the highest id that they use. Users get the ids above lastID.
+// It fails if keyval cannot hold one of the users or roles.
+func (a Access) Rules(lastID uint64) (*access.Rules, uint64, error) {
+	rules := new(access.Rules)
+	apply := func(c *commandpb.Command) (err error) {
+		var given bool
+		if rules, given, err = rules.Change(c.GetChangeAccess(), lastID+1); given {
+			lastID++
+		}
+		return err
+	}
+	for _, r := range a.Roles {
+		role := &commandpb.Role{Name: r.Name}
+		for _, p := range r.Permissions {
+			if p.To == "" || p.From < p.To { // etcd once accepted empty ranges
+				role.Permissions = append(role.Permissions, &commandpb.Permission{
+					From: []byte(p.From), To: []byte(p.To), Read: p.Access != api.AccessWrite, Write: p.Access != api.AccessRead,
+				})
+			}
+		}
+		if err := apply(command.AddRole(role)); err != nil {
+			return nil, 0, fmt.Errorf("role %q: %w", r.Name, err)
+		}
+	}
+	for _, u := range a.Users {
+		roles := slices.DeleteFunc(slices.Clone(u.Roles), func(name string) bool { _, found := rules.Role(name); return !found })
+		if err := apply(command.AddUser(&commandpb.User{Name: u.Name, Roles: roles, Password: u.Hash})); err != nil {
+			return nil, 0, fmt.Errorf("user %q: %w", u.Name, err)
+		}
+	}
+	err := apply(command.Enforce(a.Enforced))
+	return rules, lastID, err
 }

@@ -1,5 +1,6 @@
 // Package etcdsource reads the contents of an etcd at one revision: from its servers with
-// [Dial], or with [Open] from a snapshot that etcdctl has saved.
+// [Dial], with [Open] from a snapshot that etcdctl has saved, or with [OpenDir] from the data
+// directory of a member that is not running.
 //
 // Keys are returned in keyval's form. An empty etcd is at revision 1 and an empty keyval at 0,
 // so every revision here is one lower than in etcd. The package does not talk to keyval

@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -52,7 +53,18 @@ func Open(name string, progress func(bytes uint64)) (Source, error) {
 	if err := verify(name, progress); err != nil {
 		return nil, err
 	}
-	db, err := bbolt.Open(name, 0o400, &bbolt.Options{ReadOnly: true})
+	f, err := openDatabase(name)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// lockTimeout is how long an etcd that is exiting may still hold its database.
+const lockTimeout = 3 * time.Second
+
+func openDatabase(name string) (*file, error) {
+	db, err := bbolt.Open(name, 0o400, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFile, err)
 	}
@@ -146,6 +158,14 @@ func (f *file) Access(context.Context) (a Access, err error) {
 
 // Newest implements [Source]. It returns the newest revision of each key.
 func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
+	s, err := f.newest(ctx, prefix)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (f *file) newest(ctx context.Context, prefix string) (*saved, error) {
 	s := &saved{file: f, all: prefix == "", leases: map[int64]int64{}, revision: 1}
 	newest := map[string][]byte{}
 	n := 0
@@ -177,16 +197,16 @@ func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 		return nil, err
 	}
 	for key, at := range newest {
-		s.keys = append(s.keys, location{key, at})
+		s.keys = append(s.keys, location{key: key, at: at})
 	}
-	slices.SortFunc(s.keys, func(a, b location) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(s.keys, byKey)
 	for _, name := range keysCompacted {
 		if at := f.tx.Bucket(bucketMeta).Get(name); at != nil {
 			main, _, err := parseRevision(at)
 			if err != nil {
 				return nil, err
 			}
-			s.revision = max(s.revision, main)
+			s.revision, s.compacted = max(s.revision, main), max(s.compacted, main)
 		}
 	}
 	return s, s.readLeases()
@@ -237,16 +257,33 @@ func parseError(n int) error {
 type location struct {
 	key string
 	at  []byte
+
+	// Set only while a log is replayed.
+	newer   *mvccpb.KeyValue // replaces the database's version
+	lease   int64
+	deleted bool
+}
+
+func byKey(a, b location) int { return strings.Compare(a.key, b.key) }
+
+// version returns the key's newest version. The caller may change its fields.
+func (f *file) version(l *location) (*mvccpb.KeyValue, error) {
+	if l.newer != nil {
+		return proto.CloneOf(l.newer), nil
+	}
+	kv := new(mvccpb.KeyValue)
+	return kv, proto.Unmarshal(f.tx.Bucket(bucketKeys).Get(l.at), kv)
 }
 
 // saved are the contents of a snapshot.
 type saved struct {
 	*file
-	all      bool
-	revision int64
-	keys     []location
-	leases   map[int64]int64 // seconds
-	used     map[int64]int64 // the subset that keys are attached to
+	all       bool
+	revision  int64
+	compacted int64
+	keys      []location
+	leases    map[int64]int64 // seconds
+	used      map[int64]int64 // the subset that keys are attached to
 }
 
 func (s *saved) Revision() uint64 { return keyvalRevision(s.revision) }
@@ -257,10 +294,8 @@ func (s *saved) Keys() uint64 { return uint64(len(s.keys)) }
 func (s *saved) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 	return func(yield func(fsm.KeyValue, error) bool) {
 		s.used = map[int64]int64{}
-		keys := s.tx.Bucket(bucketKeys)
-		for _, k := range s.keys {
-			var kv mvccpb.KeyValue
-			err := proto.Unmarshal(keys.Get(k.at), &kv)
+		for i := range s.keys {
+			kv, err := s.version(&s.keys[i])
 			if err == nil {
 				err = ctx.Err()
 			}
@@ -273,7 +308,7 @@ func (s *saved) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 			} else {
 				kv.Lease = 0 // etcd has lost the lease and would keep the key forever
 			}
-			if !yield(keyValue(&kv), nil) {
+			if !yield(keyValue(kv), nil) {
 				return
 			}
 		}

@@ -20,7 +20,12 @@ import (
 // snapshot was saved by etcd 3.7.4 after writes of every kind and a compaction, and has users.
 func snapshot(t *testing.T) []byte {
 	t.Helper()
-	f, err := os.Open("testdata/etcd-3.7.4.snapshot.gz")
+	return unzip(t, "testdata/etcd-3.7.4.snapshot.gz")
+}
+
+func unzip(t *testing.T, name string) []byte {
+	t.Helper()
+	f, err := os.Open(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,10 +5,8 @@ package process_test
 import (
 	"crypto/tls"
 	"encoding/json"
-	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -110,7 +108,7 @@ func TestEtcdFlagsInSecuredCluster(t *testing.T) {
 		if err := n.awaitServing(); err != nil {
 			t.Fatal(err)
 		}
-		marker, err := os.ReadFile(filepath.Join(n.dir, "keyval.json"))
+		marker, err := os.ReadFile(filepath.Join(n.dir, "member", "keyval", "keyval.json"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,17 +190,4 @@ func TestLongLivedCallsRecordNoLatency(t *testing.T) {
 			t.Errorf("%s: it is %t that its time is told, want %t", call.path, timed, call.timed)
 		}
 	}
-}
-
-// keyval refuses etcd's data directory, so that it cannot replace etcd by accident or lose its data.
-func TestRejectsEtcdDataDirectory(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "default.etcd", "member", "wal"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	_, clients, _ := net.SplitHostPort(freeAddr(t))
-	_, peers, _ := net.SplitHostPort(freeAddr(t))
-	runIn(t, dir, "etcd", "--log-level=error", fmt.Sprintf("--listen-client-urls=http://%s:%s", host(), clients),
-		fmt.Sprintf("--listen-peer-urls=http://%s:%s", host(), peers)).expect(t, 1, "etcd's data", "keyval import -from-etcd")
 }

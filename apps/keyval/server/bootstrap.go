@@ -43,6 +43,16 @@ func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, e
 		id.incarnation = m.Incarnation
 		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.dir.SetCluster
 	}
+	if s.conversion != nil {
+		c.Data = s.conversion.data
+		c.Keep = func(cluster string) error {
+			if err := id.dir.KeepEtcd(); err != nil {
+				s.fail(err)
+				return err
+			}
+			return id.dir.SetCluster(cluster)
+		}
+	}
 	if err := s.ensureCertificate(ctx); err != nil {
 		return bootstrap.Outcome{}, err
 	}

@@ -33,6 +33,13 @@ type Config struct {
 	// Dir is the data directory. An in-memory node ignores it, so it may be empty.
 	Dir string
 
+	// EtcdLayout makes the node treat Dir as etcd does, and convert any data that etcd left there.
+	// See [datadir.Options].
+	EtcdLayout bool
+
+	// ForceNewCluster makes a node with EtcdLayout the only member of its cluster, once.
+	ForceNewCluster bool
+
 	// ID is the requested node ID. If it is empty, the ID comes from the data directory's marker,
 	// or from defaultID if there is no marker.
 	ID string

@@ -52,7 +52,7 @@ func (s *server) openStorage(context.Context) (err error) {
 		NodeID: s.cfg.ID, DefaultNodeID: s.cfg.defaultID(),
 		LogStore: s.cfg.LogStore.Name, DefaultLogStore: s.plugs.DefaultLogStore(),
 		Guard:    string(s.cfg.LogGuard),
-		HasState: s.hasState,
+		HasState: s.hasState, EtcdLayout: s.cfg.EtcdLayout,
 	})
 	if err != nil {
 		return err
@@ -60,8 +60,8 @@ func (s *server) openStorage(context.Context) (err error) {
 	defer func() { err = dir.ExplainPermission(err) }()
 	opened := false
 	s.onClose(func() error {
-		if !opened {
-			return dir.Discard() // a new directory must not record a log store that never opened
+		if !opened || s.conversion != nil && !dir.Converting() && dir.Marker().ClusterID == "" {
+			return dir.Discard() // a new directory must not record a log store that never opened, and etcd's stays as it was
 		}
 		return dir.Close()
 	})
@@ -138,6 +138,12 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 			return err
 		}
 		return s.checkJoinCluster(ctx)
+	}
+	if s.conversion == nil && id.dir != nil && id.dir.Converting() {
+		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back, or join with an empty directory", s.cfg.Dir)
+	}
+	if s.conversion != nil && s.cfg.BootstrapExpect < 2 {
+		return s.foundFromEtcd(ctx)
 	}
 	if err := s.listenForCluster(ctx); err != nil {
 		return err
@@ -331,7 +337,7 @@ func (s *server) nodeConfig() node.Config {
 
 		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 
-		Bootstrap: s.id.founding,
+		Bootstrap: s.id.founding && s.conversion == nil,
 		Timing:    timing,
 		Logger:    s.log, OnFail: s.fail, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
@@ -347,7 +353,7 @@ func (s *server) nodeConfig() node.Config {
 // configure applies the configured settings to a cluster that this node founds. No requests are
 // served until it returns.
 func (s *server) configure(ctx context.Context) error {
-	if s.cfg.Settings == nil || !s.id.founding {
+	if s.cfg.Settings == nil || !s.id.founding || s.conversion != nil {
 		return nil
 	}
 	if !s.await(ctx, s.node.CaughtUp) {

@@ -137,21 +137,25 @@ const (
 // diskUse caches the sizes of the log and the snapshots. Measuring them walks their directories, so
 // it is done once per interval and not for each request.
 type diskUse struct {
-	log, snapshots atomic.Uint64
-	free           atomic.Pointer[uint64] // nil if unknown
-	newest         atomic.Pointer[newestSnapshot]
+	log, snapshots, etcd atomic.Uint64
+	free                 atomic.Pointer[uint64] // nil if unknown
+	newest               atomic.Pointer[newestSnapshot]
 }
 
 func (u *diskUse) measure(d *datadir.Dir) {
 	if d != nil {
 		u.log.Store(sizeOf(d.LogDir()))
 		u.snapshots.Store(sizeOf(d.SnapshotsDir()))
+		u.etcd.Store(sizeOf(d.KeptEtcd()))
 	}
 }
 
 // sizeOf returns 0 for an unreadable directory. The code that needs the directory reports the
 // error.
 func sizeOf(dir string) uint64 {
+	if dir == "" {
+		return 0
+	}
 	size, _ := datadir.Size(dir)
 	return uint64(max(size, 0))
 }
@@ -168,7 +172,7 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	u := &api.Usage{
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes, JournalBytes: state.JournalBytes,
 		HistoryLimitBytes: state.HistoryLimits.Bytes, HistoryLimitRevisions: state.HistoryLimits.Revisions, HistoryHeld: state.HistoryLimits.Held,
-		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(),
+		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(), EtcdBytes: s.disk.etcd.Load(),
 		OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
 	}
 	if ceiling := openFiles(); ceiling < math.MaxInt32 {

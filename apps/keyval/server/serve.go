@@ -128,6 +128,9 @@ type server struct {
 	closers []func() error
 	failure error // why the node stops; set before the closers run
 
+	conversion *conversion // nil unless the node starts from etcd's data
+	etcdPeers  []string    // the peer URLs of the other members in that data
+
 	complete atomic.Bool   // all nodes of -bootstrap-expect have joined
 	served   chan struct{} // closed after logReady
 }
@@ -205,7 +208,9 @@ func (s *server) open(ctx context.Context) error {
 	err := inOrder(ctx,
 		s.listen,
 		s.openAudit,
+		s.readEtcdData,
 		s.openSecurity,
+		s.refuseBesideEtcd,
 		s.preflight,
 		s.openStorage,
 		s.serveHTTP,
@@ -215,7 +220,9 @@ func (s *server) open(ctx context.Context) error {
 	}
 	notify("READY=1") // from here on the node may wait for peers that systemd starts after it
 	return inOrder(ctx,
+		s.forceNewCluster,
 		s.findCluster,
+		s.convert,
 		s.openTransport,
 		s.announce,
 		s.security.JoinAtStep,
@@ -225,6 +232,7 @@ func (s *server) open(ctx context.Context) error {
 		s.serveAPI,
 		s.startTasks,
 		s.settle,
+		s.finishConversion,
 	)
 }
 

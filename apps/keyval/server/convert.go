@@ -1,0 +1,227 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// A conversion starts a node from the data directory of an etcd member:
+//
+//  1. The node reads and checks all data, and changes nothing.
+//  2. The members run the bootstrap protocol, in which the one with the newest log is the founder.
+//  3. Each moves etcd's files aside before it promises to join. So etcd's files stay in place until all
+//     members run keyval, and no etcd can start once the new cluster exists.
+//  4. The founder writes the data as its first snapshot, and the others join it in the usual way.
+//
+// Every start repeats these steps from etcd's files, until the node has Raft state.
+type conversion struct {
+	from   *etcdsource.Dir // nil once it is closed
+	origin fsm.Origin
+	leases []fsm.Lease
+	data   bootstrap.Data
+	size   uint64 // of the state
+}
+
+// readEtcdData begins a conversion if the data directory is etcd's.
+func (s *server) readEtcdData(ctx context.Context) error {
+	if !s.cfg.EtcdLayout || s.cfg.InMemory() {
+		return nil
+	}
+	files, err := datadir.FindEtcd(s.cfg.Dir)
+	if files == nil {
+		return err
+	}
+	s.log.Info("reading etcd's data", "database", files.Database)
+	c := new(conversion)
+	c.from, err = etcdsource.OpenDir(ctx, files.Database, files.Logs)
+	s.onClose(c.close)
+	if err == nil {
+		err = c.prepare(ctx, s.cfg.Settings)
+	}
+	if err == nil {
+		err = s.takeEtcdMembers(c.from)
+	}
+	if err == nil && c.origin.Access.Enforced && s.cfg.BootstrapExpect > 1 && !s.cfg.identifiesNodes() {
+		err = errors.New("authentication is enabled, and then several members need client and peer certificates from different CAs: give them those, or run etcdctl auth disable on etcd")
+	}
+	if err == nil && !files.Moved {
+		err = s.checkCapacity(c.size)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot start from etcd's data in %s: %w", s.cfg.Dir, err)
+	}
+	s.conversion = c
+	return nil
+}
+
+// identifiesNodes reports whether a node can tell other nodes from clients. If not, none can join a
+// cluster that requires authentication.
+func (c Config) identifiesNodes() bool {
+	return c.isSecured() || c.Certs.CA != "" && c.HTTPS.Clients != "" && c.HTTPS.Clients != c.Certs.CA
+}
+
+func (c *conversion) close() error {
+	from := c.from
+	if c.from, c.leases = nil, nil; from == nil {
+		return nil
+	}
+	return from.Close()
+}
+
+// prepare checks that keyval can hold all of etcd's data, by composing the snapshot without storing it.
+func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) error {
+	// The snapshot takes the place of the entry with which Raft bootstraps a cluster.
+	c.origin = fsm.Origin{Index: 1, Term: 1, Revision: c.from.Revision(), Settings: new(commandpb.Settings)}
+	proto.Merge(c.origin.Settings, settings)
+	if err := c.readAccessAndLeases(ctx); err != nil {
+		return err
+	}
+	sum := xxhash.New()
+	var longestKey, longestValue uint64
+	var b []byte
+	size, err := c.compose(ctx, io.Discard, func(kv fsm.KeyValue) {
+		longestKey, longestValue = max(longestKey, uint64(len(kv.Key))), max(longestValue, uint64(len(kv.Value)))
+		b = append(b[:0], kv.Key...)
+		for _, n := range []uint64{xxhash.Sum64(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
+			b = binary.BigEndian.AppendUint64(b, n)
+		}
+		_, _ = sum.Write(b) // never fails
+	})
+	if errors.Is(err, fsm.ErrTooLarge) {
+		return fmt.Errorf("%w: start etcd, and delete that key", err)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: restore a snapshot with etcdutl", err)
+	}
+	c.size = size
+	c.data = bootstrap.Data{
+		Cluster: c.from.Cluster, Term: c.from.Term, Index: c.from.Index, Checksum: sum.Sum64() + c.from.Revision(), Learner: c.from.Self.Learner,
+	}
+	// Every key must remain writable.
+	const maxValueSetting = 32 << 20
+	limits := fsm.New().Settings()
+	if proto.Merge(limits, c.origin.Settings); longestKey > limits.GetMaxKeyBytes() {
+		c.origin.Settings.MaxKeyBytes = &longestKey
+	}
+	if longestValue > limits.GetMaxValueBytes() {
+		c.origin.Settings.MaxValueBytes = new(min(longestValue, maxValueSetting))
+	}
+	return nil
+}
+
+func (c *conversion) readAccessAndLeases(ctx context.Context) error {
+	users, err := c.from.Access(ctx)
+	if err != nil {
+		return err
+	}
+	rules, lastID, err := users.Rules(0)
+	if err != nil {
+		return fmt.Errorf("%w: start etcd, and replace or delete it", err)
+	}
+	c.origin.Access, c.origin.LastID = rules.Records(), lastID
+	c.leases, err = c.from.Leases(ctx)
+	for i := range c.leases {
+		c.leases[i].TTL = min(c.leases[i].TTL, fsm.MaxTTL)
+	}
+	return err
+}
+
+// compose writes the snapshot, shows each key to visit, and returns the size of the state.
+func (c *conversion) compose(ctx context.Context, w io.Writer, visit func(fsm.KeyValue)) (size uint64, err error) {
+	to, err := fsm.ComposeOrigin(w, c.origin)
+	if err != nil {
+		return 0, err
+	}
+	for kv, err := range c.from.All(ctx) {
+		if err == nil {
+			err = to.Add(kv)
+		}
+		if err != nil {
+			return 0, err
+		}
+		visit(kv)
+	}
+	err = to.End(c.leases)
+	return to.Size(), err
+}
+
+// checkCapacity returns an error if this machine cannot hold a state of the given size.
+func (s *server) checkCapacity(size uint64) error {
+	if memory := s.limits.total; memory != 0 && size > memory {
+		return fmt.Errorf("its keys and values take %s, and keyval keeps them in memory, of which it has %s: give it more", sizeText(size), sizeText(memory))
+	}
+	if free, needed := datadir.Free(s.cfg.Dir), size+purgeReserve; free != nil && *free < needed {
+		return fmt.Errorf("the disk has %s left, but the conversion may need %s: free some space", sizeText(*free), sizeText(needed))
+	}
+	return nil
+}
+
+// convert writes etcd's data as the first snapshot of the cluster that this node founds, and releases
+// etcd's files.
+func (s *server) convert(ctx context.Context) error {
+	c := s.conversion
+	if c == nil {
+		return nil
+	}
+	if !s.id.founding {
+		return c.close()
+	}
+	c.origin.ClusterID = s.id.clusterID
+	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.id.nodeID), Address: raft.ServerAddress(s.cfg.peerRaftAddr())}}}
+	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
+	sink, err := s.id.snapshots.Create(raft.SnapshotVersionMax, c.origin.Index, c.origin.Term, alone, c.origin.Index, trans)
+	if err != nil {
+		return fmt.Errorf("convert etcd's data: %w", err)
+	}
+	if _, err := c.compose(ctx, sink, func(fsm.KeyValue) {}); err != nil {
+		return errors.Join(fmt.Errorf("convert etcd's data: %w", err), sink.Cancel())
+	}
+	if err := sink.Close(); err != nil {
+		return fmt.Errorf("convert etcd's data: %w", err)
+	}
+	s.log.Info("converted etcd's data", "keys", c.from.Keys(), "leases", len(c.leases), "users", len(c.origin.Access.Users),
+		"authentication", c.origin.Access.Enforced, "etcd_revision", c.origin.Revision+1)
+	if quota := c.origin.Settings.GetQuotaBytes(); quota != 0 && c.size > quota {
+		s.log.Warn("the data exceeds the quota, so writes that add data are refused: raise it with keyval settings quota_bytes=SIZE", "bytes", c.size, "quota", quota)
+	}
+	return c.close()
+}
+
+// finishConversion ends a conversion once this node has the data and a place in the cluster.
+func (s *server) finishConversion(context.Context) error {
+	dir := s.id.dir
+	if dir == nil || !dir.Converting() || !s.node.CaughtUp() || !s.node.Recorded() {
+		return nil
+	}
+	s.log.Info("etcd's files are no longer needed: delete them once you do not want to return to them", "dir", dir.KeptEtcd())
+	return dir.FinishConversion()
+}
+
+// foundFromEtcd founds a cluster of one from etcd's data.
+func (s *server) foundFromEtcd(ctx context.Context) error {
+	if err := s.id.dir.KeepEtcd(); err != nil {
+		return err
+	}
+	s.id.founding, s.id.clusterID = true, rand.Text()
+	if err := s.id.dir.SetMember(false); err != nil {
+		return err
+	}
+	if err := s.id.dir.SetCluster(s.id.clusterID); err != nil {
+		return err
+	}
+	return s.ensureCertificate(ctx)
+}

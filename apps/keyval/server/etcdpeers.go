@@ -1,0 +1,200 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// peerAddr returns the address in a member's first peer URL.
+func peerAddr(m etcdsource.Member) string {
+	if u, err := url.Parse(m.PeerURLs[0]); err == nil {
+		return u.Host
+	}
+	return m.PeerURLs[0]
+}
+
+// takeEtcdMembers replaces the members that the flags name with those in etcd's data. etcd ignores
+// these flags after its first start, so they are often incomplete.
+func (s *server) takeEtcdMembers(from *etcdsource.Dir) error {
+	c := &s.cfg
+	c.Peers, c.BootstrapExpect, c.ClusterToken = nil, 0, ""
+	if c.ForceNewCluster || len(from.Others) == 0 {
+		c.Join, c.Nonvoter = nil, false
+		return nil
+	}
+	if own := peerAddr(from.Self); address.IsLoopback(c.peerRaftAddr()) && !address.IsLoopback(own) {
+		return fmt.Errorf("the other members know this one as %s: add --initial-advertise-peer-urls=%s", own, from.Self.PeerURLs[0])
+	}
+	// A member that has never started has no data. The others suffice if every quorum has one of them.
+	voters, unstarted := 0, 0
+	for _, m := range append(slices.Clone(from.Others), from.Self) {
+		if !m.Learner {
+			voters++
+		}
+		if !m.Learner && m.Name == "" && m.ID != from.Self.ID {
+			unstarted++
+		}
+	}
+	c.BootstrapExpect, c.Nonvoter = 1, from.Self.Learner
+	for _, m := range from.Others {
+		s.etcdPeers = append(s.etcdPeers, m.PeerURLs[0])
+		if m.Name == "" && unstarted <= voters/2 {
+			s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
+			continue
+		}
+		if c.BootstrapExpect++; len(c.Join) == 0 {
+			c.Peers = append(c.Peers, peerAddr(m))
+		}
+	}
+	return nil
+}
+
+// etcdStopGrace is how long the other members may take to stop, when all are replaced at once.
+const etcdStopGrace = 10 * time.Second
+
+// refuseBesideEtcd fails if another member still runs etcd, which may acknowledge further writes.
+func (s *server) refuseBesideEtcd(ctx context.Context) error {
+	if s.conversion != nil && s.security.Invited() {
+		return fmt.Errorf("%s holds etcd's data, which joining another cluster would discard: omit the join token, or use an empty directory", s.cfg.Dir)
+	}
+	running := s.etcdPeers
+	for end := time.Now().Add(etcdStopGrace); ; {
+		if running = s.runningEtcd(ctx, running); len(running) == 0 {
+			return nil
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("etcd still runs at %s, and keyval cannot be in one cluster with it: stop etcd on all members, and then start keyval on each; %s is unchanged",
+				strings.Join(running, ", "), s.cfg.Dir)
+		}
+		select {
+		case <-time.After(etcdStopGrace / 20):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// runningEtcd returns the peer URLs at which etcd answers.
+func (s *server) runningEtcd(ctx context.Context, urls []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	conf := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // nothing is sent, and an answer only stops the start
+	if own := s.transportConfig().TLS; own != nil {
+		conf.Certificates, conf.GetClientCertificate = own.Certificates, own.GetClientCertificate
+	}
+	client := &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	running := make([]string, len(urls))
+	var asking sync.WaitGroup
+	for i, at := range urls {
+		asking.Go(func() {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, at+"/members", nil)
+			if err != nil {
+				return
+			}
+			if resp, err := client.Do(req); err == nil {
+				if _ = resp.Body.Close(); resp.Header.Get("X-Etcd-Cluster-ID") != "" {
+					running[i] = at
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return slices.DeleteFunc(running, func(at string) bool { return at == "" })
+}
+
+// forceNewCluster makes this node the only member of its cluster, as keyval recover does. The flag
+// tends to stay in configuration files, so it acts again only after a start without it.
+func (s *server) forceNewCluster(ctx context.Context) error {
+	dir := s.id.dir
+	switch {
+	case dir == nil || !s.cfg.EtcdLayout:
+		return nil
+	case !s.cfg.ForceNewCluster:
+		return dir.SetForced(false)
+	case dir.Forced():
+		s.log.Warn("ignoring --force-new-cluster, which has already taken effect: remove it")
+		return nil
+	case s.id.stateful:
+		if err := s.recoverAlone(ctx); err != nil {
+			return fmt.Errorf("--force-new-cluster: %w", err)
+		}
+	}
+	return dir.SetForced(true)
+}
+
+func (s *server) recoverAlone(ctx context.Context) error {
+	state, err := s.readStoredState()
+	if err != nil {
+		return fmt.Errorf("%w: run keyval log verify %s for details", err, s.cfg.Dir)
+	}
+	var others []string
+	for _, m := range state.Members {
+		if m.ID != s.id.nodeID {
+			others = append(others, m.RaftAddr)
+		}
+	}
+	if len(others) == 0 && len(state.Members) == 1 && state.ClusterID == s.id.clusterID {
+		return nil
+	}
+	if len(state.Members) == len(others) {
+		return errors.New("this node has no record of being a member: use another node's directory")
+	}
+	if err := s.refuseIfLed(ctx, others); err != nil {
+		return err
+	}
+	id := rand.Text()
+	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.snapshots); err != nil {
+		return err
+	}
+	s.id.clusterID = id
+	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join with empty directories", "cluster", id)
+	return s.id.dir.Recover(id)
+}
+
+func (s *server) readStoredState() (*node.StoredState, error) {
+	all, err := s.id.snapshots.List()
+	if err != nil {
+		return nil, err
+	}
+	if len(all) == 0 {
+		return node.ReadStoredState(nil, nil, s.id.store)
+	}
+	meta, state, err := s.id.snapshots.Open(all[0].ID)
+	if err != nil {
+		return nil, err
+	}
+	defer state.Close() //nolint:errcheck // it is only read
+	return node.ReadStoredState(meta, state, s.id.store)
+}
+
+// refuseIfLed fails if the members at these Raft addresses have a leader without this node.
+func (s *server) refuseIfLed(ctx context.Context, raftAddrs []string) (err error) {
+	defer func(peers []string) { s.cfg.Peers, err = peers, errors.Join(err, s.closeForPeers()) }(s.cfg.Peers)
+	s.cfg.Peers = raftAddrs
+	if err := s.listenForPeers(); err != nil {
+		return err
+	}
+	for _, r := range s.peers.Peek(ctx, s.peerAddrs(), membership.RequestTimeout) {
+		if r.ClusterID == s.id.clusterID && r.Leader != nil && r.Leader.ID != s.id.nodeID {
+			return fmt.Errorf("the cluster is not lost, and %s leads it: start without the flag, or stop the other members first", r.Leader.ID)
+		}
+	}
+	return nil
+}
