@@ -32,13 +32,14 @@ func (s *Server) member() uint64 {
 func (s *Server) MemberID(name string) uint64 {
 	for _, m := range s.node.Cluster().Members {
 		if m.ID == name {
-			return idOfMember(m)
+			return MemberID(m)
 		}
 	}
 	return idOf(name)
 }
 
-func idOfMember(m node.Member) uint64 { return cmp.Or(m.EtcdID, idOf(m.ID)) }
+// MemberID returns the id under which the API lists a member, and etcd's metrics name it.
+func MemberID(m node.Member) uint64 { return cmp.Or(m.EtcdID, idOf(m.ID)) }
 
 // membersHeader returns the header for membership responses, which have no revision.
 func (s *Server) membersHeader() *pb.ResponseHeader {
@@ -54,7 +55,7 @@ func (s *Server) members(ctx context.Context) (all []*pb.Member) {
 			continue
 		}
 		listed := &pb.Member{
-			ID: idOfMember(m), Name: m.ID, IsLearner: m.Role == node.RoleNonvoter,
+			ID: MemberID(m), Name: m.ID, IsLearner: m.Role == node.RoleNonvoter,
 			PeerURLs: urlsOf(ctx, m.RaftAddr), ClientURLs: urlsOf(ctx, m.HTTPAddr),
 		}
 		if m.PeerURLs != "" {
@@ -115,7 +116,7 @@ func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.M
 // memberOf returns the member with the given etcd id.
 func (s *Server) memberOf(id uint64) (node.Member, error) {
 	for _, m := range s.node.Cluster().Members {
-		if idOfMember(m) == id {
+		if MemberID(m) == id {
 			return m, nil
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/forkbikash/keyval/core/node"
 )
 
 // A Meter counts a server's calls and their bytes, for etcd's metrics. It must not block.
@@ -20,9 +18,6 @@ type Meter interface {
 	Received(bytes int)
 	Sent(bytes int)
 }
-
-// MemberID returns the id under which the API lists a member, and etcd's metrics name it.
-func MemberID(m node.Member) uint64 { return idOf(m.ID) }
 
 // methodMeter is the result of [Meter.Method].
 type methodMeter struct {

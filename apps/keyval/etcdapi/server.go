@@ -125,7 +125,6 @@ type Server struct {
 
 	caughtUp atomic.Bool // see hasCaughtUp
 
-	source *node.Node    // the node behind Node; nil if there is none
 	saving chan struct{} // holds a value while a snapshot is being sent
 
 	pb.UnimplementedKVServer

@@ -15,6 +15,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 )
 
 var (
@@ -38,6 +40,8 @@ type Dir struct {
 	Self        Member
 	Others      []Member // ascending by id
 	Term, Index uint64   // of the newest entry
+
+	Extras *etcdsnap.Extras // nil unless the data descends from a snapshot that keyval wrote
 }
 
 // A Member is a member of an etcd cluster.
@@ -109,6 +113,9 @@ func (f *file) readDir(ctx context.Context, logs []string) (*Dir, error) {
 		return nil, fmt.Errorf("its members cannot be read: %w", err)
 	}
 	if err := contents.replay(ctx, w.requests, members); err != nil {
+		return nil, err
+	}
+	if d.Extras, err = f.Extras(); err != nil {
 		return nil, err
 	}
 	d.Contents, d.Self = contents, members[w.member]

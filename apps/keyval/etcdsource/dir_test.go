@@ -41,7 +41,7 @@ func TestOpenRestoredDir(t *testing.T) {
 
 func TestOpenDirRefuses(t *testing.T) {
 	for want, damage := range map[string]func(database, log string) error{
-		"is truncated":    func(database, _ string) error { return os.Truncate(database, 5*4096) },
+		"is truncated":    func(database, _ string) error { return os.Truncate(database, 5*4096-512) },
 		"cannot read":     func(database, _ string) error { return os.Remove(database) },
 		"names no member": func(_, log string) error { return os.Truncate(log, 0) },
 		"of etcd 3.8": func(database, _ string) error {

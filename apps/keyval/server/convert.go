@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
@@ -15,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -55,9 +57,6 @@ func (s *server) readEtcdData(ctx context.Context) error {
 	if err == nil {
 		err = s.takeEtcdMembers(c.from)
 	}
-	if err == nil && c.origin.Access.Enforced && s.cfg.BootstrapExpect > 1 && !s.cfg.identifiesNodes() {
-		err = errors.New("authentication is enabled, and then several members need client and peer certificates from different CAs: give them those, or run etcdctl auth disable on etcd")
-	}
 	if err == nil && !files.Moved {
 		err = s.checkCapacity(c.size)
 	}
@@ -66,12 +65,6 @@ func (s *server) readEtcdData(ctx context.Context) error {
 	}
 	s.conversion = c
 	return nil
-}
-
-// identifiesNodes reports whether a node can tell other nodes from clients. If not, none can join a
-// cluster that requires authentication.
-func (c Config) identifiesNodes() bool {
-	return c.isSecured() || c.Certs.CA != "" && c.HTTPS.Clients != "" && c.HTTPS.Clients != c.Certs.CA
 }
 
 func (c *conversion) close() error {
@@ -89,6 +82,9 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 	proto.Merge(c.origin.Settings, settings)
 	if err := c.readAccessAndLeases(ctx); err != nil {
 		return err
+	}
+	if own := c.from.Extras; own != nil {
+		c.restoreExtras(own)
 	}
 	sum := xxhash.New()
 	var longestKey, longestValue uint64
@@ -140,6 +136,21 @@ func (c *conversion) readAccessAndLeases(ctx context.Context) error {
 	return err
 }
 
+// restoreExtras puts back what etcd has no place for, in a snapshot that keyval wrote. Its settings
+// take precedence over the flags, as they do at a restart.
+func (c *conversion) restoreExtras(own *etcdsnap.Extras) {
+	proto.Merge(c.origin.Settings, own.Settings)
+	c.origin.LastID = max(c.origin.LastID, own.LastID)
+	if own.Access != nil {
+		c.origin.Access = *own.Access
+	}
+	for i, l := range c.leases {
+		if exact, ok := own.Leases[l.ID]; ok && (l.TTL-exact.TTL).Abs() < time.Second { // or the log reuses the id
+			c.leases[i] = exact
+		}
+	}
+}
+
 // compose writes the snapshot, shows each key to visit, and returns the size of the state.
 func (c *conversion) compose(ctx context.Context, w io.Writer, visit func(fsm.KeyValue)) (size uint64, err error) {
 	to, err := fsm.ComposeOrigin(w, c.origin)
@@ -177,7 +188,7 @@ func (s *server) convert(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	if !s.id.founding {
+	if s.id.etcdID = c.from.Self.ID; !s.id.founding {
 		return c.close()
 	}
 	c.origin.ClusterID = s.id.clusterID
@@ -195,6 +206,9 @@ func (s *server) convert(ctx context.Context) error {
 	}
 	s.log.Info("converted etcd's data", "keys", c.from.Keys(), "leases", len(c.leases), "users", len(c.origin.Access.Users),
 		"authentication", c.origin.Access.Enforced, "etcd_revision", c.origin.Revision+1)
+	if own := c.from.Extras; own != nil && own.Access == nil {
+		s.log.Warn("keyval's rights and tokens are gone, because etcd has changed users or roles since keyval wrote them: grant and create them again")
+	}
 	if quota := c.origin.Settings.GetQuotaBytes(); quota != 0 && c.size > quota {
 		s.log.Warn("the data exceeds the quota, so writes that add data are refused: raise it with keyval settings quota_bytes=SIZE", "bytes", c.size, "quota", quota)
 	}

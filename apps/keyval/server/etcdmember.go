@@ -56,7 +56,7 @@ func (s *server) logConnected(ctx context.Context) {
 // listenForCluster makes a node without data and without peers join the cluster that calls it, if
 // there is one.
 func (s *server) listenForCluster(ctx context.Context) error {
-	if !s.cfg.hasEtcdFlags() || len(s.cfg.Join)+len(s.cfg.Peers) > 0 {
+	if !s.cfg.hasEtcdFlags() || s.cfg.ForceNewCluster || len(s.cfg.Join)+len(s.cfg.Peers) > 0 {
 		return nil
 	}
 	if s.cfg.Listing.Advertised && !s.cfg.isSecured() { // a secured node has no certificate yet
