@@ -32,6 +32,9 @@ func renewed(l fsm.Lease, generation uint64) bool {
 // excusesStalls reports whether leases outlive a leader's failure to serve their renewals.
 func excusesStalls() bool { return !rule.Off(rule.LeaseStall) }
 
+// awaitsReturn reports whether a leader keeps Raft from backing off while a member is away.
+func awaitsReturn() bool { return !rule.Off(rule.AwaitReturn) }
+
 // appliedForHeartbeat returns an entry that the state includes. With the rule broken, it waits as the
 // state's lock would; a real lock would stop the simulation's clock.
 func (n *Node) appliedForHeartbeat() position {

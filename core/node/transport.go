@@ -54,7 +54,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 		t.node.proveLeadership(args.Term)
 		t.node.reportStored(id, args)
 	}
-	if err != nil && !raftguard.IsHeartbeat(args) {
+	if err != nil && !raftguard.IsHeartbeat(args) && awaitsReturn() {
 		t.node.awaitReturn(id, args.Term)
 	}
 	return err

@@ -47,6 +47,8 @@ var controls = []struct {
 	{"send-time", Config{Slow: true, Faults: []string{"late link"}}, []check.Rule{MaxStale}},
 	{"slow-election", Config{Slow: true, Faults: []string{"slow storage", "kill"}}, []check.Rule{TimelyWrites}},
 	{"state-lock", Config{Slow: true, Faults: []string{"slow apply"}}, []check.Rule{FewElections}},
+	{"request-size", Config{Slow: true, Faults: []string{"late link", "many writes"}}, []check.Rule{CatchesUp}},
+	{"await-return", Config{Slow: true, Faults: []string{"restart"}}, []check.Rule{CatchesUp}},
 }
 
 // The simulation detects each broken rule. For the hardest, about one run in four does, so a miss in

@@ -24,13 +24,15 @@
 //
 // A run with [Config.Slow] consists of episodes in which up to three things are slow while a
 // majority is healthy: the leader's disk, a follower's or all disks; a follower's link, which
-// is thin or late; the distances between all nodes; applies; and writes of large values.
-// Meanwhile the leader may hand over or be killed. The run's clients check that:
+// is thin or late; the distances between all nodes; applies; and large or many writes.
+// Meanwhile a follower may restart, and the leader may hand over or be killed. The run's clients
+// check that:
 //
 //   - writes through the healthy nodes succeed at their usual latency, within 15 s of the
 //     leader's disk becoming slow, 5 s of its hanging, and 2 s of the end of a pause of all disks;
 //   - a lease expires only when its renewals stop;
 //   - a member catches up at 70 % of its link's rate, with one snapshot from each leader;
+//   - a member on a late link keeps up, and one that returns gets its entries at once;
 //   - there is no election unless the leader goes or its own disk is slow, and then only a few;
 //   - no read is staler than it allows, and all nodes have the same state afterwards.
 //
@@ -55,5 +57,6 @@
 //   - Slowness: a leader stays although its disk is slow, or hangs; a node exits when its disk
 //     pauses; leases expire while the leader cannot serve renewals; the log is truncated while a
 //     member needs it; a follower ignores how long the leader's messages took; heartbeats wait
-//     for an entry that is being applied; a candidate gives up before slow disks have voted.
+//     for an entry that is being applied; a candidate gives up before slow disks have voted;
+//     requests carry a fixed number of entries; a leader backs off from a member that is away.
 package sim

@@ -278,6 +278,19 @@ func (c *cluster) awaitSameState(ctx context.Context) error {
 	}
 }
 
+// expectCaughtUp checks that m applies within limit what the first leader has applied by now. It
+// checks nothing if the leader's or all disks are slow, or applies are, or the leader changes.
+func (e *episode) expectCaughtUp(m *machine, limit time.Duration) {
+	if e.adapt > 0 || e.sync > 0 || e.applies || len(e.outages) > 0 {
+		return
+	}
+	goal := e.first.process().node.Status().AppliedIndex
+	time.Sleep(limit)
+	if got := m.process().node.Status().AppliedIndex; got < goal {
+		e.report(CatchesUp, "%s still lacks %d entries after %v", m.id, goal-got, limit)
+	}
+}
+
 // awaitCatchUp checks that m catches up at 70 % of its link's rate, with at most one snapshot from
 // each leader.
 func (e *episode) awaitCatchUp(m *machine, rate int64) {

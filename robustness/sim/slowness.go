@@ -30,7 +30,9 @@ type episode struct {
 	sync      time.Duration // of all disks, if they are slow
 	outages   []outage
 	far       *machine      // a follower on a bad link, which cannot lead well
+	late      time.Duration // the delay of that link
 	away      time.Duration // how long it is down at first
+	applies   bool          // some entries take seconds to apply
 }
 
 // outage is a time in which writes may wait.
@@ -62,8 +64,10 @@ var conditions = []condition{
 	{"thin link", (*episode).thinLink},
 	{"late link", (*episode).lateLink},
 	{"distance", (*episode).spread},
+	{"restart", (*episode).restartFollower},
 	{"slow apply", (*episode).slowApply},
 	{"large values", (*episode).writeLargeValues},
+	{"many writes", (*episode).writeMany},
 	{"transfer", (*episode).transferLater},
 	{"kill", (*episode).killLater},
 }
@@ -207,9 +211,25 @@ func (e *episode) lateLink() string {
 		return ""
 	}
 	e.far = m
-	delay := e.between(600*time.Millisecond, 2500*time.Millisecond)
-	e.net.SetLink(memtransport.Any, m.id, memtransport.Link{Latency: delay})
-	return fmt.Sprintf("%v to %s", delay, m.id)
+	e.late = e.between(600*time.Millisecond, 2500*time.Millisecond)
+	e.net.SetLink(memtransport.Any, m.id, memtransport.Link{Latency: e.late})
+	return fmt.Sprintf("%v to %s", e.late, m.id)
+}
+
+// restartFollower stops a follower for long enough that Raft would back off.
+func (e *episode) restartFollower() string {
+	m := e.afflictFollower()
+	if m == nil {
+		return ""
+	}
+	away := e.between(25*time.Second, 35*time.Second)
+	m.kill(m.current())
+	e.pending.Go(func() {
+		time.Sleep(away)
+		e.restart(m)
+		e.expectCaughtUp(m, time.Second+3*e.latency)
+	})
+	return fmt.Sprintf("%s is away for %v", m.id, away)
 }
 
 // spread gives each link its own delay, as between regions.
@@ -227,6 +247,7 @@ func (e *episode) slowApply() string {
 		of = []*machine{e.randomMachine()}
 	}
 	setApplyDelay(of, delay)
+	e.applies = true
 	e.latency += delay
 	e.adapt += min(e.adapt, delay)
 	e.running.Go(func() {
@@ -296,6 +317,23 @@ func (e *episode) writeLargeValues() string {
 		}
 	})
 	return fmt.Sprintf("%d bytes each", largeValue)
+}
+
+// writeMany proposes small entries without waiting for each. A member on a late link must keep up.
+func (e *episode) writeMany() string {
+	const entries, gap = 1000, 3 * time.Millisecond // more than a batch waits
+	after := e.between(time.Second, 10*time.Second)
+	e.pending.Go(func() {
+		time.Sleep(after)
+		for range entries {
+			e.running.Go(func() { e.propose(e.ctx, command.Noop()) })
+			time.Sleep(gap)
+		}
+		if e.late > 0 {
+			e.expectCaughtUp(e.far, 4*e.late+e.latency)
+		}
+	})
+	return fmt.Sprintf("%d after %v", entries, after)
 }
 
 // largePut returns the write of a value that does not compress.

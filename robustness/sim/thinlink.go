@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,15 +20,16 @@ type inbound struct {
 
 // thin limits what a process sends to the rate of the receiver's link. It behaves as the TCP and gRPC
 // transports do, and unlike a limit in memtransport: a transfer does not time out while it makes
-// progress, and does not delay heartbeats.
+// progress and does not delay heartbeats, and at most two requests wait for the receiver's disk.
 type thin struct {
 	rafttransport.Transport
 	raft.WithPreVote
 	process *process
+	trips   *sync.Map // the round trip of the last heartbeat, by server id
 }
 
 func (p *process) thin(t rafttransport.Transport) rafttransport.Transport {
-	return thin{t, t.(raft.WithPreVote), p}
+	return thin{t, t.(raft.WithPreVote), p, new(sync.Map)}
 }
 
 // to returns a function that waits while bytes cross the link to id.
@@ -56,6 +58,8 @@ func sizeOf(request *raft.AppendEntriesRequest) (bytes int) {
 func (t thin) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(args.Entries) > 0 {
 		t.to(id)(sizeOf(args))
+	} else if args.PrevLogEntry == 0 {
+		defer func(sent time.Time) { t.trips.Store(id, time.Since(sent)) }(time.Now())
 	}
 	return t.Transport.AppendEntries(id, target, args, resp)
 }
@@ -66,7 +70,14 @@ func (t thin) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	return thinPipeline{p, p.(notifier), t.to(id)}, nil
+	return &thinPipeline{AppendPipeline: p, notifier: p.(notifier), pass: t.to(id), window: func() int { return t.window(id) }}, nil
+}
+
+// window returns how many requests may be in flight to id: two, and as many as its disk stores during
+// a round trip.
+func (t thin) window(id raft.ServerID) int {
+	trip, _ := t.trips.LoadOrStore(id, time.Duration(0))
+	return 2 + int(trip.(time.Duration)/time.Duration(t.process.machine.sim.machine(string(id)).disk.Load().delay.Load()))
 }
 
 // notifier is rafttransport.Notifier.
@@ -77,13 +88,23 @@ type notifier interface {
 type thinPipeline struct {
 	raft.AppendPipeline
 	notifier
-	pass func(bytes int)
+	pass   func(bytes int)
+	window func() int
+	sent   []raft.AppendFuture // the last requests, which may still be in flight
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p thinPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *thinPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	for len(p.sent) >= p.window() {
+		_ = p.sent[0].Error() // Raft gets the result
+		p.sent = p.sent[1:]
+	}
 	p.pass(sizeOf(args))
-	return p.AppendPipeline.AppendEntries(args, resp)
+	f, err := p.AppendPipeline.AppendEntries(args, resp)
+	if err == nil {
+		p.sent = append(p.sent, f)
+	}
+	return f, err
 }
 
 // InstallSnapshot implements raft.Transport.

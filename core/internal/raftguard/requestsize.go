@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // hashicorp/raft puts a fixed number of entries into a request, whatever their size (setNewLogs in
@@ -97,7 +99,7 @@ func (p sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft
 // fit makes request carry as many entries as fit into budget, but at least one, and returns their size.
 func (r *Raft) fit(request *raft.AppendEntriesRequest, budget int) (size int) {
 	const overhead = 100 // of an entry on the wire, at most
-	more := len(request.Entries) == r.config.Raft.MaxAppendEntries && r.started.Load()
+	more := len(request.Entries) == r.config.Raft.MaxAppendEntries && r.started.Load() && !rule.Off(rule.RequestSize)
 	for n := 0; n < len(request.Entries) || more && size < budget && r.extend(request); n++ {
 		l := request.Entries[n]
 		grown := size + overhead + len(l.Data) + len(l.Extensions)

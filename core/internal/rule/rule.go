@@ -15,4 +15,6 @@ const (
 	SendTime       = "send-time"       // the age of a follower's state counts from when the leader sent a commit index
 	StateLock      = "state-lock"      // a heartbeat does not wait for an entry that is being applied
 	SlowElection   = "slow-election"   // a candidate waits for votes that slow disks delay
+	RequestSize    = "request-size"    // a request carries as many entries as fit
+	AwaitReturn    = "await-return"    // a member that returns gets its entries at once
 )
