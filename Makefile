@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -64,12 +64,12 @@ clean: ## delete all build output, including the tools
 
 # Modules with their own workspace: those written as third parties would write them, and those
 # with dependencies that only a comparison needs.
-APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
+APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 # These run without the race detector, which would spend minutes on third-party engines and
 # simulated power cuts. Our own log store code is tested in the directories below storage, which
 # run with it.
 STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
-RACELESS := deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
+RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 
 # Tests.
 
@@ -158,6 +158,11 @@ etcd-suites: build tools-etcd tools-kubernetes ## compare keyval with etcd throu
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
 	cd robustness/etcd/clients && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
 		$(GO) test -tags long -count=1 -timeout 0 -v -run '^TestLikeEtcd$$' ./differential -seed $(SEED) -hours $(HOURS)
+
+etcd-checker: ROUNDS = 200
+etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1
+	cd robustness/etcd/checker && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
 
 FUZZTIME ?= 10s
 

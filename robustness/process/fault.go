@@ -44,6 +44,7 @@ const (
 	disks        // a separate file system for each node
 	proxy        // a Network between the nodes
 	kernel       // a router between them
+	usual        // the usual workload, which allows for other reads and writes
 )
 
 // kernelPartition is the name of the partition made with the kernel's routing rules.
@@ -61,8 +62,8 @@ func kinds() []kind {
 		{"bad links", 4, proxy, (*injector).badLinks},
 		{"resets", 2, proxy, (*injector).resets},
 		{"replace", 1, nothing, toOne((*injector).replace)},
-		{"abuse", 1, nothing, (*injector).abuse},
-		{"backup", 2, nothing, (*injector).backUp},
+		{"abuse", 1, usual, (*injector).abuse},
+		{"backup", 2, usual, (*injector).backUp},
 		{"drain", 2, nothing, (*injector).drain},
 		{"damage", 2, files, toOne((*injector).damage)},
 		{"migrate", 1, files, toOne((*injector).migrate)},
@@ -81,6 +82,9 @@ var errNotApplicable = errors.New("not applicable to this kind of cluster")
 func (c *Cluster) probe() {
 	c.maxUntrusted = min(cmp.Or(c.opts.MaxUntrusted, c.opts.Crowd, defaultUntrusted), connectionBudget())
 	c.lacks = map[need]error{kernel: errNotApplicable}
+	if c.opts.Workload != nil {
+		c.lacks[usual] = errNotApplicable
+	}
 	if c.opts.Namespaces || c.opts.Only == kernelPartition {
 		if c.router, c.lacks[kernel] = newRouter(c.opts.Nodes); c.router != nil {
 			c.lacks[proxy] = errNotApplicable

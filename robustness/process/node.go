@@ -82,7 +82,7 @@ func (n *node) launch(wanted bool) error {
 		place = n.c.router.nodes[n.number]
 	}
 	cmd := place.command(n.c.opts.Binary, n.args()...)
-	cmd.Dir, cmd.Env = n.home, []string{"HOME=" + n.home, "GOTRACEBACK=all"}
+	cmd.Dir, cmd.Env = n.home, []string{"HOME=" + n.home, "GOTRACEBACK=all", "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL=100ms"}
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	n.mu.Lock()

@@ -16,7 +16,7 @@ import (
 )
 
 // Options configures a run. [Choose] fills in the fields that a seed decides. All fields
-// except Only, Crowd, Namespaces and Strangers are required.
+// up to Length are required.
 type Options struct {
 	Binary       string // path of the keyval program
 	Dir          string // an empty directory for the nodes' files, which help to debug a failure
@@ -39,6 +39,11 @@ type Options struct {
 	// UntrustedLock is held while untrusted clients run. Runs on the same machine should share
 	// it, because those clients use most of the CPU.
 	UntrustedLock *sync.Mutex
+
+	// Workload, if set, replaces the clients of package workload and all checks of keys. It starts
+	// clients of the nodes at addrs, which alone write keys. Run calls finish once the faults have
+	// ended, and reports its error as a broken promise. It excludes Secured and Namespaces.
+	Workload func(addrs []string) (finish func(context.Context) error)
 
 	// Deprecated: Use MaxUntrusted.
 	Crowd int
@@ -110,6 +115,9 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 		c.kill()
 		err = errors.Join(err, c.release(r != nil && len(r.Broken) > 0))
 	}()
+	if o.Workload != nil {
+		return c.runWorkload(ctx)
+	}
 	w, err := workload.Start(workload.Options{
 		Endpoints: c.urls(), Transport: c.transport, GRPC: c.etcdClient, Token: c.secured.root.Secret, Seed: o.Seed, Pause: 30 * time.Millisecond, Epoch: 5 * time.Second,
 	})
@@ -141,6 +149,23 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 	r.Faults, r.Broken, r.LeftOut = c.faults, c.broken, c.leftOut()
 	r.verify(o.Dir)
 	return r, nil
+}
+
+// runWorkload injects faults while the clients of Options.Workload run.
+func (c *Cluster) runWorkload(ctx context.Context) (*Result, error) {
+	var addrs []string
+	for _, n := range c.nodes {
+		addrs = append(addrs, n.http)
+	}
+	finish := c.opts.Workload(addrs)
+	injecting, stopFaults := context.WithTimeout(ctx, c.opts.Length)
+	defer stopFaults()
+	c.injectFaults(injecting)
+	settled, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	c.must(finish(settled))
+	c.kill()
+	return &Result{Length: c.opts.Length, Faults: c.faults, Broken: c.broken, LeftOut: c.leftOut()}, ctx.Err()
 }
 
 // measureSuspension returns how long this process was suspended before over was closed.

@@ -1,0 +1,167 @@
+//go:build linux && long
+
+package checker
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/tests/v3/robustness/report"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/process"
+)
+
+var (
+	first  = flag.Uint64("seed", 1, "number of the first round")
+	rounds = flag.Int("rounds", 2, "how many rounds must be decided")
+)
+
+// keyval is the program under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
+var keyval string
+
+func TestMain(m *testing.M) {
+	code, err := buildAndRun(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func buildAndRun(m *testing.M) (code int, err error) {
+	dir, err := os.MkdirTemp("", "keyval-checker-")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // best effort
+	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../apps/keyval", "."); err != nil {
+		return 0, err
+	}
+	return m.Run(), nil
+}
+
+// round is one cluster under traffic and faults.
+type round struct {
+	number   uint64
+	workload workload
+	length   time.Duration
+	only     string // if set, the only fault
+	bug      bug    // if set, that of a proxy in front of each node
+}
+
+// run returns the round's history, and what broke apart from that. The nodes' files are in dir.
+func (r round) run(t *testing.T, dir string) (reports []report.ClientReport, broken []string) {
+	t.Helper()
+	o := process.Options{
+		Binary: keyval, Dir: dir, Nodes: 3, Seed: r.number, Length: r.length, Only: r.only,
+		Store: []string{"wal", "bolt", "wal", "pebble", "wal"}[r.number%5], Transport: []string{"tcp", "tcp", "grpc", "tcp", "tcp", "grpc", "tls"}[r.number%7],
+	}
+	o.Workload = func(nodes []string) func(context.Context) error {
+		addrs, patience := nodes, 3*time.Minute
+		if r.bug != nil { // a witness may never get its last event
+			addrs, patience = nil, 2*time.Second
+			for _, node := range nodes {
+				addrs = append(addrs, proxy(t, node, r.bug))
+			}
+		}
+		compaction := []time.Duration{2 * time.Second, 100 * time.Millisecond, 200 * time.Millisecond}[r.number/6%3]
+		c, err := startClients(t.Context(), addrs, r.workload, compaction)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return func(ctx context.Context) error {
+			defer func() { reports = c.reports() }()
+			return errors.Join(c.finish(ctx, patience), awaitSameState(ctx, nodes))
+		}
+	}
+	result, err := process.Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("round %d: %s on %s and %s: %s", r.number, r.workload.name, o.Store, o.Transport, summarize(reports))
+	for _, f := range result.Faults {
+		t.Logf("%v to %v: %s %s %s", f.From.Round(time.Millisecond), f.To.Round(time.Millisecond), f.Name, f.On, f.Note)
+	}
+	for _, why := range result.LeftOut {
+		t.Log(why)
+	}
+	return reports, result.Broken
+}
+
+// etcd's checker finds no violation under faults.
+func TestFaults(t *testing.T) {
+	decided := 0
+	for number := *first; decided < *rounds; number++ {
+		if undecided := int(number-*first) - decided; undecided > 5+*rounds/10 {
+			t.Fatalf("%d rounds were undecided, and only %d decided", undecided, decided)
+		}
+		dir, err := os.MkdirTemp("", "keyval-checker-round-")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := round{number: number, workload: workloads[number%uint64(len(workloads))], length: 8 * time.Second}
+		reports, broken := r.run(t, dir)
+		unique := r.workload.traffic.ExpectUniqueRevision()
+		switch err := judge(reports, unique); {
+		case errors.Is(err, errUndecided):
+			t.Logf("round %d: %v", number, err)
+		case err != nil:
+			broken = append(broken, err.Error())
+			fallthrough
+		default:
+			decided++
+		}
+		if len(broken) > 0 {
+			t.Errorf("round %d: %q\nits files are in %s", number, broken, dir)
+			err = save(filepath.Join(dir, "history"), reports, unique)
+		} else {
+			err = os.RemoveAll(dir)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// The checker notices each bug of a proxy, and nothing behind a proxy without one.
+func TestControls(t *testing.T) {
+	const attempts = 10
+	for _, c := range []struct {
+		name     string
+		bug      bug
+		workload workload
+	}{
+		{"stale read", staleRead, puts},
+		{"wrong revision", wrongRevision, puts},
+		{"lost event", lostEvent, puts},
+		{"repeated write", repeatedWrite, puts},
+		{"early progress", earlyProgress, kubernetes},
+		{"ignored condition", ignoredCondition, kubernetes},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for attempt := range uint64(attempts) {
+				r := round{number: 1 + attempt, workload: c.workload, length: time.Duration(1+attempt) * time.Second, only: "partition", bug: c.bug}
+				reports, _ := r.run(t, t.TempDir())
+				if err := judge(reports, c.workload.traffic.ExpectUniqueRevision()); err != nil && !errors.Is(err, errUndecided) {
+					t.Logf("noticed: %v", err)
+					return
+				}
+			}
+			t.Errorf("%d rounds noticed nothing", attempts)
+		})
+	}
+	t.Run("none", func(t *testing.T) {
+		r := round{number: 1, workload: puts, length: time.Second, only: "partition", bug: noBug}
+		reports, _ := r.run(t, t.TempDir())
+		if err := judge(reports, puts.traffic.ExpectUniqueRevision()); err != nil && !errors.Is(err, errUndecided) {
+			t.Error(err)
+		}
+	})
+}
