@@ -2,6 +2,7 @@ package ports
 
 import (
 	"cmp"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
@@ -98,7 +99,7 @@ func (m *member) warnOfOpenPorts() {
 	case !c.Files.forHTTP():
 		m.log.Warn("HTTP is not encrypted, and anyone who can reach this address can read and write everything: restrict it to a trusted network, or give certificates with -http-cert, -http-key and -http-ca",
 			"http_addr", c.HTTPAddr)
-	case c.Files.HTTP.Clients == "":
+	case !c.Files.verifiesClients():
 		m.log.Warn("anyone who can reach this address can read and write everything: restrict it to a trusted network, or require client certificates with -http-ca",
 			"http_addr", c.HTTPAddr)
 	}
@@ -128,10 +129,16 @@ func (f *files) configureAPI(o *httpapi.Options) {
 	if f.web != nil && f.web.IdentifiesNodes() {
 		o.PeerNode = f.peerNode
 	}
-	if f.web != nil && f.cfg.Files.HTTP.Clients != "" {
+	if f.cfg.Files.verifiesClients() {
 		o.CertificateUser = func(r *http.Request) (string, bool) { return f.web.User(r.TLS) }
 	}
 }
+
+// verifiesClients reports whether clients need a certificate, which may then name their user.
+func (f Files) verifiesClients() bool { return f.HTTP.Clients != "" }
+
+// isVerified reports whether a client has such a certificate.
+func isVerified(c *tls.ConnectionState) bool { return c != nil && len(c.VerifiedChains) > 0 }
 
 func (f *files) peerNode(r *http.Request) (id string, ok bool) {
 	leaf := f.web.Node(r.TLS)
@@ -174,7 +181,7 @@ func requireClientCert(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 		switch {
-		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0, tunnelOf(r) != nil, r.Context().Value(unencryptedKey{}) != nil:
+		case isVerified(r.TLS), tunnelOf(r) != nil, r.Context().Value(unencryptedKey{}) != nil:
 			next.ServeHTTP(w, r)
 		case reads && r.URL.Path == "/healthz":
 			reply.JSON(w, http.StatusOK, api.Liveness{Live: true})

@@ -10,7 +10,7 @@ import (
 // middleware, so these must refuse every client that requireClientCert or a mode's serve would.
 func (s *Security) grpcRoutes() etcdapi.HTTP2Routes {
 	r := etcdapi.HTTP2Routes{Server: s.grpcServer, PerRequest: s.checksEachRequest}
-	if s.cfg.Files.HTTP.Clients != "" {
+	if s.cfg.Files.verifiesClients() {
 		r.CertificateUser = s.base.https().User
 	}
 	return r
@@ -21,7 +21,7 @@ func (s *Security) grpcServer(c *tls.ConnectionState) *etcdapi.Server {
 	server := s.grpc.Load()
 	switch {
 	case server == nil,
-		s.cfg.Files.HTTP.Clients != "" && len(c.VerifiedChains) == 0,
+		s.cfg.Files.verifiesClients() && !isVerified(c),
 		s.ca.inUse() && !s.ca.admitsClients():
 		return nil
 	}

@@ -171,7 +171,7 @@ func (p *peerPort) grantsRoot(authenticated bool) bool {
 	if !p.admits() || !p.s.node.Access().Enforced() {
 		return false
 	}
-	return !authenticated || p.s.cfg.Files.HTTP.Clients != "" && !p.s.base.https().IdentifiesNodes()
+	return !authenticated || p.s.cfg.Files.verifiesClients() && !p.s.base.https().IdentifiesNodes()
 }
 
 // securable is the encryption of a node that has tunnels.

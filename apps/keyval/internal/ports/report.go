@@ -29,7 +29,7 @@ func (s *Security) PrintLoginHints(w io.Writer) {
 // Ports reports whether each port is encrypted and authenticated. It leaves out their addresses.
 func (s *Security) Ports() (web, peers api.Port) {
 	m := s.mode()
-	web = api.Port{Name: "http", Encrypted: m.httpPort().step == required, Authenticated: s.node.Access().Enforced() || s.cfg.Files.HTTP.Clients != ""}
+	web = api.Port{Name: "http", Encrypted: m.httpPort().step == required, Authenticated: s.node.Access().Enforced() || s.cfg.Files.verifiesClients()}
 	peers = api.Port{Name: "raft", Encrypted: m.raftPort().step == required}
 	peers.Authenticated = peers.Encrypted && !s.cfg.Files.AutoRaft && !s.steps.anonymousPeers
 	peers.GrantsRoot = s.peerPort.grantsRoot(peers.Authenticated)

@@ -140,7 +140,7 @@ func (s *Security) ConfigureServer(web *http.Server, l, unencrypted net.Listener
 		web.BaseContext = withUnencrypted
 		all = append(all, unencryptedListener{httpapi.Listener(unencrypted)})
 	}
-	if s.cfg.Files.HTTP.Clients != "" {
+	if s.cfg.Files.verifiesClients() {
 		web.Handler = requireClientCert(web.Handler)
 	}
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
