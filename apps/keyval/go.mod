@@ -11,6 +11,7 @@ require (
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024
 	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024
+	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.20.3
@@ -34,7 +35,6 @@ require (
 require (
 	filippo.io/hpke v0.4.0 // indirect
 	github.com/cenkalti/backoff/v7 v7.0.3 // indirect
-	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/google/uuid v1.6.0 // indirect

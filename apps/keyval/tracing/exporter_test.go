@@ -96,3 +96,18 @@ func TestMalformedHeadersAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestLibraryErrorsGoToLogger(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=secret,")
+	var log bytes.Buffer
+	tracer, _, err := New(Config{Endpoint: "http://127.0.0.1:4318/v1/traces"}, Source{}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tracer.Close(); err != nil {
+		t.Error(err)
+	}
+	if got := log.String(); !strings.Contains(got, "parse headers") || strings.Contains(got, "secret") {
+		t.Errorf("the log is %q, want the empty item without the secret", got)
+	}
+}

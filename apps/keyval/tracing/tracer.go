@@ -6,6 +6,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/go-logr/logr"
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
@@ -34,6 +36,7 @@ func New(c Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err 
 		return nil, "", err
 	}
 	ctx := context.Background()
+	otel.SetLogger(logr.FromSlogHandler(log.Handler()).V(4)) // only errors, which would be plain text
 	sender, err := newSender(ctx, c.Endpoint)
 	if err != nil {
 		return nil, "", err
