@@ -38,6 +38,21 @@ func (n *Node) memberTransport(t raft.Transport) raft.Transport {
 // AppendEntries records acknowledgements. Several heartbeats per heartbeat timeout also go through
 // it, so the pipeline need not record any.
 func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !raftguard.IsHeartbeat(args) || !t.node.silences.has(id) {
+		return t.appendEntries(id, target, args, resp)
+	}
+	// After a failed heartbeat, Raft pauses for half a heartbeat timeout, for which a member that has
+	// just restarted would wait. So a silent member is tried at the usual interval for a while.
+	timeout := t.node.cfg.Timing.HeartbeatTimeout
+	for began := time.Now(); ; {
+		err := t.appendEntries(id, target, args, resp)
+		if err == nil || time.Since(began) > 5*timeout || !await.Sleep(t.node.ctx, timeout/10) || !t.node.mayDelay(id, args.Term) {
+			return err
+		}
+	}
+}
+
+func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	target = t.node.addressOf(id, target)
 	t.node.raft.Stamp(id, args)
@@ -71,16 +86,20 @@ func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
 	})
 }
 
-// delayRetry waits while wait returns true. It does not delay a leadership transfer, or anything after
-// the term or the membership has ended.
+// delayRetry waits while wait returns true, and mayDelay does.
 func (n *Node) delayRetry(id raft.ServerID, term uint64, wait func() bool) {
-	isMember := func(s raft.Server) bool { return s.ID == id }
-	for wait() && n.raft.State() == raft.Leader && n.Term() == term &&
-		len(n.handingOver) == 0 && slices.ContainsFunc(n.servers(), isMember) {
+	for wait() && n.mayDelay(id, term) {
 		if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/20) {
 			return
 		}
 	}
+}
+
+// mayDelay reports whether a request to id may be held up. That must not delay a leadership transfer, or
+// anything after the term or the membership has ended.
+func (n *Node) mayDelay(id raft.ServerID, term uint64) bool {
+	return n.raft.State() == raft.Leader && n.Term() == term && len(n.handingOver) == 0 &&
+		slices.ContainsFunc(n.servers(), func(s raft.Server) bool { return s.ID == id })
 }
 
 // AppendEntriesPipeline implements raft.Transport.

@@ -61,6 +61,7 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	known, _ := t.budgets.LoadOrStore(id, firstRequestBytes)
 	budget := known.(int)
 	size, began := t.raft.fit(args, budget), time.Now()
+	unchanged := *args // the transports below add to it
 	err := t.Transport.AppendEntries(id, target, args, resp)
 	switch took := time.Since(began); {
 	case err != nil:
@@ -72,6 +73,9 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		budget = max(budget, 2*size)
 	}
 	t.budgets.Store(id, min(max(budget, minRequestBytes), maxRequestBytes))
+	if err == nil && resp.Success && !rule.Off(rule.RequestSize) {
+		args.Entries = t.stream(id, target, unchanged, min(budget, firstRequestBytes))
+	}
 	return err
 }
 
@@ -98,11 +102,10 @@ func (p sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft
 
 // fit makes request carry as many entries as fit into budget, but at least one, and returns their size.
 func (r *Raft) fit(request *raft.AppendEntriesRequest, budget int) (size int) {
-	const overhead = 100 // of an entry on the wire, at most
 	more := len(request.Entries) == r.config.Raft.MaxAppendEntries && r.started.Load() && !rule.Off(rule.RequestSize)
 	for n := 0; n < len(request.Entries) || more && size < budget && r.extend(request); n++ {
 		l := request.Entries[n]
-		grown := size + overhead + len(l.Data) + len(l.Extensions)
+		grown := size + sizeOf(l)
 		if grown > budget && n > 0 {
 			clear(request.Entries[n:])
 			request.Entries = request.Entries[:n]
@@ -112,6 +115,9 @@ func (r *Raft) fit(request *raft.AppendEntriesRequest, budget int) (size int) {
 	}
 	return size
 }
+
+// sizeOf returns the most that an entry takes on the wire.
+func sizeOf(l *raft.Log) int { return 100 + len(l.Data) + len(l.Extensions) }
 
 // extend adds the next entry to request, and reports whether there was one. It stops at a change of
 // members, which is the last entry that a removed member gets.
