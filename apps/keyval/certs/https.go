@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -65,6 +66,7 @@ type httpsSettings struct {
 	serve, dial *tls.Config
 	trust       trust
 	nodes       verifyCache
+	replaced    chan struct{} // nil if the settings never are
 }
 
 // OpenHTTPS reads f and watches it until Close. host is where clients and other nodes reach this
@@ -162,13 +164,16 @@ func (h *HTTPS) use(c httpsContents) (*x509.Certificate, error) {
 	} else if trust.clients != nil && !h.files.ClientsOnly && verify(chain, poolOf(trust.clients...), x509.ExtKeyUsageClientAuth) != nil {
 		return nil, fmt.Errorf("%s: the other nodes would reject this one: without -raft-cert, it must be from a CA in %s and valid for clients too", h.files.Cert, h.files.Clients)
 	}
-	h.current.Store(&httpsSettings{
-		serve: serving(pair, trust, h.files.MinVersion, h.suites), trust: trust,
+	old := h.current.Swap(&httpsSettings{
+		serve: serving(pair, trust, h.files.MinVersion, h.suites), trust: trust, replaced: make(chan struct{}),
 		dial: &tls.Config{
 			MinVersion: tls.VersionTLS13, RootCAs: roots,
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil },
 		},
 	})
+	if old != nil {
+		close(old.replaced)
+	}
 	return pair.Leaf, nil
 }
 
@@ -365,10 +370,28 @@ func (h *HTTPS) User(state *tls.ConnectionState) (name string, ok bool) {
 		return "", false
 	}
 	name = state.PeerCertificates[0].Subject.CommonName
-	return name, name != "" && slices.ContainsFunc(state.VerifiedChains, func(chain []*x509.Certificate) bool {
-		return slices.ContainsFunc(s.trust.clients, chain[len(chain)-1].Equal)
+	return name, name != "" && isFrom(s.trust.clients, state)
+}
+
+// isFrom reports whether one of cas has verified a client. A CA whose certificate was renewed is still
+// the same.
+func isFrom(cas []*x509.Certificate, state *tls.ConnectionState) bool {
+	return slices.ContainsFunc(state.VerifiedChains, func(chain []*x509.Certificate) bool {
+		root := chain[len(chain)-1]
+		return slices.ContainsFunc(cas, func(ca *x509.Certificate) bool {
+			return bytes.Equal(ca.RawSubject, root.RawSubject) && bytes.Equal(ca.RawSubjectPublicKeyInfo, root.RawSubjectPublicKeyInfo)
+		})
 	})
 }
+
+// Withdrawn reports whether a client was verified by a CA that the files no longer contain.
+func (h *HTTPS) Withdrawn(state *tls.ConnectionState) bool {
+	t := h.current.Load().trust
+	return len(state.VerifiedChains) > 0 && !isFrom(t.clients, state) && !isFrom(t.nodes, state)
+}
+
+// Replaced returns a channel that is closed when the current certificates are replaced.
+func (h *HTTPS) Replaced() <-chan struct{} { return h.current.Load().replaced }
 
 // ParseSuites parses a comma-separated list of cipher suites, and drops the insecure ones. It
 // returns nil for an empty list.

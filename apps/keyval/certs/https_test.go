@@ -1,6 +1,10 @@
 package certs
 
 import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -105,6 +109,49 @@ func TestClientCertificateIsNotAcceptedAsNode(t *testing.T) {
 		conf.ServerName = "node.example"
 		if _, acceptor := handshakeWith(conf, node.TLS()); acceptor == nil {
 			t.Errorf("with -raft-verify=%s a client is let in", how)
+		}
+	}
+}
+
+// An open connection keeps its user when the certificate of its CA is renewed, but not with another CA.
+func TestHTTPSFollowsClientCA(t *testing.T) {
+	dir := newAuthority(t)
+	node, alice := issue(t, newAuthority(t), "node", day, "node.example"), issueClient(t, dir)
+	ca, err := tls.LoadX509KeyPair(alice.CA, filepath.Join(dir, caKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, err := tls.LoadX509KeyPair(alice.Cert, alice.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, err := OpenHTTPS(HTTPSFiles{Cert: node.Cert, Key: node.Key, Clients: alice.CA, Nodes: node}, "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close() //nolint:errcheck // it never fails
+	template := *ca.Leaf
+	template.NotAfter = template.NotAfter.Add(day)
+	renewed, err := x509.CreateCertificate(rand.Reader, &template, &template, ca.Leaf.PublicKey, ca.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{client.Leaf}, VerifiedChains: [][]*x509.Certificate{{client.Leaf, ca.Leaf}}}
+	for _, tt := range []struct {
+		name, ca string
+		trusted  bool
+	}{
+		{"renewed", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: renewed})), true},
+		{"another", contentsOf(t, filepath.Join(newAuthority(t), caCert)), false},
+	} {
+		replaced := h.Replaced()
+		replace(t, alice.CA, tt.ca)
+		if err := h.Refresh(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		<-replaced
+		if _, ok := h.User(open); ok != tt.trusted || h.Withdrawn(open) == tt.trusted {
+			t.Errorf("%s CA: the client has a user: %t, and is withdrawn: %t", tt.name, ok, h.Withdrawn(open))
 		}
 	}
 }

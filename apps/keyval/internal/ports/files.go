@@ -2,11 +2,13 @@ package ports
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
@@ -174,6 +176,20 @@ func describe(leaf *x509.Certificate) string {
 	return cmp.Or(leaf.Subject.CommonName, "unnamed")
 }
 
+// closeWithdrawn closes the connections of clients whose CA is no longer trusted, until ctx is done.
+// Those that have a new certificate then connect with that.
+func closeWithdrawn(ctx context.Context, source *certs.HTTPS, l *modeListener) {
+	for {
+		replaced := source.Replaced()
+		l.closeTLS(source.Withdrawn)
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // requireClientCert is middleware that admits only clients with a verified certificate. Others can
 // only check liveness and readiness, since probes rarely have a certificate. It does not apply to
 // tunnels, or to an unencryptedListener.
@@ -190,6 +206,11 @@ func requireClientCert(next http.Handler) http.Handler {
 		case reads && r.URL.Path == "/readyz":
 			status, _ := reply.Record(next, r)
 			reply.JSON(w, status, api.Readiness{Ready: status == http.StatusOK, Checks: []api.Check{}})
+		case strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
+			w.Header().Set("Connection", "close")
+			w.Header().Set("Content-Type", "application/grpc")
+			w.Header().Set("Grpc-Status", "7") // PermissionDenied
+			w.Header().Set("Grpc-Message", "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
 			reply.Problem(w, reply.NewProblem(http.StatusForbidden, "certificate_required",

@@ -126,6 +126,8 @@ type modeListener struct {
 
 	mu    sync.Mutex
 	plain map[net.Conn]struct{} // open plaintext connections
+
+	encrypted sync.Map // the open *tls.Conn that were accepted while TLS was required
 }
 
 func newModeListener(inner net.Listener, node string, current func() port) *modeListener {
@@ -146,7 +148,7 @@ func (l *modeListener) Accept() (net.Conn, error) {
 		case plain:
 			return l.inPlain(c, nil), nil
 		case required:
-			return tls.Server(&sniffConn{Conn: c, node: l.node}, p.conf), nil
+			return l.inTLS(c, p.conf), nil
 		}
 		select {
 		case l.waiting <- struct{}{}:
@@ -198,6 +200,26 @@ func (l *modeListener) closePlain() {
 		_ = c.Close()
 	}
 	clear(l.plain)
+}
+
+// inTLS returns the server's side of TLS on c, and tracks it until it is closed.
+func (l *modeListener) inTLS(c net.Conn, conf *tls.Config) net.Conn {
+	inner := &sniffConn{Conn: c, node: l.node}
+	outer := tls.Server(inner, conf)
+	inner.closed = func() { l.encrypted.Delete(outer) }
+	l.encrypted.Store(outer, nil)
+	return outer
+}
+
+// closeTLS closes the connections from inTLS that match, each once its handshake is over.
+func (l *modeListener) closeTLS(match func(*tls.ConnectionState) bool) {
+	for key := range l.encrypted.Range {
+		go func(c *tls.Conn) {
+			if state := c.ConnectionState(); match(&state) {
+				_ = c.NetConn().Close() // a client that does not read would delay an alert
+			}
+		}(key.(*tls.Conn))
+	}
 }
 
 // unencryptedListener serves plain HTTP beside a port that requires TLS.
@@ -275,8 +297,15 @@ func (q *connQueue) Addr() net.Addr { return q.addr }
 // sniffConn detects plain HTTP from the first bytes of a connection, and tells the client what to do.
 type sniffConn struct {
 	net.Conn
-	node string
-	seen bool
+	node   string
+	seen   bool
+	closed func()
+}
+
+// Close implements net.Conn.
+func (c *sniffConn) Close() error {
+	c.closed()
+	return c.Conn.Close()
 }
 
 var errPlainHTTP = errors.New("the client sent plain HTTP")

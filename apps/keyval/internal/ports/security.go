@@ -235,6 +235,9 @@ func (s *Security) Protect(next http.Handler, api API) http.Handler {
 
 // Run renews certificates and, once started is closed, takes the cluster's steps until ctx is done.
 func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
+	if s.cfg.Files.verifiesClients() {
+		closeWithdrawn(ctx, s.base.https().HTTPS, s.steps.listener)
+	}
 	if !s.followsCluster() {
 		return
 	}
