@@ -312,6 +312,7 @@ var auditedFields = map[string]bool{
 	"name": true, "user": true, "kind": true, "ttl": true, "roles": true, "enforced": true,
 	"permission": true, "permissions": true, "right": true, "rights": true,
 	"id": true, "addr": true, "http_addr": true, "incarnation": true, "announce": true,
+	"etcd_id": true, "peer_urls": true, "client_urls": true,
 	"cluster_id": true, "log_store": true, "transport": true, "command_version": true, "encryption_change": true, "goal": true,
 	"size": true, "access": true, "revision": true, "drained": true, "votes": true, "nonvoter": true,
 	"to": true, "to_revision": true, "expected_revision": true, "partial": true, "dry_run": true,
