@@ -55,6 +55,8 @@ type Member struct {
 // restartEtcd is the remedy for files that only etcd can make sense of.
 const restartEtcd = "start etcd on all members once more, write any key, and stop it with SIGTERM; or restore a snapshot with etcdutl"
 
+var errRemoved = errors.New("is not in its cluster, so its data may be outdated: add it again, with an empty directory")
+
 // OpenDir reads a member's database and the files of its log, oldest first. It changes none of them,
 // and fails if the result could lack a write.
 func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err error) {
@@ -89,10 +91,18 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 		}
 	}
 	d, err := f.readDir(ctx, logs)
-	if err != nil && ctx.Err() == nil {
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case errors.Is(err, errRemoved):
+		return nil, err
+	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, restartEtcd)
 	}
-	return d, err
+	if d.Extras, err = f.Extras(); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 func (f *file) readDir(ctx context.Context, logs []string) (*Dir, error) {
@@ -115,12 +125,9 @@ func (f *file) readDir(ctx context.Context, logs []string) (*Dir, error) {
 	if err := contents.replay(ctx, w.requests, members); err != nil {
 		return nil, err
 	}
-	if d.Extras, err = f.Extras(); err != nil {
-		return nil, err
-	}
 	d.Contents, d.Self = contents, members[w.member]
 	if d.Self.ID == 0 {
-		return nil, fmt.Errorf("member %x is not in its cluster, so its data may be outdated", w.member)
+		return nil, fmt.Errorf("member %x %w", w.member, errRemoved)
 	}
 	delete(members, w.member)
 	d.Others = slices.SortedFunc(maps.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -104,6 +105,7 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 		return fmt.Errorf("%w: restore a snapshot with etcdutl", err)
 	}
 	c.size = size
+	hashAccess(sum, c.origin.Access)
 	c.data = bootstrap.Data{
 		Cluster: c.from.Cluster, Term: c.from.Term, Index: c.from.Index, Checksum: sum.Sum64() + c.from.Revision(), Learner: c.from.Self.Learner,
 	}
@@ -117,6 +119,19 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 		c.origin.Settings.MaxValueBytes = new(min(longestValue, maxValueSetting))
 	}
 	return nil
+}
+
+// hashAccess writes who may do what. It omits passwords, which each member of etcd 3.4 salts itself.
+func hashAccess(w io.Writer, a access.Records) {
+	_, _ = fmt.Fprintln(w, a.Enforced) // a hash does not fail
+	for _, u := range a.Users {
+		_, _ = fmt.Fprintf(w, "%q %q\n", u.GetName(), u.GetRoles())
+	}
+	for _, r := range a.Roles {
+		for _, p := range r.GetPermissions() {
+			_, _ = fmt.Fprintf(w, "%q %q %q %t %t\n", r.GetName(), p.GetFrom(), p.GetTo(), p.GetRead(), p.GetWrite())
+		}
+	}
 }
 
 func (c *conversion) readAccessAndLeases(ctx context.Context) error {

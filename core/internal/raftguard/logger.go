@@ -2,12 +2,15 @@ package raftguard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // Logger returns a logger for hashicorp/raft components that writes to l, at l's level.
@@ -52,6 +55,15 @@ func (s slogSink) repeated(msg string) bool {
 	return perAttempt[msg] || msg == partialSnapshot
 }
 
+// isCompacted reports whether a message is the error that Raft logs when a follower needs a snapshot
+// (setPreviousLog and setNewLogs in its replication.go). Where it means more, a panic follows.
+func isCompacted(msg string, args []any) bool {
+	return msg == "failed to get log" && slices.ContainsFunc(args, func(a any) bool {
+		err, is := a.(error)
+		return is && errors.Is(err, raft.ErrLogNotFound)
+	})
+}
+
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelInfo
 	switch level {
@@ -61,6 +73,9 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 		to = slog.LevelWarn
 	case hclog.Error:
 		to = slog.LevelError
+	}
+	if isCompacted(msg, args) {
+		to = slog.LevelInfo
 	}
 	if s.repeated(msg) {
 		to = slog.LevelDebug
