@@ -312,7 +312,7 @@ func (h *Handler) suggestPath(path string) string {
 // checkRequest refuses a request that exceeds the connection limit, comes from the wrong origin or
 // cluster, was wrongly forwarded, or has an unsupported parameter or header.
 func (h *Handler) checkRequest(w *response, r *http.Request, res *resource) error {
-	if err := checkConnLimit(w, r, res); err != nil {
+	if err := refuseOverLimit(w, r, res); err != nil {
 		return err
 	}
 	if err := h.checkOrigin(r); err != nil {

@@ -203,15 +203,24 @@ func (c *connection) setCounted(counted bool) {
 	c.counted = counted
 }
 
+// CheckConnLimit returns an error if ctx is from a connection that [NewServer] accepted beyond its limit.
+// Another API on that server should refuse such a client, and close the connection.
+func CheckConnLimit(ctx context.Context) error {
+	if c, _ := ctx.Value(connKey{}).(*connection); c != nil && c.overLimit {
+		return errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
+	}
+	return nil
+}
+
 // CountHijacked keeps the connection of r counted toward its server's limit after another API hijacks
 // it, until free is called. It returns an error if the connection is over the limit.
 func CountHijacked(r *http.Request) (free func(), err error) {
+	if err := CheckConnLimit(r.Context()); err != nil {
+		return nil, err
+	}
 	c, _ := r.Context().Value(connKey{}).(*connection)
-	switch {
-	case c == nil: // the server is not from NewServer
+	if c == nil { // the server is not from NewServer
 		return func() {}, nil
-	case c.overLimit:
-		return nil, errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
 	}
 	c.setCounted(true)
 	return c.closed, nil
@@ -229,11 +238,10 @@ func (c *connection) closed() {
 	c.all.remove(c)
 }
 
-// checkConnLimit refuses a request whose connection is over the limit. Health checks, metrics and
+// refuseOverLimit refuses a request whose connection is over the limit. Health checks, metrics and
 // other nodes are exempt.
-func checkConnLimit(w *response, r *http.Request, res *resource) error {
-	// Unlike requestConn, this covers HTTP/2.
-	if c, _ := r.Context().Value(connKey{}).(*connection); c == nil || !c.overLimit || res.anyQuery || w.caller.Relayed() {
+func refuseOverLimit(w *response, r *http.Request, res *resource) error {
+	if CheckConnLimit(r.Context()) == nil || res.anyQuery || w.caller.Relayed() {
 		return nil
 	}
 	return &failure{

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 // HTTP2Routes makes the decisions about a TLS connection that middleware makes about a request.
@@ -71,7 +73,7 @@ func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
 		return
 	}
 	c.read, c.write = replay, replay
-	if isGRPC {
+	if isGRPC && httpapi.CheckConnLimit(c.ctx) == nil { // or the handler refuses its calls
 		if s := r.serverFor(c); s != nil {
 			c.setState(http.StateActive) // a new connection cannot become idle directly
 			c.setState(http.StateIdle)

@@ -22,9 +22,11 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/core/httpapi"
 )
@@ -290,6 +292,17 @@ func TestTLSConnectionLimit(t *testing.T) {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("over the limit: got %s, want 503", resp.Status)
 	}
+	// A refused connection takes the one slot of the reserve until it is closed.
+	await(t, "a gRPC call is refused", func() bool {
+		conn := connectTLS(t, web)
+		defer conn.Close() //nolint:errcheck // its call has ended
+		_, err := pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("a")})
+		return status.Code(err) == codes.Unavailable && strings.Contains(err.Error(), "connection limit")
+	})
+	await(t, "a JSON call is refused", func() bool {
+		resp, err := web.Client().Post(web.URL+"/v3/kv/range", "", strings.NewReader(`{"key":"YQ=="}`))
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusServiceUnavailable
+	})
 }
 
 // clientFrames returns the bytes of the frames that write produces.

@@ -69,11 +69,14 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 		path = "/v3/" + call
 	}
 	c := s.json[path]
-	switch {
+	switch busy := httpapi.CheckConnLimit(r.Context()); {
 	case c == nil:
 		answerError(w, status.Error(codes.NotFound, http.StatusText(http.StatusNotFound)))
 	case isWebSocket(r):
 		s.serveWebSocket(w, r, c)
+	case busy != nil:
+		w.Header().Set("Connection", "close")
+		answerError(w, status.Error(codes.Unavailable, busy.Error()))
 	case r.Method != http.MethodPost:
 		answerError(w, status.Error(codes.Unimplemented, http.StatusText(http.StatusMethodNotAllowed)))
 	case s.origin.Check(r) != nil: // prevents cross-site request forgery

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -25,6 +26,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -304,6 +306,11 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 				s.hijackConn(w, r)
 			}
 		case r.ProtoMajor == 2 && isGRPCType(r.Header.Get("Content-Type")):
+			if err := httpapi.CheckConnLimit(r.Context()); err != nil {
+				w.Header().Set("Connection", "close")
+				reply.Status(w, codes.Unavailable, err.Error())
+				return
+			}
 			if wasRefused(r) { // sends GOAWAY, so that later calls come on a new connection
 				w.Header().Set("Connection", "close")
 			}

@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -208,9 +210,7 @@ func requireClientCert(next http.Handler) http.Handler {
 			reply.JSON(w, status, api.Readiness{Ready: status == http.StatusOK, Checks: []api.Check{}})
 		case strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
 			w.Header().Set("Connection", "close")
-			w.Header().Set("Content-Type", "application/grpc")
-			w.Header().Set("Grpc-Status", "7") // PermissionDenied
-			w.Header().Set("Grpc-Message", "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
+			reply.Status(w, codes.PermissionDenied, "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
 			reply.Problem(w, reply.NewProblem(http.StatusForbidden, "certificate_required",

@@ -6,6 +6,9 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -26,6 +29,13 @@ func NewProblem(status int, code, detail string) *api.Problem {
 
 // Problem writes p.
 func Problem(w http.ResponseWriter, p *api.Problem) { write(w, p.Status, api.ProblemType, p) }
+
+// Status answers a gRPC call with an error, whose text must be printable ASCII without a percent sign.
+func Status(w http.ResponseWriter, code codes.Code, text string) {
+	w.Header().Set("Content-Type", "application/grpc")
+	w.Header().Set("Grpc-Status", strconv.Itoa(int(code)))
+	w.Header().Set("Grpc-Message", text)
+}
 
 // JSON writes body.
 func JSON(w http.ResponseWriter, status int, body any) { write(w, status, "application/json", body) }
