@@ -46,8 +46,8 @@ func (s *Server) membersHeader() *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member(), RaftTerm: s.node.Term()}
 }
 
-// members returns the cluster's members as this node knows them. As in etcd, an announced member has
-// no name and no client URLs until it has caught up.
+// members returns the cluster's members as this node knows them. As in etcd, they are sorted by id, and
+// an announced member has no name and no client URLs until it has caught up.
 func (s *Server) members(ctx context.Context) (all []*pb.Member) {
 	c := s.node.Cluster()
 	for _, m := range c.Members {
@@ -69,6 +69,7 @@ func (s *Server) members(ctx context.Context) (all []*pb.Member) {
 	for _, a := range c.Announced {
 		all = append(all, &pb.Member{ID: a.ID, PeerURLs: a.PeerURLs, IsLearner: a.Learner})
 	}
+	slices.SortFunc(all, func(a, b *pb.Member) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 

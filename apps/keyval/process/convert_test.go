@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -276,6 +277,18 @@ func fileSizes(t *testing.T, dir string) (list string) {
 	return list
 }
 
+func etcdMemberIDs(ctx context.Context, n *node) (ids []uint64) {
+	n.c.t.Helper()
+	list, err := pb.NewClusterClient(dialEtcd(n)).MemberList(ctx, &pb.MemberListRequest{})
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	for _, m := range list.GetMembers() {
+		ids = append(ids, m.GetID())
+	}
+	return ids
+}
+
 func TestStartsOnEtcdCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := realEtcd(t, 3), t.Context()
@@ -289,9 +302,14 @@ func TestStartsOnEtcdCluster(t *testing.T) {
 	if code := first.code(t); code != 1 || !strings.Contains(first.tail(), "etcd still runs") || fileSizes(t, first.dir) != before {
 		t.Fatalf("beside etcd, keyval exited with %d, and left\n%sof\n%s", code, fileSizes(t, first.dir), before)
 	}
+	first.flags = []string{"--force-new-cluster"}
+	c.begin(first)
+	if code := first.code(t); code != 1 || fileSizes(t, first.dir) != before {
+		t.Fatalf("beside etcd, and with --force-new-cluster, keyval exited with %d", code)
+	}
 	etcdContents(ctx, rest[0])
 	writeAtRandom(ctx, rest[0], 30)
-	want := etcdContents(ctx, rest[0])
+	want, ids := etcdContents(ctx, rest[0]), etcdMemberIDs(ctx, rest[0])
 	kill9(rest...)
 
 	// As with kubeadm, the flags name only the member itself.
@@ -307,6 +325,9 @@ func TestStartsOnEtcdCluster(t *testing.T) {
 	}
 	c.oneCluster()
 	wantContents(ctx, want, c.nodes...)
+	if got := etcdMemberIDs(ctx, first); !slices.Equal(got, ids) {
+		t.Errorf("the members' ids are %x, and were %x", got, ids)
+	}
 
 	// --force-new-cluster takes effect once.
 	kill9(c.nodes...)

@@ -39,6 +39,10 @@ type conversion struct {
 	size   uint64 // of the state
 }
 
+// everyMemberConverts is the advice for a member that waits for others to start on etcd's data.
+const everyMemberConverts = "every member must start on its own data, not only a majority; if one has lost it, " +
+	"start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and add the others with empty directories"
+
 // readEtcdData begins a conversion if the data directory is etcd's.
 func (s *server) readEtcdData(ctx context.Context) error {
 	if !s.cfg.EtcdLayout || s.cfg.InMemory() {
@@ -64,6 +68,7 @@ func (s *server) readEtcdData(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot start from etcd's data in %s: %w", s.cfg.Dir, err)
 	}
+	s.log.Info("read etcd's data", "etcd_term", c.from.Term, "etcd_index", c.from.Index, "keys", c.from.Keys())
 	s.conversion = c
 	return nil
 }

@@ -32,6 +32,9 @@ func peerAddr(m etcdsource.Member) string {
 func (s *server) takeEtcdMembers(from *etcdsource.Dir) error {
 	c := &s.cfg
 	c.Peers, c.BootstrapExpect, c.ClusterToken = nil, 0, ""
+	for _, m := range from.Others {
+		s.etcdPeers = append(s.etcdPeers, m.PeerURLs[0])
+	}
 	if c.ForceNewCluster || len(from.Others) == 0 {
 		c.Join, c.Nonvoter = nil, false
 		return nil
@@ -51,7 +54,6 @@ func (s *server) takeEtcdMembers(from *etcdsource.Dir) error {
 	}
 	c.BootstrapExpect, c.Nonvoter = 1, from.Self.Learner
 	for _, m := range from.Others {
-		s.etcdPeers = append(s.etcdPeers, m.PeerURLs[0])
 		if m.Name == "" && unstarted <= voters/2 {
 			s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
 			continue
