@@ -14,7 +14,7 @@ help: ## print this help
 # The program.
 
 VERSION ?= $(patsubst apps/keyval/%,%,$(shell git describe --tags --always --dirty --match 'apps/keyval/v*'))
-LINK     = $(GO) build -trimpath -ldflags '-s -w -X $(PACKAGE)/app.version=$(VERSION)'
+LINK     = $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X $(PACKAGE)/app.version=$(VERSION)'
 
 build: ## build bin/keyval like a release: with its version, and without cgo
 	CGO_ENABLED=0 $(LINK) -o bin/ $(PACKAGE)
@@ -28,8 +28,8 @@ cross-check: ## type-check the program for every platform, which is much quicker
 
 # Before dist/%, because make 3.81 takes the first rule that matches.
 dist/etcd/%: FORCE
-	cd tools/etcd && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -trimpath -buildvcs=false -ldflags '-s -w' \
-		-o '$(CURDIR)/$@/' go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
+	cd tools/etcdctl && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -trimpath -buildvcs=false -ldflags '-s -w' \
+		-o '$(CURDIR)/$@/' tool
 
 dist/%: FORCE
 	CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(LINK) -o $@/ $(PACKAGE)
@@ -85,8 +85,9 @@ TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='
 test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 TESTFLAGS='-run NAME'
 	@$(TESTS) quick '$(PKG)' $(TESTFLAGS)
 
-test-long: tools-test tools-etcd build ## run only the tests that make test leaves out
-	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$(ETCD_TOOLS)/server}" BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
+test-long: tools-test tools-etcd tools-etcdctl build ## run only the tests that make test leaves out
+	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$(ETCD_TOOLS)/server}" KEYVAL_TEST_ETCD_TOOLS='$(ETCDCTL_TOOLS)' \
+		BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
 
 test-all: ## run all tests, including those that need root, Chromium, FUSE and other programs
 	@$(MAKE) -k test test-long
@@ -149,10 +150,10 @@ history-model: ## check the history against a model: STEPS=1000000 SEED=1
 
 # The last line says how many third-party tests passed. The README there lists the failures and
 # their reasons.
-etcd-suites: build tools-etcd tools-kubernetes ## compare keyval with etcd through etcdctl, and run the test suites of etcd and Kubernetes
+etcd-suites: build tools-etcd tools-etcdctl tools-kubernetes ## compare keyval with etcd through etcdctl, and run the test suites of etcd and Kubernetes
 	@failed=; for module in clients kubernetes; do \
 		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
-			KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
+			KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
 		robustness/etcd/suites/run.sh bin/keyval && [ -z "$$failed" ]
 
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
@@ -306,6 +307,7 @@ tidy-check: ## check that each go.mod and go.sum is complete
 	cd tools/buf && GOWORK=off $(GO) mod tidy -diff
 	cd tools/test && GOWORK=off $(GO) mod tidy -diff
 	cd tools/etcd && GOWORK=off $(GO) mod tidy -diff
+	cd tools/etcdctl && GOWORK=off $(GO) mod tidy -diff
 	cd tools/kwok && GOWORK=off $(GO) mod tidy -diff
 	cd tools/promises && GOWORK=off $(GO) mod tidy -diff
 	cd tools/vuln && GOWORK=off $(GO) mod tidy -diff
@@ -360,6 +362,7 @@ LINT_TOOLS     := $(call tools,lint,lint)
 BUF_TOOLS      := $(call tools,buf,buf)
 TEST_TOOLS     := $(call tools,test,test)
 ETCD_TOOLS     := $(call tools,etcd,etcd)
+ETCDCTL_TOOLS  := $(call tools,etcdctl,etcdctl)
 KWOK_TOOLS     := $(call tools,kwok,kwok)
 PROMISES_TOOLS := $(call tools,promises,promises)
 VULN_TOOLS     := $(call tools,vuln,vuln)
@@ -375,11 +378,12 @@ KUBERNETES := 1.34.3
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
-.PHONY: tools-lint tools-buf tools-test tools-etcd tools-kwok tools-promises tools-vuln tools-generate
+.PHONY: tools-lint tools-buf tools-test tools-etcd tools-etcdctl tools-kwok tools-promises tools-vuln tools-generate
 tools-lint:     $(LINT_TOOLS)
 tools-buf:      $(BUF_TOOLS)
 tools-test:     $(TEST_TOOLS)
 tools-etcd:     $(ETCD_TOOLS)
+tools-etcdctl:  $(ETCDCTL_TOOLS)
 tools-kwok:     $(KWOK_TOOLS)
 tools-promises: $(PROMISES_TOOLS)
 tools-vuln:     $(VULN_TOOLS)
@@ -389,11 +393,12 @@ $(LINT_TOOLS):     FROM = lint
 $(BUF_TOOLS):      FROM = buf
 $(TEST_TOOLS):     FROM = test
 $(ETCD_TOOLS):     FROM = etcd
+$(ETCDCTL_TOOLS):  FROM = etcdctl
 $(KWOK_TOOLS):     FROM = kwok
 $(PROMISES_TOOLS): FROM = promises
 $(VULN_TOOLS):     FROM = vuln
 $(GENERATE_TOOLS): FROM = .
-$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
+$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(ETCDCTL_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
 	@echo 'building $(@F), which takes a while the first time'
 	@rm -rf $(@D)/$(firstword $(subst -, ,$(@F)))-*
 	@cd tools/$(FROM) && GOWORK=off CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o $@.new/ tool

@@ -23,76 +23,95 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// TestKubeadm lets kubeadm build a control plane with three members and replace one. The test stands in
-// for the kubelets: it runs the commands of the manifests, and registers their pods.
+// TestKubeadm lets kubeadm build a control plane with three members and replace one. Then it takes a
+// backup and restores it, as docs/control-plane.md describes.
 func TestKubeadm(t *testing.T) {
 	t.Parallel()
-	p := &controlPlane{t: t, bin: kubernetesPrograms(t), dir: t.TempDir(), running: map[string]*fleet.Process{}}
-	all := startMachines(p, 3)
-	first, last := all[0], all[2]
-	first.init()
-	for _, m := range all[1:] {
-		m.join(first)
-	}
+	c := startKubeadm(t, keyvalImage)
+	first, replaced := c.machines[0], c.machines[2]
 	before := first.awaitVoters(3)
-	create(p, p.CoreV1().ConfigMaps(metav1.NamespaceSystem).Create, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "before"}})
+	c.createConfigMap("before")
 
-	last.reset()
+	replaced.reset()
 	first.awaitVoters(2)
-	last.join(first)
-	if after := first.awaitVoters(3); after[last.name] == before[last.name] || after[first.name] != before[first.name] {
-		t.Errorf("the ids were %v and are %v, want a new one only for %s", before, after, last.name)
+	c.createConfigMap("meanwhile")
+	replaced.join(first)
+	if after := first.awaitVoters(3); after[replaced.name] == before[replaced.name] || after[first.name] != before[first.name] {
+		t.Errorf("the ids were %v and are %v, want a new one only for %s", before, after, replaced.name)
 	}
-	create(p, p.CoreV1().ConfigMaps(metav1.NamespaceSystem).Create, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "after"}})
-	for _, name := range []string{"before", "after"} {
-		p.await("the new member to have the ConfigMap "+name, func(ctx context.Context) error {
-			key := base64.StdEncoding.EncodeToString([]byte("/registry/configmaps/kube-system/" + name))
-			var answer struct{ Count string }
-			err := last.call(ctx, "kv/range", `{"serializable":true,"key":"`+key+`"}`, &answer)
-			if err == nil && answer.Count != "1" {
-				err = errors.New("it is missing")
-			}
-			return err
-		})
+	c.createConfigMap("after")
+
+	// The backup comes from the new member, so it also shows that the member has caught up.
+	saved, _ := c.configMaps()
+	replaced.awaitConfigMap("after")
+	snapshot := replaced.saveSnapshot()
+	c.createConfigMap("lost")
+	_, lostRevision := c.configMaps()
+
+	first.stopPod("kube-apiserver")
+	c.restore(snapshot, keyvalImage, "--bump-revision=1000000000", "--mark-compacted")
+	first.startAPIServer()
+	restored, revision := c.configMaps()
+	if err := compare(restored, saved); err != nil || len(saved) != 3 {
+		t.Errorf("want the 3 ConfigMaps of the backup, which has %d: %v", len(saved), err)
+	}
+	if revision <= lostRevision {
+		t.Errorf("the revision went from %d to %d, want it to increase", lostRevision, revision)
+	}
+	c.createConfigMap("restored")
+	for _, m := range c.machines {
+		m.awaitConfigMap("restored")
 	}
 }
 
+// A kubeadmCluster has a member of the store on each of three machines, and an API server on the first.
+type kubeadmCluster struct {
+	*controlPlane
+	machines []*machine
+	store    image  // in kubeadm's configuration
+	tools    string // the directory with etcdctl and etcdutl
+}
+
+// startKubeadm builds a cluster whose store runs the given image.
+func startKubeadm(t *testing.T, store image) *kubeadmCluster {
+	t.Helper()
+	p := &controlPlane{t: t, bin: kubernetesPrograms(t), dir: t.TempDir(), running: map[string]*fleet.Process{}}
+	c := &kubeadmCluster{controlPlane: p, store: store, tools: etcdTools(t)}
+	c.machines = startMachines(c, 3)
+	if err := os.Symlink(program, filepath.Join(p.dir, "etcd")); err != nil {
+		t.Fatal(err)
+	}
+	c.machines[0].init()
+	for _, m := range c.machines[1:] {
+		m.join(c.machines[0])
+	}
+	return c
+}
+
 const (
-	initConfig = `apiVersion: kubeadm.k8s.io/v1beta4
-kind: InitConfiguration
-localAPIEndpoint: {advertiseAddress: %s}
+	machineConfig = `apiVersion: kubeadm.k8s.io/v1beta4
 nodeRegistration: {name: %s, criSocket: "unix:///none"}
+timeouts: {etcdAPICall: 3m, kubernetesAPICall: 5m}
+`
+	initConfig = machineConfig + `kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: %s}
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
-kubernetesVersion: %s
-controlPlaneEndpoint: %[1]s:6443
+kubernetesVersion: v%s
+controlPlaneEndpoint: %s:6443
 encryptionAlgorithm: ECDSA-P256
+etcd: {local: {imageRepository: %s, imageTag: %s}}
 `
-	joinConfig = `apiVersion: kubeadm.k8s.io/v1beta4
-kind: JoinConfiguration
+	joinConfig = machineConfig + `kind: JoinConfiguration
 controlPlane: {localAPIEndpoint: {advertiseAddress: %s}}
-nodeRegistration: {name: %s, criSocket: "unix:///none"}
 discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 `
 )
 
 // kubeadm starts kubeadm with the machine's directory as its root.
-func (m *machine) kubeadm(args string) (wait func()) {
-	m.p.t.Helper()
-	cmd := m.command(m.p.t.Context(), filepath.Join(m.p.bin, "kubeadm"), append([]string{"--rootfs", m.root}, strings.Fields(args)...)...)
-	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
-	ended, err := fleet.Launch(cmd)
-	if err != nil {
-		m.p.t.Fatal(err)
-	}
-	return func() {
-		m.p.t.Helper()
-		if err := <-ended; err != nil {
-			m.p.t.Fatalf("kubeadm %s on %s: %v\n%s", args, m.name, err, &out)
-		}
-	}
+func (m *machine) kubeadm(args string) <-chan result {
+	return m.start(filepath.Join(m.p.bin, "kubeadm"), append([]string{"--rootfs", m.root}, strings.Fields(args)...)...)
 }
 
 // configure writes the machine's configurations for kubeadm.
@@ -102,9 +121,9 @@ func (m *machine) configure() {
 	if err != nil {
 		m.p.t.Fatal(err)
 	}
-	m.write("init.yaml", fmt.Appendf(nil, initConfig, m.ip, m.name, "v"+strings.TrimSpace(string(version))))
+	m.write("init.yaml", fmt.Appendf(nil, initConfig, m.name, m.ip, strings.TrimSpace(string(version)), m.p.machines[0].ip, m.p.store.repository, m.p.store.tag))
+	m.write("join.yaml", fmt.Appendf(nil, joinConfig, m.name, m.ip))
 	m.write("tmp/.keep", nil) // kubeadm needs the directory
-	m.write("join.yaml", fmt.Appendf(nil, joinConfig, m.ip, m.name))
 }
 
 // init runs the phases of kubeadm init that need no kubelet.
@@ -112,24 +131,23 @@ func (m *machine) init() {
 	p := m.p
 	p.t.Helper()
 	m.configure()
-	for _, phase := range []string{"certs all", "kubeconfig all", "etcd local", "control-plane apiserver"} {
-		m.kubeadm("init phase " + phase + " --config /init.yaml")()
+	phases := func(names ...string) {
+		for _, name := range names {
+			m.wait(m.kubeadm("init phase " + name + " --config /init.yaml"))
+		}
 	}
-	m.runPod("etcd", program, "etcd")
-	m.runPod("kube-apiserver", filepath.Join(p.bin, "kube-apiserver"))
+	phases("certs all", "kubeconfig all", "etcd local", "control-plane apiserver")
 	var err error
 	if p.Clientset, err = clientset.NewForConfig(m.restConfig("https://"+m.ip+":6443", "ca.crt", "apiserver-kubelet-client")); err != nil {
 		p.t.Fatal(err)
 	}
-	p.await("the API server to be ready", func(ctx context.Context) error {
-		return p.RESTClient().Get().AbsPath("/readyz").Do(ctx).Error()
-	})
-	m.kubeadm("init phase upload-config kubeadm --config /init.yaml")() // also grants the client its rights
-	create(p, p.CoreV1().ServiceAccounts(metav1.NamespaceSystem).Create, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	m.startPod("etcd")
+	m.awaitProbes()
+	m.startAPIServer()
+	phases("upload-config kubeadm") // also grants the client its rights
+	ensure(p, p.CoreV1().ServiceAccounts(metav1.NamespaceSystem).Create, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
 	m.register()
-	for _, phase := range []string{"upload-config kubelet", "bootstrap-token"} {
-		m.kubeadm("init phase " + phase + " --config /init.yaml")()
-	}
+	phases("upload-config kubelet", "bootstrap-token")
 }
 
 // join runs the phases of kubeadm join that add a learner, wait for it and promote it.
@@ -139,11 +157,26 @@ func (m *machine) join(first *machine) {
 	for _, name := range strings.Fields("admin.conf pki/ca.crt pki/ca.key pki/sa.pub pki/sa.key pki/front-proxy-ca.crt pki/front-proxy-ca.key pki/etcd/ca.crt pki/etcd/ca.key") {
 		m.write("etc/kubernetes/"+name, first.read("etc/kubernetes/"+name))
 	}
-	m.kubeadm("join phase control-plane-prepare certs --config /join.yaml")()
-	m.kubeadm("init phase kubeconfig kubelet --config /init.yaml")()
-	joined := m.kubeadm("join phase etcd-join --config /join.yaml")
-	m.runPod("etcd", program, "etcd")
-	joined()
+	m.wait(m.kubeadm("join phase control-plane-prepare certs --config /join.yaml"))
+	m.wait(m.kubeadm("init phase kubeconfig kubelet --config /init.yaml")) // in place of the kubelet's bootstrap
+
+	const phase = "join phase etcd-join --config /join.yaml"
+	joined := m.kubeadm(phase)
+	m.p.await("kubeadm to add "+m.name, func(context.Context) error {
+		if len(joined) > 0 {
+			m.p.t.Fatalf("kubeadm ended before the member started:\n%s", (<-joined).output)
+		}
+		_, err := m.manifest("etcd")
+		return err
+	})
+	m.startPod("etcd")
+	// If a promotion takes effect after its limit of two seconds, kubeadm repeats it until it gives up.
+	if err := (<-joined).err; err != nil && strings.Contains(err.Error(), "can only promote a learner member") {
+		m.wait(m.kubeadm(phase))
+	} else if err != nil {
+		m.p.t.Fatal(err)
+	}
+	m.awaitProbes()
 	m.register()
 }
 
@@ -151,66 +184,44 @@ func (m *machine) join(first *machine) {
 func (m *machine) reset() {
 	p := m.p
 	p.t.Helper()
-	member := p.running[m.name+"-etcd"]
-	delete(p.running, m.name+"-etcd") // it exits when it learns of its removal
-	m.kubeadm("reset phase remove-etcd-member")()
-	member.Kill()
-	for _, pod := range []string{"etcd-", "kube-apiserver-"} {
-		if err := p.CoreV1().Pods(metav1.NamespaceSystem).Delete(p.t.Context(), pod+m.name, *metav1.NewDeleteOptions(0)); err != nil {
-			p.t.Fatal(err)
-		}
+	p.t.Log(m.wait(m.kubeadm("reset phase remove-etcd-member"))) // it reports a failure only as a warning
+	m.stopPod("etcd")
+	for _, component := range []string{"etcd", "kube-apiserver"} {
+		p.await("the pod of "+component+" to be deleted", func(ctx context.Context) error {
+			err := p.CoreV1().Pods(metav1.NamespaceSystem).Delete(ctx, component+"-"+m.name, *metav1.NewDeleteOptions(0))
+			if apierrors.IsNotFound(err) {
+				return nil
+			}
+			return err
+		})
 	}
 	if err := os.RemoveAll(m.root); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// runPod waits for the manifest of a static pod, and runs command with its flags.
-func (m *machine) runPod(name string, command ...string) {
-	m.p.t.Helper()
-	var manifest []byte
-	m.p.await("the manifest of "+name+" on "+m.name, func(context.Context) (err error) {
-		manifest, err = os.ReadFile(filepath.Join(m.root, "etc/kubernetes/manifests", name+".yaml"))
-		if err == nil && !strings.Contains(string(manifest), "\nstatus:") {
-			err = errors.New("it is incomplete")
-		}
-		return err
-	})
-	for line := range strings.Lines(string(manifest)) {
-		if flag, found := strings.CutPrefix(strings.TrimSpace(line), "- --"); found {
-			command = append(command, "--"+strings.Replace(flag, "=/", "="+m.root+"/", 1))
-		}
-	}
-	m.run(name, command...)
-}
-
-// register creates the machine's node and pods, where kubeadm looks for addresses.
-func (m *machine) register() {
-	p := m.p
-	p.t.Helper()
-	create(p, p.CoreV1().Nodes().Create, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: m.name}})
-	for component, annotations := range map[string]map[string]string{
-		"etcd":           {"kubeadm.kubernetes.io/etcd.advertise-client-urls": "https://" + m.ip + ":2379"},
-		"kube-apiserver": {"kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint": m.ip + ":6443"},
-	} {
-		create(p, p.CoreV1().Pods(metav1.NamespaceSystem).Create, &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{
-				Name: component + "-" + m.name, Annotations: annotations,
-				Labels: map[string]string{"component": component, "tier": "control-plane"},
-			},
-			Spec: corev1.PodSpec{NodeName: m.name, Containers: []corev1.Container{{Name: component, Image: "none"}}},
-		})
-	}
-}
-
-// create retries until the object exists.
-func create[T metav1.Object](p *controlPlane, call func(context.Context, T, metav1.CreateOptions) (T, error), object T) {
+// ensure retries until the object exists.
+func ensure[T metav1.Object](p *kubeadmCluster, call func(context.Context, T, metav1.CreateOptions) (T, error), object T) {
 	p.t.Helper()
 	p.await(fmt.Sprintf("the %T %s", object, object.GetName()), func(ctx context.Context) error {
 		if _, err := call(ctx, object, metav1.CreateOptions{}); !apierrors.IsAlreadyExists(err) {
 			return err
 		}
 		return nil
+	})
+}
+
+// awaitConfigMap waits until the machine's own member has a ConfigMap.
+func (m *machine) awaitConfigMap(name string) {
+	m.p.t.Helper()
+	key := base64.StdEncoding.EncodeToString([]byte("/registry/configmaps/" + namespace + "/" + name))
+	m.p.await(m.name+" to have the ConfigMap "+name, func(ctx context.Context) error {
+		var answer struct{ Count string }
+		err := m.call(ctx, "kv/range", `{"serializable":true,"key":"`+key+`"}`, &answer)
+		if err == nil && answer.Count != "1" {
+			err = errors.New("it is missing")
+		}
+		return err
 	})
 }
 
@@ -268,6 +279,7 @@ func (m *machine) restConfig(host, ca, client string) *rest.Config {
 	const pki = "etc/kubernetes/pki/"
 	return &rest.Config{
 		Host: host, Dial: m.dial, QPS: -1, Proxy: http.ProxyURL(nil),
+		ContentConfig:   rest.ContentConfig{ContentType: "application/vnd.kubernetes.protobuf"},
 		TLSClientConfig: rest.TLSClientConfig{CAData: m.read(pki + ca), CertData: m.read(pki + client + ".crt"), KeyData: m.read(pki + client + ".key")},
 	}
 }

@@ -19,13 +19,13 @@ import (
 
 // A machine is a directory and a network namespace that leads only to the other machines.
 type machine struct {
-	p              *controlPlane
+	p              *kubeadmCluster
 	name, ip, root string
 	namespace      *os.File
 }
 
 // startMachines connects machines to a bridge in the first one's namespace. It skips the test without root.
-func startMachines(p *controlPlane, count int) (all []*machine) {
+func startMachines(p *kubeadmCluster, count int) (all []*machine) {
 	p.t.Helper()
 	for i := 1; i <= count; i++ {
 		m := &machine{p: p, name: fmt.Sprint("cp", i), ip: fmt.Sprint("192.0.2.", i)}
@@ -50,11 +50,17 @@ func startMachines(p *controlPlane, count int) (all []*machine) {
 	return all
 }
 
-// onOwnThread calls f on a thread that exits afterwards, so f may change the thread's namespace.
+// onOwnThread calls f on a thread that exits afterwards, so f may change the thread's namespace. It avoids
+// the main thread, which never exits, and whose namespace other tests see in /proc/net.
 func onOwnThread(f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
+		if unix.Gettid() == os.Getpid() {
+			defer runtime.UnlockOSThread()
+			done <- onOwnThread(f)
+			return
+		}
 		done <- f()
 	}()
 	return <-done
@@ -66,32 +72,60 @@ func (m *machine) namespacePath() string {
 
 func (m *machine) configureNetwork(commands ...string) {
 	m.p.t.Helper()
-	ip := m.command(m.p.t.Context(), "ip", "-batch", "-")
-	ip.Stdin = strings.NewReader(strings.Join(commands, "\n"))
-	if out, err := ip.CombinedOutput(); err != nil {
-		m.p.t.Fatalf("ip %q: %v: %s", commands, err, out)
+	for _, command := range commands {
+		m.wait(m.start("ip", strings.Fields(command)...))
 	}
 }
 
-// command returns a command for the machine. It does not inherit proxies, which it could not reach.
-func (m *machine) command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + m.namespacePath(), name}, args...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	return cmd
+// nsenter returns the arguments with which nsenter runs a command on the machine. The command inherits
+// no variables, such as proxies that it could not reach.
+func (m *machine) nsenter(command ...string) []string {
+	return append([]string{"--net=" + m.namespacePath(), "env", "-i", "PATH=" + os.Getenv("PATH")}, command...)
+}
+
+// A result is the output of a program that has ended. The error repeats it.
+type result struct {
+	output string
+	err    error
+}
+
+// start starts a program on the machine.
+func (m *machine) start(name string, args ...string) <-chan result {
+	cmd := exec.CommandContext(m.p.t.Context(), "nsenter", append(m.nsenter(name), args...)...)
+	ended := make(chan result, 1)
+	go func() {
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			err = fmt.Errorf("%s %s on %s: %w\n%s", filepath.Base(name), strings.Join(args, " "), m.name, err, out)
+		}
+		ended <- result{string(out), err}
+	}()
+	return ended
+}
+
+// wait returns the output of a started program, which must succeed.
+func (m *machine) wait(ended <-chan result) string {
+	m.p.t.Helper()
+	r := <-ended
+	if r.err != nil {
+		m.p.t.Fatal(r.err)
+	}
+	return r.output
 }
 
 // run starts a program on the machine that must keep running.
-func (m *machine) run(name string, command ...string) {
+func (m *machine) run(name string, command ...string) *fleet.Process {
 	m.p.t.Helper()
 	name = m.name + "-" + name
 	log := filepath.Join(m.p.dir, name+".log")
-	process, err := fleet.Start(log, "nsenter", append([]string{"--net=" + m.namespacePath()}, command...)...)
+	process, err := fleet.Start(log, "nsenter", m.nsenter(command...)...)
 	if err != nil {
 		m.p.t.Fatal(err)
 	}
 	m.p.running[name] = process
 	m.p.t.Cleanup(process.Kill)
 	logOnFailure(m.p.t, log)
+	return process
 }
 
 // dial connects from the machine to an IP address.

@@ -44,16 +44,21 @@ func kubernetesPrograms(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+	for _, name := range []string{"kubeadm", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		if _, err := exec.LookPath(filepath.Join(bin, name)); err != nil {
-			missing := name + " is missing: make tools-kubernetes installs it into bin/tools, with micromamba"
-			if os.Getenv("CI") != "" {
-				t.Fatal(missing)
-			}
-			t.Skip(missing)
+			skipUnlessCI(t, name+" is missing: make tools-kubernetes installs it into bin/tools, with micromamba")
 		}
 	}
 	return bin
+}
+
+// skipUnlessCI skips a test that lacks a program. In CI it fails the test.
+func skipUnlessCI(t *testing.T, missing string) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatal(missing)
+	}
+	t.Skip(missing)
 }
 
 const kubeconfig = `apiVersion: v1
