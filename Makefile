@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -164,6 +164,12 @@ etcd-checker: ROUNDS = 200
 etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1
 	cd robustness/etcd/checker && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
+
+MEGABYTES ?= 1000
+
+etcd-move: build tools-etcd tools-etcdctl tools-kubernetes ## move a control plane from etcd to keyval and back, and print the times: MEGABYTES=1000
+	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) \
+		$(GO) test -tags long -count=1 -timeout 2h -v -run '^TestMove$$' . -megabytes $(MEGABYTES)
 
 FUZZTIME ?= 10s
 

@@ -107,7 +107,7 @@ func fingerprint(c *corev1.ConfigMap) string {
 func (c *kubeadmCluster) configMaps() (all map[string]string, revision uint64) {
 	c.t.Helper()
 	all = map[string]string{}
-	for page := (metav1.ListOptions{Limit: 2000}); revision == 0 || page.Continue != ""; {
+	for page := (metav1.ListOptions{Limit: 500}); revision == 0 || page.Continue != ""; {
 		c.await("a page of ConfigMaps", func(ctx context.Context) error {
 			list, err := c.CoreV1().ConfigMaps(namespace).List(ctx, page)
 			if err != nil {
