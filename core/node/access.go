@@ -123,10 +123,36 @@ func (n *Node) Registry() Registry {
 // The entries may be uncommitted, which is harmless: the leader proposes a removal only after Raft
 // has committed it, and records only keys it has seen.
 func (n *Node) ReadAhead() error {
-	applied, _ := n.state().Index()
 	tail := &logTail{last: n.raft.LastIndex(), members: map[string]*pb.Member{}, removed: map[uint64]bool{}}
+	if err := n.eachUnapplied(tail.last, func(c *pb.Command) { tail.add(c, n.state()) }); err != nil {
+		return err
+	}
+	n.tail.Store(tail)
+	return nil
+}
+
+// EnforcedAhead reports whether access is enforced by an entry that this node has not applied since its
+// restart. Until it has, [Node.Access] would let anyone in. The first call may read the log.
+func (n *Node) EnforcedAhead() bool {
+	if n.CaughtUp() || n.Access().Enforced() {
+		return false
+	}
+	n.ahead.once.Do(func() {
+		err := n.eachUnapplied(n.raft.LastIndex(), func(c *pb.Command) {
+			if e := c.GetChangeAccess().GetEnforce(); e != nil {
+				n.ahead.enforced = e.GetOn()
+			}
+		})
+		n.ahead.enforced = n.ahead.enforced || err != nil
+	})
+	return n.ahead.enforced
+}
+
+// eachUnapplied visits the commands in the entries up to last that the state lacks.
+func (n *Node) eachUnapplied(last uint64, visit func(*pb.Command)) error {
+	applied, _ := n.state().Index()
 	var decoder command.Decoder
-	for i := applied + 1; i <= tail.last; i++ {
+	for i := applied + 1; i <= last; i++ {
 		var l raft.Log
 		err := n.raft.Log.GetLog(i, &l)
 		if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Type != raft.LogCommand {
@@ -140,10 +166,9 @@ func (n *Node) ReadAhead() error {
 			return fmt.Errorf("log entry %d: %w", i, err)
 		}
 		for _, c := range commands {
-			tail.add(c, n.state())
+			visit(c)
 		}
 	}
-	n.tail.Store(tail)
 	return nil
 }
 

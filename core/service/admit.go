@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
@@ -34,7 +36,7 @@ func PolicyOf(call string) Policy {
 // concurrency slot. Only the node that the client is connected to counts it, and nodes themselves are
 // never limited. The operations of a stream are counted as they are read, by [Caller.Begin].
 func (c *Caller) Enter(p Policy) (ratelimit.Place, error) {
-	if err := c.require(c.ctx, p.needs); err != nil {
+	if err := cmp.Or(c.checkRulesLoaded(p.needs), c.require(c.ctx, p.needs)); err != nil {
 		return ratelimit.Place{}, err
 	}
 	c.needs = p.needs
@@ -72,8 +74,20 @@ func (c *Caller) Admit(ctx context.Context, call string) error {
 		if err := c.AwaitRules(ctx); err != nil {
 			return err
 		}
+	} else if err := c.checkRulesLoaded(needs); err != nil {
+		return err
 	}
 	return c.Allow(ctx, needs.Check)
+}
+
+// checkRulesLoaded refuses clients while a node that has restarted knows only from its log that access
+// is enforced. It has no users to check them against.
+func (c *Caller) checkRulesLoaded(needs access.Requirement) error {
+	n, ok := c.s.cfg.Freshness.(interface{ EnforcedAhead() bool })
+	if ok && needs != access.NeedsNothing && n.EnforcedAhead() && !c.origin.isPeer() {
+		return node.ErrNotCaughtUp
+	}
+	return nil
 }
 
 // Begin counts a call, a watch or an operation of a stream against the caller's limits, unless it was
