@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -46,6 +47,11 @@ func (s *Server) audit(ctx context.Context, c *Caller, method string, request an
 		e.Kind = audit.Changed
 	case sameStatus(err, rpctypes.ErrGRPCAuthFailed), text.Code() == codes.Unauthenticated:
 		e.Kind = audit.LoginFailed
+		if login, ok := request.(*pb.AuthenticateRequest); ok { // not the user of the client's certificate
+			if _, known := s.node.Access().User(login.Name); known {
+				e.User = login.Name
+			}
+		}
 	case text.Code() == codes.PermissionDenied, sameStatus(err, rpctypes.ErrGRPCUserEmpty) && method != "/etcdserverpb.Auth/UserAdd", text.Code() == codes.ResourceExhausted && !strings.HasPrefix(text.Message(), "etcdserver: "):
 		e.Kind = audit.Refused
 	case !managed:

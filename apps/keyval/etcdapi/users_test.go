@@ -404,13 +404,19 @@ func TestAudit(t *testing.T) {
 	_, _ = n.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "hunter2"})
 	_, _ = n.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 	_, _ = n.MemberRemove(as(t, n, "root", "hunter22"), &pb.MemberRemoveRequest{ID: 7})
+	watch := must[pb.Watch_WatchClient](t)(n.Watch(as(t, n, "carl", "hunter2")))
+	if err := watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}}); err != nil {
+		t.Fatal(err)
+	}
+	must[any](t)(watch.Recv())
 	log := written[1].String()
 	for _, want := range []string{
 		`"request":"gRPC /etcdserverpb.Auth/UserAdd","status":200,"details":{"name":"root"}`,
 		`"request":"gRPC /etcdserverpb.Auth/UserAdd","status":200,"details":{"name":"carl"}`,
 		`"event":"changed","user":"root","from":"127`,
 		`"key":"k/"`,
-		`"event":"login_failed","from":"127`,
+		`"event":"login_failed","user":"root","from":"127`,
+		`"event":"refused","user":"carl","from":"127`, `"request":"gRPC /etcdserverpb.Watch/Watch","status":403`,
 		`"event":"refused","from":"127`,
 		`"event":"not_changed","user":"root"`, `"code":"NotFound","details":{"ID":"7"}`,
 	} {

@@ -256,6 +256,9 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 	case errors.Is(err, watch.ErrClosed):
 		return err
 	case err != nil:
+		if errors.As(err, new(*access.DeniedError)) { // the stream goes on
+			ws.s.audit(ws.ctx, callerIn(ws.ctx), pb.Watch_Watch_FullMethodName, nil, rpctypes.ErrGRPCPermissionDenied)
+		}
 		return ws.respond(ws.s.node.Revision(), &pb.WatchResponse{WatchId: noWatch, Created: true, Canceled: true, CancelReason: reasonOf(err)})
 	}
 	ws.all[w.id], ws.of[w.Watch] = w, w
