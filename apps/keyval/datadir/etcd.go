@@ -196,6 +196,9 @@ func (d *Dir) findEtcd() (*EtcdFiles, error) {
 		return nil, fmt.Errorf("%s is from an earlier conversion, but the node's data in %s is gone: restore that, "+
 			"or move the former away to continue without it", kept, nested(d.root))
 	case len(logs) > 0:
+		if to, err := os.Readlink(filepath.Join(member, etcdWAL)); err == nil { // the files could not be renamed
+			return nil, fmt.Errorf("%s is a link to %s, but keyval keeps its log beside its other files: replace the link with that directory", filepath.Join(member, etcdWAL), to)
+		}
 		return inPlace, nil
 	case other:
 		return nil, fmt.Errorf("%s holds etcd's data, but not its log (%s), which has the newest writes: put the log back, "+

@@ -156,3 +156,19 @@ func TestKeepEtcdResumes(t *testing.T) {
 		wantRefusal(t, err, "earlier conversion")
 	}
 }
+
+func TestEtcdLogBehindLinkIsRefused(t *testing.T) {
+	dir, elsewhere := t.TempDir(), filepath.Join(t.TempDir(), "wal")
+	writeEtcd(t, dir)
+	mustDo(t, os.Rename(filepath.Join(dir, "member", "wal"), elsewhere))
+	mustDo(t, os.Symlink(elsewhere, filepath.Join(dir, "member", "wal")))
+	_, err := datadir.FindEtcd(dir)
+	wantRefusal(t, err, "replace the link")
+}
+
+func TestOfflineCommandsRecognizeEtcd(t *testing.T) {
+	dir := t.TempDir()
+	writeEtcd(t, dir)
+	_, err := datadir.OpenExisting(dir)
+	wantRefusal(t, err, "holds etcd's data")
+}

@@ -338,6 +338,9 @@ func (d *Dir) readMarker() (Marker, error) {
 		return Marker{}, fmt.Errorf("%s is a file: name a node's data directory", d.path)
 	}
 	b, err := os.ReadFile(d.file(markerName))
+	if logs, _ := etcdLogs(filepath.Join(d.path, etcdMember)); errors.Is(err, fs.ErrNotExist) && len(logs) > 0 {
+		return Marker{}, fmt.Errorf("%s holds etcd's data, not a node's: start keyval etcd on it to convert it, with --force-new-cluster if the other members are lost", d.path)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return Marker{}, fmt.Errorf("%s is not a node's data directory: it has no %s: name another, or restore the marker",
 			d.path, markerName)
