@@ -401,7 +401,10 @@ func ParseSuites(list string) (ids []uint16, err error) {
 	}
 	secure := tls.CipherSuites()
 	for name := range strings.SplitSeq(list, ",") {
-		named := func(s *tls.CipherSuite) bool { return s.Name == strings.TrimSpace(name) }
+		if name = strings.TrimSpace(name); strings.HasSuffix(name, "_CHACHA20_POLY1305") { // Go's former names
+			name += "_SHA256"
+		}
+		named := func(s *tls.CipherSuite) bool { return s.Name == name }
 		if i := slices.IndexFunc(secure, named); i >= 0 {
 			ids = append(ids, secure[i].ID)
 		} else if !slices.ContainsFunc(tls.InsecureCipherSuites(), named) {

@@ -25,13 +25,22 @@ func Unverified(hosts ...string) (*tls.Config, error) {
 
 // UnverifiedHTTPS is [OpenHTTPS] for such a node. It admits every client.
 func UnverifiedHTTPS(hosts ...string) (*HTTPS, error) {
+	return OpenUnverifiedHTTPS(HTTPSFiles{}, hosts...)
+}
+
+// OpenUnverifiedHTTPS is like [UnverifiedHTTPS], with the MinVersion and CipherSuites of f.
+func OpenUnverifiedHTTPS(f HTTPSFiles, hosts ...string) (*HTTPS, error) {
+	suites, err := ParseSuites(f.CipherSuites)
+	if err != nil {
+		return nil, err
+	}
 	pair, err := selfSigned(hosts)
 	if err != nil {
 		return nil, err
 	}
 	h := &HTTPS{unverified: true}
 	h.current.Store(&httpsSettings{
-		serve: serving(pair, trust{}, 0, nil),
+		serve: serving(pair, trust{}, f.MinVersion, suites),
 		dial:  &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}, //nolint:gosec // as above
 	})
 	return h, nil

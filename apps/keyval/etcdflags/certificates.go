@@ -13,6 +13,7 @@ import (
 type certificates struct {
 	forClients, forPeers   bool // the port uses TLS
 	autoClients, autoPeers bool // with certificates that cannot be verified
+	ignoreNames            bool // a client certificate is no login
 	minVersion             uint16
 }
 
@@ -43,7 +44,9 @@ func (g *given) certificates(a addresses) (c certificates, err error) {
 	files := g.has("peer-cert-file") && g.has("peer-key-file")
 	switch {
 	case g.on("peer-auto-tls") && !g.has("peer-cert-file") && !g.has("peer-key-file"):
-		c.autoPeers = true
+		if c.autoPeers = true; g.has("peer-trusted-ca-file") {
+			return c, g.invalid("peer-auto-tls", "it would admit members without the certificate that --peer-trusted-ca-file requires: give --peer-cert-file and --peer-key-file instead")
+		}
 	case !files:
 		return c, g.invalid("listen-peer-urls", "https:// needs a certificate: give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls")
 	case !g.has("peer-trusted-ca-file"):
@@ -55,13 +58,15 @@ func (g *given) certificates(a addresses) (c certificates, err error) {
 func (g *given) clientCertificates(c *certificates) error {
 	switch {
 	case g.on("auto-tls") && !g.has("cert-file") && !g.has("key-file"):
-		c.autoClients = true
-		return nil
+		if c.autoClients = true; g.has("trusted-ca-file") {
+			return g.invalid("auto-tls", "it would admit clients without the certificate that --trusted-ca-file requires: give --cert-file and --key-file instead")
+		}
 	case !g.has("cert-file") || !g.has("key-file"):
 		return g.invalid("listen-client-urls", "https:// needs a certificate: give --cert-file and --key-file, or --auto-tls")
 	case g.on("client-cert-auth") && !g.has("trusted-ca-file"):
 		return g.invalid("client-cert-auth", "name the authority that issued the clients' certificates with --trusted-ca-file")
 	}
+	c.ignoreNames = g.has("trusted-ca-file") && !g.on("client-cert-auth")
 	if _, err := certs.ParseSuites(g.text["cipher-suites"]); err != nil {
 		return g.invalid("cipher-suites", "%w", err)
 	}
@@ -88,9 +93,10 @@ func (c certificates) ignore(name string) bool {
 func (c certificates) encrypt(cfg *server.Config, suites string) {
 	switch {
 	case c.autoClients:
-		cfg.HTTPS = server.HTTPS{Auto: true}
+		cfg.HTTPS = server.HTTPS{Auto: true, MinVersion: c.minVersion, CipherSuites: suites}
 	case c.forClients:
 		cfg.HTTPS.SharedAuthority, cfg.HTTPS.MinVersion, cfg.HTTPS.CipherSuites = true, c.minVersion, suites
+		cfg.HTTPS.IgnoreNames = c.ignoreNames
 	}
 	if c.autoPeers {
 		cfg.Certs = server.Certs{Auto: true}

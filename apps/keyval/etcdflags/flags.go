@@ -38,7 +38,7 @@ var groups = []group{
 		{"cert-file", "FILE", "the certificate for https:// at the client URLs"},
 		{"key-file", "FILE", "its private key"},
 		{"trusted-ca-file", "FILE", "accept only clients with a certificate from this authority"},
-		{"client-cert-auth", "", "require client certificates; needs --trusted-ca-file"},
+		{"client-cert-auth", "", "take the name in a client certificate as the user; needs --trusted-ca-file"},
 		{"auto-tls", "", "generate a certificate that clients cannot verify"},
 		{"peer-cert-file", "FILE", "the certificate for https:// at the peer URLs"},
 		{"peer-key-file", "FILE", "its private key"},
@@ -157,7 +157,7 @@ const (
 )
 
 var refused = map[string]refusal{
-	"wal-dir":                      {instead: "keyval keeps its log in --data-dir: put that directory on the disk for the log"},
+	"wal-dir":                      {instead: "keyval keeps its log in --data-dir: put that directory on the disk for the log, and move any log of etcd into its member/wal"},
 	"discovery":                    {instead: nameMembers},
 	"discovery-token":              {instead: nameMembers},
 	"discovery-endpoints":          {instead: nameMembers},
@@ -167,7 +167,7 @@ var refused = map[string]refusal{
 	"client-cert-allowed-hostname": {instead: noList},
 	"peer-cert-allowed-hostname":   {instead: noList},
 	"peer-cert-allowed-cn":         {instead: noList},
-	"tls-max-version":              {harmless: "TLS1.3", instead: "the nodes need TLS 1.3 among themselves"},
+	"tls-max-version":              {harmless: "TLS1.3", instead: "the nodes need TLS 1.3 among themselves: remove the flag"},
 	"enable-distributed-tracing":   {isSwitch: true, instead: "name a collector that takes OTLP over HTTP, as in keyval -trace-endpoint http://localhost:4318 etcd"},
 	"enable-log-rotation":          {isSwitch: true, instead: "rotate the file externally, for example with logrotate and copytruncate"},
 	"enable-v2":                    {isSwitch: true, instead: "keyval has no v2 API: see docs/api.md for HTTP"},

@@ -104,7 +104,7 @@ func TestConfig(t *testing.T) {
 		// Certificates.
 		{"--listen-client-urls http://127.0.0.1:78,https://h:79 --advertise-client-urls http://127.0.0.1:78,https://h:79 --cert-file c --key-file k --trusted-ca-file ca", func(c *server.Config) {
 			c.HTTPAddr, c.HTTPAdvertise, c.PlainHTTP = "h:79", "h:79", []string{"127.0.0.1:78"}
-			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true}
+			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true, IgnoreNames: true}
 		}},
 		{"--listen-client-urls https://h:79 --listen-client-http-urls http://h:78 --auto-tls", func(c *server.Config) {
 			c.HTTPAddr, c.HTTPAdvertise, c.PlainHTTP, c.HTTPS = "h:79", "h:79", []string{"h:78"}, server.HTTPS{Auto: true}
@@ -112,6 +112,10 @@ func TestConfig(t *testing.T) {
 		{"--listen-client-urls https://h:79 --cert-file c --key-file k --trusted-ca-file ca --client-cert-auth --tls-min-version TLS1.3", func(c *server.Config) {
 			c.HTTPAddr, c.HTTPAdvertise = "h:79", "h:79"
 			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true, MinVersion: tls.VersionTLS13}
+		}},
+		{"--listen-client-urls https://h:79 --auto-tls --tls-min-version TLS1.3 --cipher-suites TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", func(c *server.Config) {
+			c.HTTPAddr, c.HTTPAdvertise = "h:79", "h:79"
+			c.HTTPS = server.HTTPS{Auto: true, MinVersion: tls.VersionTLS13, CipherSuites: "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"}
 		}},
 		{"--listen-client-urls https://h:79 --auto-tls --listen-peer-urls https://h:80 --peer-auto-tls", func(c *server.Config) {
 			c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise = "h:79", "h:79", "h:80", "h:80"
@@ -210,6 +214,8 @@ func TestRejectsUnsupportedFlags(t *testing.T) {
 
 		{"--discovery-srv example.com", "keyval does not have this: name the members with --initial-cluster"},
 		{"--discovery-token x --discovery-endpoints y", "name the members"},
+		{"--listen-client-urls https://h:79 --auto-tls --trusted-ca-file ca", "give --cert-file and --key-file instead"},
+		{"--listen-peer-urls https://h:80 --peer-auto-tls --peer-trusted-ca-file ca", "give --peer-cert-file and --peer-key-file instead"},
 		{"--wal-dir /fast", "keyval keeps its log in --data-dir"},
 		{"--client-crl-file x", "keyval reads no revocation lists"},
 		{"--peer-cert-allowed-cn x", "keyval accepts any certificate"},

@@ -30,7 +30,7 @@ func testWithoutTLS(t *testing.T) {
 
 func testOneAuthority(t *testing.T) {
 	ca := newAuthority(t)
-	c := etcdCluster(t, "bolt", "https", strings.Fields("--election-timeout=2000 --cert-file=node.crt --key-file=node.key --trusted-ca-file=ca.crt "+
+	c := etcdCluster(t, "bolt", "https", strings.Fields("--election-timeout=2000 --cert-file=node.crt --key-file=node.key --trusted-ca-file=ca.crt --client-cert-auth "+
 		"--peer-cert-file=node.crt --peer-key-file=node.key --peer-trusted-ca-file=ca.crt")...)
 	for range 3 {
 		ca.equip(t, c.node())

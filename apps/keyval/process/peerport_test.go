@@ -135,7 +135,14 @@ func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 	serveEverything("enforced")
 	c.nodes[0].awaitAnswer(http.MethodPut, "/encryption", secure, http.StatusConflict, "etcdctl auth disable")
 
+	// Alone, a member applies nothing, and knows only from its log that it needs a login.
 	kill9(c.nodes...)
+	c.begin(c.nodes[0])
+	c.http.Transport = anonymous
+	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusServiceUnavailable, "has just started")
+	c.nodes[0].awaitAnswer(http.MethodPost, "/v3/cluster/member/list", "{}", http.StatusServiceUnavailable, "no leader")
+	c.http.Transport = withToken{anonymous, token}
+	kill9(c.nodes[0])
 	c.startAll(c.nodes...)
 	serveEverything("restarted")
 	c.http.Transport = anonymous
@@ -224,6 +231,8 @@ func TestEtcdFlagsSingleMemberTurnsToTLS(t *testing.T) {
 	})
 	restart("--trusted-ca-file=ca.crt")
 	c.http.Transport = overTLS(t, ca.issueClient(t, "root"))
+	n.awaitAnswer(http.MethodGet, "/key/key", "", http.StatusUnauthorized, "") // as in etcd, the name is no login yet
+	restart("--trusted-ca-file=ca.crt", "--client-cert-auth")
 	c.awaitKey("key", "value", n)
 	expectLocal(http.StatusUnauthorized)
 }

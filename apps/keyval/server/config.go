@@ -179,6 +179,9 @@ type HTTPS struct {
 	// SharedAuthority allows the nodes' CA to be one of the client CAs.
 	SharedAuthority bool
 
+	// IgnoreNames keeps a client certificate from naming a user.
+	IgnoreNames bool
+
 	MinVersion   uint16 // minimum TLS version; 0 means 1.2
 	CipherSuites string // comma-separated names; empty uses Go's defaults
 

@@ -57,7 +57,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr(), s.listener.Addr().String()}, c.AlsoHTTP...)
 	s.security, err = ports.Open(ports.Config{
 		Files: ports.Files{
-			Raft: c.Certs.Files, Verify: c.Certs.Verify, AutoRaft: c.Certs.Auto, AutoHTTP: h.Auto,
+			Raft: c.Certs.Files, Verify: c.Certs.Verify, AutoRaft: c.Certs.Auto, AutoHTTP: h.Auto, IgnoreNames: h.IgnoreNames,
 			HTTP: certs.HTTPSFiles{
 				Cert: h.Cert, Key: h.Key, Clients: h.Clients,
 				SharedAuthority: h.SharedAuthority, MinVersion: h.MinVersion, CipherSuites: h.CipherSuites,

@@ -29,6 +29,9 @@ type Files struct {
 
 	// AutoRaft and AutoHTTP give a port a self-signed certificate instead. See [certs.Unverified].
 	AutoRaft, AutoHTTP bool
+
+	// IgnoreNames keeps a client certificate from naming a user.
+	IgnoreNames bool
 }
 
 func (f Files) forRaft() bool { return f.Raft != certs.Files{} || f.Verify != "" || f.AutoRaft }
@@ -81,7 +84,7 @@ func (f *files) openRaft() (err error) {
 func (f *files) openHTTPS() (*certs.HTTPS, error) {
 	c := f.cfg.Files
 	if c.AutoHTTP {
-		return certs.UnverifiedHTTPS(f.cfg.Hosts...)
+		return certs.OpenUnverifiedHTTPS(c.HTTP, f.cfg.Hosts...)
 	}
 	host, _, err := net.SplitHostPort(f.cfg.HTTPAddr)
 	if err != nil {
@@ -133,15 +136,18 @@ func (f *files) configureAPI(o *httpapi.Options) {
 	if f.web != nil && f.web.IdentifiesNodes() {
 		o.PeerNode = f.peerNode
 	}
-	if f.cfg.Files.verifiesClients() {
+	if f.cfg.Files.namesUsers() {
 		o.CertificateUser = func(r *http.Request) (string, bool) { return f.web.User(r.TLS) }
 	}
 }
 
-// verifiesClients reports whether clients need a certificate, which may then name their user.
+// verifiesClients reports whether clients need a certificate.
 func (f Files) verifiesClients() bool { return f.HTTP.Clients != "" }
 
-// isVerified reports whether a client has such a certificate.
+// namesUsers reports whether that certificate also names their user.
+func (f Files) namesUsers() bool { return f.verifiesClients() && !f.IgnoreNames }
+
+// isVerified reports whether a client has shown a certificate that was verified.
 func isVerified(c *tls.ConnectionState) bool { return c != nil && len(c.VerifiedChains) > 0 }
 
 func (f *files) peerNode(r *http.Request) (id string, ok bool) {

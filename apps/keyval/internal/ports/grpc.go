@@ -10,7 +10,7 @@ import (
 // middleware, so these must refuse every client that requireClientCert or a mode's serve would.
 func (s *Security) grpcRoutes() etcdapi.HTTP2Routes {
 	r := etcdapi.HTTP2Routes{Server: s.grpcServer, PerRequest: s.checksEachRequest}
-	if s.cfg.Files.verifiesClients() {
+	if s.cfg.Files.namesUsers() {
 		r.CertificateUser = s.base.https().User
 	}
 	return r
