@@ -4,7 +4,6 @@ package clients
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -20,12 +19,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// etcdctl runs a command of etcdctl against the cluster's first node.
-func (c *cluster) etcdctl(t *testing.T, args ...string) {
+// mustEtcdctl runs a command of etcdctl.
+func (c *cluster) mustEtcdctl(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, "etcdctl"), args...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_ENDPOINTS="+c.nodes[0].client)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := c.etcdctl(t.Context(), append([]string{"--command-timeout=1m", "--dial-timeout=1m"}, args...)...).CombinedOutput(); err != nil {
 		t.Fatalf("etcdctl %v: %v\n%s", args, err, out)
 	}
 }
@@ -42,19 +39,19 @@ func TestSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.put(t, "leased", "v", clientv3.WithLease(lease.ID))
-	c.etcdctl(t, "del", "--prefix", "key/1")
+	c.mustEtcdctl(t, "del", "--prefix", "key/1")
 	want, revision := c.contents(t)
 	c.keyval(t, "settings", "max_key_bytes=777")
-	c.etcdctl(t, "role", "add", "ops")
-	c.etcdctl(t, "role", "grant-permission", "ops", "--prefix", "read", "key/")
+	c.mustEtcdctl(t, "role", "add", "ops")
+	c.mustEtcdctl(t, "role", "grant-permission", "ops", "--prefix", "read", "key/")
 	c.keyval(t, "role", "grant-permission", "-right", "backup", "ops")
 	for user, role := range map[string]string{"root": "root", "anna": "ops"} {
-		c.etcdctl(t, "user", "add", user+":secret")
-		c.etcdctl(t, "user", "grant-role", user, role)
+		c.mustEtcdctl(t, "user", "add", user+":secret")
+		c.mustEtcdctl(t, "user", "grant-role", user, role)
 	}
-	c.etcdctl(t, "auth", "enable")
+	c.mustEtcdctl(t, "auth", "enable")
 	file := filepath.Join(t.TempDir(), "snapshot.db")
-	c.etcdctl(t, "--user=anna:secret", "snapshot", "save", file)
+	c.mustEtcdctl(t, "--user=anna:secret", "snapshot", "save", file)
 	equal := func(t *testing.T, got []*mvccpb.KeyValue) {
 		t.Helper()
 		if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return a.String() == b.String() }) {
@@ -72,14 +69,27 @@ func TestSnapshot(t *testing.T) {
 		if said := to.keyval(t, "settings") + to.keyval(t, "role", "list"); !strings.Contains(said, "777") || !strings.Contains(said, "backup") {
 			t.Errorf("the setting or the right is missing from\n%s", said)
 		}
-		to.etcdctl(t, "role", "delete", "ops") // the cluster has users now, so the role is added on its own
+		to.mustEtcdctl(t, "role", "delete", "ops") // the cluster has users now, so the role is added on its own
 		if said := to.keyval(t, "import", "-replace", "-from-etcd", file) + to.keyval(t, "role", "list"); !strings.Contains(said, "skipped 1 token") || !strings.Contains(said, "backup") {
 			t.Errorf("a second import says %s", said)
 		}
 	})
 
+	t.Run("keyval", func(t *testing.T) {
+		to := startOnSnapshot(t, keyval(), file)
+		to.mustEtcdctl(t, "--user=anna:secret", "snapshot", "save", filepath.Join(t.TempDir(), "again.db")) // needs the right
+		to.Client = to.login(t, "root")
+		got, at := to.contents(t)
+		if equal(t, got); at != revision {
+			t.Errorf("it is at revision %d, want %d", at, revision)
+		}
+		if _, err := to.Put(ctx, strings.Repeat("k", 778), ""); err == nil {
+			t.Error("the setting is lost: a key over its limit is accepted")
+		}
+	})
+
 	t.Run("etcd", func(t *testing.T) {
-		etcd := startOnSnapshot(t, file)
+		etcd := startOnSnapshot(t, os.Getenv(etcdEnv), file)
 		if _, err := etcd.Get(ctx, "leased"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 			t.Errorf("without a password: got %v", err)
 		}
@@ -104,30 +114,29 @@ func TestSnapshot(t *testing.T) {
 	})
 }
 
-// startOnSnapshot starts a real etcd on the database of a snapshot. That stands in for etcdutl, which
-// takes long to build.
-func startOnSnapshot(t *testing.T, file string) *cluster {
+// startOnSnapshot starts a program on a snapshot that etcdutl has restored.
+func startOnSnapshot(t *testing.T, program, file string) *cluster {
 	t.Helper()
-	if os.Getenv(etcdEnv) == "" {
-		t.Skipf("%s names no etcd", etcdEnv)
+	tools := os.Getenv("KEYVAL_TEST_ETCD_TOOLS")
+	if program == "" || tools == "" {
+		t.Skip("it needs etcd and etcdutl: run make test-long")
 	}
-	etcd := configure(t, os.Getenv(etcdEnv), 1, nil)
-	args := etcd.nodes[0].args
-	dir := filepath.Join(args[slices.Index(args, "--data-dir")+1], "member", "snap")
-	data, err := os.ReadFile(file)
-	if err == nil {
-		err = errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "db"), data[:len(data)-sha256.Size], 0o600))
+	c := configure(t, program, 1, nil)
+	args := c.nodes[0].args
+	restore := []string{"snapshot", "restore", file}
+	for _, flag := range []string{"--data-dir", "--name", "--initial-cluster", "--initial-advertise-peer-urls"} {
+		restore = append(restore, flag, args[slices.Index(args, flag)+1])
 	}
-	if err != nil {
-		t.Fatal(err)
+	if out, err := exec.CommandContext(t.Context(), filepath.Join(tools, "etcdutl"), restore...).CombinedOutput(); err != nil {
+		t.Fatalf("etcdutl: %v\n%s", err, out)
 	}
-	etcd.nodes[0].run(t)
-	etcd.Client = etcd.newClient(t)
-	await(t, "etcd serves", func(ctx context.Context) error {
-		_, err := etcd.Authenticate(ctx, "root", "secret")
+	c.nodes[0].run(t)
+	c.Client = c.newClient(t)
+	await(t, "it serves", func(ctx context.Context) error {
+		_, err := c.Authenticate(ctx, "root", "secret")
 		return err
 	})
-	return etcd
+	return c
 }
 
 // login returns a client of a user whose password is "secret".
