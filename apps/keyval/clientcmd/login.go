@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
@@ -26,6 +27,7 @@ one per line.
 
 Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
 against the fingerprint in a token file, or -fingerprint or -ca; otherwise you are asked once to confirm.
+A node without TLS needs an http:// URL with a loopback address.
 
   # As the first user of a cluster that was started with -secure.
   keyval login -token-file ~/node0/security/root.token https://node0:11000
@@ -90,16 +92,23 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 			return cmdline.Usagef("%w", err)
 		}
 	}
+	encrypted := false
 	for _, e := range l.Endpoints {
-		if strings.HasPrefix(e, "http://") {
-			return cmdline.Usagef("%s uses plain HTTP, which would expose the password: use https:// if the node serves it; if the node requires a login over plain HTTP, as after etcdctl auth enable, secure it with etcdctl auth disable and then keyval secure", e)
+		host, plain := strings.CutPrefix(e, "http://")
+		if encrypted = encrypted || !plain; plain && !address.IsLoopback(host) {
+			return cmdline.Usagef("%s uses plain HTTP, which would expose the password: use https:// if the node serves it, or log in on the node's machine at a loopback address", e)
 		}
 	}
 	token, err := s.loginToken(f)
 	if err != nil {
 		return err
 	}
-	if err := s.trust(ctx, &l, token.Authority, f.fingerprint); err != nil {
+	if encrypted {
+		err = s.trust(ctx, &l, token.Authority, f.fingerprint)
+	} else if token.Authority != "" || f.fingerprint != "" {
+		err = cmdline.Usagef("%s uses plain HTTP, so it cannot prove that it belongs to the cluster: use https://", l.Endpoints[0])
+	}
+	if err != nil {
 		return err
 	}
 	if l.Token = token.Secret; l.Token == "" {

@@ -68,6 +68,8 @@ func (s *session) members(ctx context.Context, c api.Cluster) error {
 		all[i] = memberState{m, answers[i].Node.State}
 		if errs[i] != nil {
 			all[i].State = noAnswer
+		} else if answers[i].Node.ID != m.ID { // as behind a load balancer
+			all[i].State = "unknown"
 		}
 	}
 	if s.format == formatJSON {

@@ -91,7 +91,7 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 	answers, errs := s.ask(ctx, asked)
 	for i, m := range members {
 		if id := answers[i].Node.ID; errs[i] == nil && id != m.ID { // as behind a load balancer
-			answers[i], errs[i] = api.Status{}, fmt.Errorf("%s answers at its address", id)
+			answers[i], errs[i] = api.Status{}, fmt.Errorf("%s answers at its address: give its own with -endpoints", id)
 		}
 	}
 	show := s.statusTable

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		r.add("throttled", m.ID, "running, but %s", FailureReason(m.Err))
 	case errors.Is(m.Err, errSharedAddress) && (x.running(m) || !x.hasContacts()):
 		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", m.Err.Error()})
+	case hasStatus(m.Err, http.StatusUnauthorized) && strings.HasPrefix(m.URL, "http://"):
+		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", "a login is not sent to another machine without TLS: run keyval doctor there"})
 	case x.running(m):
 		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, FailureReason(m.Err))
 	default:
@@ -89,6 +92,13 @@ func (x *Examination) hasLeader() bool {
 
 // judgeQuorum reports whether the cluster can accept writes, and could after another failure.
 func (x *Examination) judgeQuorum(r *Report) {
+	if !x.hasContacts() && slices.ContainsFunc(x.Members, func(m *Member) bool { return m.votes() && errors.Is(m.Err, errSharedAddress) }) {
+		if x.Cluster.Leader == "" { // nothing tells which voters are up
+			r.add("no-leader", "", "the member that answers knows no leader")
+			r.last().Remedy = "give each member's own address with -endpoints, to see which are up"
+		}
+		return
+	}
 	voters := 0
 	var missing []string
 	for _, m := range x.Members {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -59,7 +60,7 @@ func (m *Member) silence() (d time.Duration, known bool) {
 
 // running reports whether m serves requests or takes part in Raft.
 func (x *Examination) running(m *Member) bool {
-	return m.Err == nil || isThrottled(m.Err) || !m.lost && (x.heard(m) || m.raft == probeSucceeded)
+	return m.Err == nil || isThrottled(m.Err) || hasStatus(m.Err, http.StatusUnauthorized) || !m.lost && (x.heard(m) || m.raft == probeSucceeded)
 }
 
 // ambiguous reports whether the first round may have caught the cluster in the middle of a change.

@@ -43,6 +43,21 @@ func healthy(n int) *Examination {
 	return x
 }
 
+// Behind a load balancer, a follower may answer, which does not know who is up.
+func TestSharedAddressWithoutContacts(t *testing.T) {
+	for leader, want := range map[string]int{"node0": 0, "": 1} {
+		x := healthy(3)
+		x.Cluster.Leader = leader
+		for _, m := range x.Members {
+			m.Err, m.LastContactMS, m.Status, m.Diagnostics, m.Readiness = errSharedAddress, nil, nil, nil, nil
+		}
+		r := NewReport()
+		if x.Diagnose(r); len(r.Findings) != want || len(r.Unknown) != 3 {
+			t.Errorf("with the leader %q: got the findings %v and the unknowns %v", leader, r.Findings, r.Unknown)
+		}
+	}
+}
+
 func TestSharedAddressIsUnknownRatherThanDown(t *testing.T) {
 	x := healthy(3)
 	for _, m := range x.Members {
