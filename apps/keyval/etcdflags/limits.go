@@ -53,7 +53,7 @@ func (g *given) settings() (*commandpb.Settings, error) {
 			c.set(s, new(min(n, c.most)))
 		}
 	}
-	n, err := strconv.ParseInt(g.get("quota-backend-bytes", "0"), 10, 64)
+	n, err := strconv.ParseInt(g.get("quota-backend-bytes", "0"), 0, 64)
 	if err != nil {
 		return nil, g.invalid("quota-backend-bytes", "use a number of bytes, or a negative one for no limit")
 	}
@@ -81,9 +81,14 @@ func (g *given) retention() (uint64, error) {
 }
 
 // keepalive sets the intervals of pings. As in etcd, the interval and the timeout count only if
-// neither is 0.
+// both are positive.
 func (g *given) keepalive(cfg *server.Config) error {
 	k := &cfg.Keepalive
+	for name, text := range g.text {
+		if strings.HasPrefix(name, "grpc-keepalive-") && strings.HasPrefix(text, "-") {
+			g.text[name] = "0"
+		}
+	}
 	if err := g.duration("grpc-keepalive-min-time", &k.MinTime); err != nil {
 		return err
 	}

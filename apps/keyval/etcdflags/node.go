@@ -3,6 +3,7 @@ package etcdflags
 import (
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,9 @@ func (g *given) refuse() error {
 
 func (g *given) refuses(name string) bool {
 	r, ok := refused[name]
+	if name == "wal-dir" && filepath.Clean(g.text[name]) == filepath.Join(g.text["data-dir"], "member", "wal") {
+		return false // etcd's default
+	}
 	return ok && g.text[name] != r.harmless && !(r.isSwitch && !g.on(name))
 }
 
@@ -191,7 +195,7 @@ const usualSnapshotCount = 8192
 // number parses a flag as an integer from 0 to limit. It returns 0 if the flag is unset.
 func (g *given) number(name string, limit uint64) (uint64, error) {
 	text := g.get(name, "0")
-	n, err := strconv.ParseUint(text, 10, 64)
+	n, err := strconv.ParseUint(text, 0, 64)
 	if err != nil || n > limit {
 		return 0, g.invalid(name, "use a whole number from 0 to %d", limit)
 	}
@@ -206,7 +210,7 @@ func (n *Node) ignores(name string) bool {
 	case "auto-compaction-retention":
 		return g.get("auto-compaction-mode", "periodic") == "periodic" && g.text[name] != "0"
 	case "snapshot-count":
-		count, _ := strconv.ParseUint(g.text[name], 10, 64)
+		count, _ := strconv.ParseUint(g.text[name], 0, 64)
 		return count > usualSnapshotCount
 	case "enable-pprof":
 		return g.on(name) && len(n.metrics) == 0
@@ -216,7 +220,7 @@ func (n *Node) ignores(name string) bool {
 
 // logging maps etcd's logging flags and --snapshot-count to keyval's flags.
 func (g *given) logging(flags *server.Flags) {
-	level := g.text["log-level"]
+	level := strings.Replace(strings.ToLower(g.text["log-level"]), "warning", "warn", 1)
 	switch level {
 	case "":
 	case "panic", "dpanic", "fatal":

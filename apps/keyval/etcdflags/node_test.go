@@ -250,7 +250,7 @@ func TestRestartedMemberNeedsNoPeers(t *testing.T) {
 }
 
 func TestHarmlessValues(t *testing.T) {
-	line := "--host-whitelist=* --proxy off --force-new-cluster=false --enable-v2=false --tls-max-version= --discovery= --auth-token=jwt,pub-key=a,priv-key=b"
+	line := "--data-dir=d --wal-dir=d/member/wal/ --log-level=WARNING --quota-backend-bytes=8_000_000 --max-txn-ops=0x100 --grpc-keepalive-interval=-1s --host-whitelist=* --proxy off --force-new-cluster=false --enable-v2=false --tls-max-version= --discovery= --auth-token=jwt,pub-key=a,priv-key=b"
 	if _, _, err := start(strings.Fields(line)...); err != nil {
 		t.Error(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -39,9 +40,18 @@ type conversion struct {
 	size   uint64 // of the state
 }
 
-// everyMemberConverts is the advice for a member that waits for others to start on etcd's data.
-const everyMemberConverts = "every member must start on its own data, not only a majority; if one has lost it, " +
-	"start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and add the others with empty directories"
+// conversionAdvice puts a reason of the bootstrap protocol into the terms of a conversion.
+func conversionAdvice(why string) string {
+	const again = "start etcd on all members once more, until they are up to date"
+	switch {
+	case strings.HasPrefix(why, "waiting for the node at "):
+		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + again +
+			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and add the others with empty directories"
+	case strings.Contains(why, "-bootstrap-expect"):
+		return "the members' data name different members, because one has missed a change: " + again
+	}
+	return strings.Replace(why, "its own -id", "its own --name", 1)
+}
 
 // readEtcdData begins a conversion if the data directory is etcd's.
 func (s *server) readEtcdData(ctx context.Context) error {

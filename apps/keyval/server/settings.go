@@ -30,11 +30,11 @@ func (s *server) compareSettings() {
 		case got.Equal(want):
 		case f.Name() != "quota_bytes" || !s.cfg.RaiseQuota:
 			s.log.Warn("a configured setting differs from the cluster's, and applies only when founding a cluster: change it with keyval settings",
-				"setting", f.Name(), "cluster", got.Uint(), "told", want.Uint())
+				"setting", f.Name(), "cluster", got.Uint(), "configured", want.Uint())
 		case lowerQuota(got.Uint(), want.Uint()):
-			s.log.Info("the configured quota is above the cluster's, and applies once this node leads", "cluster", got.Uint(), "told", want.Uint())
+			s.log.Info("the configured quota is above the cluster's, and applies once this node leads", "cluster", got.Uint(), "configured", want.Uint())
 		default:
-			s.log.Warn("the configured quota is below the cluster's, and only ever raises it: lower it with keyval settings", "cluster", got.Uint(), "told", want.Uint())
+			s.log.Warn("the configured quota is below the cluster's, and only ever raises it: lower it with keyval settings", "cluster", got.Uint(), "configured", want.Uint())
 		}
 		return true
 	})
