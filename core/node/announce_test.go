@@ -177,6 +177,31 @@ func TestWipedNodeKeepsItsEtcdID(t *testing.T) {
 	}
 }
 
+func TestAnnouncedNodeReplacesNoMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.cluster(3)
+		id, announced := net.listed("n2").EtcdID, net.announce("n3", true)
+		net.kill(net.nodes["raft-n2"])
+		r := net.withURLs("n3", 7).Record()
+		r.ID = "n2"
+		_, err := net.leader().Join(t.Context(), r)
+		wantRefusal(t, "an added node with the name of a member that is down", err, RefusedIDClash)
+		if m := net.listed("n2"); m.EtcdID != id || m.Role != RoleVoter {
+			t.Errorf("the member is now %+v", m)
+		}
+		net.wantAnnounced(announced)
+	})
+}
+
+func TestJoiningNodeHasNotReplayed(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.cluster(1)
+		if net.start(net.config("n1")).Replayed() {
+			t.Error("a node without state could pass for an empty cluster")
+		}
+	})
+}
+
 // A restarted node has applied nothing until it has a leader.
 func TestEtcdIDWithoutQuorum(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {

@@ -126,6 +126,9 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	// A different data directory under a member's id is not that member: it may have lost votes and
 	// entries that the member promised to keep.
 	record := n.newRecord(r, recorded)
+	if id := etcdIDOf(r.ID, recorded); record.GetEtcdId() != 0 && record.GetEtcdId() != id && !recorded.GetJoining() {
+		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("this node was added as a new member, but member %x is already named %s: remove that one first, or choose another name", id, r.ID)}
+	}
 	if err := n.checkSupported(command.SetMember(record)); err != nil {
 		return nil, err
 	}
