@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,7 +19,15 @@ import (
 )
 
 // Access returns this node's view of the access rules.
-func (n *Node) Access() *access.Rules { return n.state().Access() }
+func (n *Node) Access() *access.Rules {
+	if stored := n.ahead.rules.Load(); stored != nil {
+		if !n.Replayed() {
+			return stored
+		}
+		n.ahead.rules.Store(nil)
+	}
+	return n.state().Access()
+}
 
 // maxLeaderless is how long a node keeps serving reads without hearing from a leader while access
 // is enforced. A reader's permissions may have been revoked in the meantime.
@@ -131,11 +141,19 @@ func (n *Node) ReadAhead() error {
 	return nil
 }
 
-// EnforcedAhead reports whether access is enforced by an entry that this node has not applied since its
-// restart. Until it has, [Node.Access] would let anyone in. The first call may read the log.
-func (n *Node) EnforcedAhead() bool {
-	if n.CaughtUp() || n.Access().Enforced() {
-		return false
+// accessAhead is what a restarted node knows of the access rules in the entries that it has yet to apply.
+type accessAhead struct {
+	once     sync.Once
+	enforced bool                         // the last such entry may enforce access
+	rules    atomic.Pointer[access.Rules] // after all of them; nil unless LoadAccess has needed them
+}
+
+// LoadAccess keeps [Node.Access] from letting everyone in after a restart, if access is enforced by an
+// entry that the node has not applied again yet. It then makes Access return the rules after the whole
+// log, or returns an error of [Node.StoredStatus].
+func (n *Node) LoadAccess(ctx context.Context) error {
+	if n.Replayed() || n.Access().Enforced() {
+		return nil
 	}
 	n.ahead.once.Do(func() {
 		err := n.eachUnapplied(n.raft.LastIndex(), func(c *pb.Command) {
@@ -145,7 +163,14 @@ func (n *Node) EnforcedAhead() bool {
 		})
 		n.ahead.enforced = n.ahead.enforced || err != nil
 	})
-	return n.ahead.enforced
+	if !n.ahead.enforced {
+		return nil
+	}
+	stored, err := n.stored(ctx)
+	if err == nil {
+		n.ahead.rules.Store(stored.access)
+	}
+	return err
 }
 
 // eachUnapplied visits the commands in the entries up to last that the state lacks.

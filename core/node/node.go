@@ -57,13 +57,10 @@ type Node struct {
 	catchUpTo  atomic.Uint64           // the index passed to MarkCatchUp, plus one
 	caughtUp   atomic.Bool             // never reverts to false
 	tail       atomic.Pointer[logTail] // see ReadAhead
-	ahead      struct {                // see EnforcedAhead
-		once     sync.Once
-		enforced bool
-	}
-	removed   chan struct{}
-	encrypted atomic.Pointer[encrypted]
-	removedBy sync.Once
+	ahead      accessAhead             // see LoadAccess
+	removed    chan struct{}
+	encrypted  atomic.Pointer[encrypted]
+	removedBy  sync.Once
 
 	ctx    context.Context // ends when the node closes
 	cancel context.CancelFunc

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -32,13 +33,17 @@ type replays struct {
 	status *storedStatus // of the first copy
 }
 
-// storedStatus is the part of a [Status] that is kept from a copy.
-type storedStatus struct{ index, revision, keys, size, quota uint64 }
+// storedStatus is what is kept from a copy.
+type storedStatus struct {
+	index, revision, keys, size, quota uint64
+	access                             *access.Rules
+}
 
 // Replayed reports whether this node's state is at least as new as it was before the node restarted.
+// A node that began without any state must have caught up.
 func (n *Node) Replayed() bool {
 	applied := n.applied().index
-	return n.CaughtUp() || applied >= n.lastVisibleIndex(n.startupLog.last, applied)
+	return n.CaughtUp() || n.startupLog.last > 0 && applied >= n.lastVisibleIndex(n.startupLog.last, applied)
 }
 
 // StoredStatus is [Node.Status] for a node that has not [Node.Replayed] its log. AppliedIndex,
@@ -46,25 +51,33 @@ func (n *Node) Replayed() bool {
 // is no checksum. The error is [ErrNotCaughtUp] while the node has a leader or may soon have one, or
 // wraps [ErrNoCopy].
 func (n *Node) StoredStatus(ctx context.Context) (Status, error) {
-	if _, led := n.Leader(); led || time.Since(n.opened) < electionGrace*n.cfg.Timing.ElectionTimeout {
-		return Status{}, ErrNotCaughtUp
-	}
-	if err := n.replays.lock(ctx); err != nil {
+	stored, err := n.stored(ctx)
+	if err != nil {
 		return Status{}, err
 	}
-	defer n.replays.unlock()
-	if n.replays.status == nil {
-		// It finishes even if ctx ends, so that a later call with as short a deadline succeeds.
-		if _, err := n.replay(n.ctx); err != nil {
-			return Status{}, err
-		}
-	}
-	s, stored := n.Status(), n.replays.status
+	s := n.Status()
 	if stored.index > s.AppliedIndex {
 		s.AppliedIndex, s.Revision, s.Keys, s.Checksum = stored.index, stored.revision, stored.keys, 0
 		s.StateBytes, s.QuotaBytes = stored.size, stored.quota
 	}
 	return s, nil
+}
+
+func (n *Node) stored(ctx context.Context) (*storedStatus, error) {
+	if _, led := n.Leader(); led || time.Since(n.opened) < electionGrace*n.cfg.Timing.ElectionTimeout {
+		return nil, ErrNotCaughtUp
+	}
+	if err := n.replays.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer n.replays.unlock()
+	if n.replays.status == nil {
+		// It finishes even if ctx ends, so that a later call with as short a deadline succeeds.
+		if _, err := n.replay(n.ctx); err != nil {
+			return nil, err
+		}
+	}
+	return n.replays.status, nil
 }
 
 // StoredView returns the state after this node's whole log, committed or not, for a node that has not
@@ -127,7 +140,7 @@ func (n *Node) replay(ctx context.Context) (*fsm.State, error) {
 		return nil, fmt.Errorf("%w: %w", ErrNoCopy, err)
 	}
 	if n.replays.status == nil {
-		n.replays.status = &storedStatus{stored.Index, stored.Revision, stored.Keys, stored.state.Size(), stored.state.Settings().GetQuotaBytes()}
+		n.replays.status = &storedStatus{stored.Index, stored.Revision, stored.Keys, stored.state.Size(), stored.state.Settings().GetQuotaBytes(), stored.state.Access()}
 	}
 	return stored.state, nil
 }

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -36,7 +35,10 @@ func PolicyOf(call string) Policy {
 // concurrency slot. Only the node that the client is connected to counts it, and nodes themselves are
 // never limited. The operations of a stream are counted as they are read, by [Caller.Begin].
 func (c *Caller) Enter(p Policy) (ratelimit.Place, error) {
-	if err := cmp.Or(c.checkRulesLoaded(p.needs), c.require(c.ctx, p.needs)); err != nil {
+	if err := c.loadRules(c.ctx, p.needs); err != nil {
+		return ratelimit.Place{}, err
+	}
+	if err := c.require(c.ctx, p.needs); err != nil {
 		return ratelimit.Place{}, err
 	}
 	c.needs = p.needs
@@ -74,17 +76,19 @@ func (c *Caller) Admit(ctx context.Context, call string) error {
 		if err := c.AwaitRules(ctx); err != nil {
 			return err
 		}
-	} else if err := c.checkRulesLoaded(needs); err != nil {
+	} else if err := c.loadRules(ctx, needs); err != nil {
 		return err
 	}
 	return c.Allow(ctx, needs.Check)
 }
 
-// checkRulesLoaded refuses clients while a node that has restarted knows only from its log that access
-// is enforced. It has no users to check them against.
-func (c *Caller) checkRulesLoaded(needs access.Requirement) error {
-	n, ok := c.s.cfg.Freshness.(interface{ EnforcedAhead() bool })
-	if ok && needs != access.NeedsNothing && n.EnforcedAhead() && !c.origin.isPeer() {
+// loadRules keeps a node that has restarted from admitting every client because only its log says that
+// access is enforced. See [node.Node.LoadAccess].
+func (c *Caller) loadRules(ctx context.Context, needs access.Requirement) error {
+	if needs == access.NeedsNothing || c.s.cfg.Freshness.CaughtUp() || c.origin.isPeer() {
+		return nil
+	}
+	if n, ok := c.s.cfg.Freshness.(interface{ LoadAccess(context.Context) error }); ok && n.LoadAccess(ctx) != nil {
 		return node.ErrNotCaughtUp
 	}
 	return nil

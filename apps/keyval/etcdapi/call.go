@@ -60,6 +60,9 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 		return nil, err
 	}
 	ctx = withCaller(ctx, c)
+	if err := s.checkSize(ctx, request.(proto.Message)); err != nil {
+		return nil, err
+	}
 	if !longLived[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)
 	}
@@ -67,6 +70,24 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	defer end()
 	answer, err = handler(ctx, request)
 	return answer, errorOf(err)
+}
+
+// checkSize refuses a request that is too large, before it takes space in the log, or breaks the stream
+// to the leader, which other clients share.
+func (s *Server) checkSize(ctx context.Context, request proto.Message) error {
+	size := proto.Size(request)
+	if size <= maxRequest || size <= s.maxMessage() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	if s.barrier(ctx, false) != nil { // the limit may have been raised
+		return rpctypes.ErrGRPCNoLeader
+	}
+	if size > s.maxMessage() {
+		return rpctypes.ErrGRPCRequestTooLarge
+	}
+	return nil
 }
 
 // needsLeader refuses a client that requires a leader while this node knows of none.

@@ -28,7 +28,8 @@ func callerIn(ctx context.Context) *Caller { return ctx.Value(callerKey{}).(*Cal
 // callerOf identifies the caller. Without authentication and rate limits, all calls share one
 // anonymous caller.
 func (s *Server) callerOf(ctx context.Context) *Caller {
-	if l := s.node.Limits(); l.RequestsPerSecond == 0 && l.RequestsAtOnce == 0 && !s.node.Access().Enforced() {
+	// A call that waits for a node to catch up may then need its credentials.
+	if caughtUp, l := s.hasCaughtUp(), s.node.Limits(); caughtUp && l.RequestsPerSecond == 0 && l.RequestsAtOnce == 0 && !s.node.Access().Enforced() {
 		return s.anonymous
 	}
 	return s.newCaller(ctx)

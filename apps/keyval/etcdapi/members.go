@@ -111,7 +111,11 @@ func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.M
 			return nil, err
 		}
 	}
-	return &pb.MemberListResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
+	members := s.members(ctx)
+	if len(members) == 0 { // this node is joining
+		return nil, node.ErrNotCaughtUp
+	}
+	return &pb.MemberListResponse{Header: s.membersHeader(), Members: members}, nil
 }
 
 // memberOf returns the member with the given etcd id.

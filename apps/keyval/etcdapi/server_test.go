@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -186,6 +187,19 @@ func TestGRPCConnectionsCountTowardLimit(t *testing.T) {
 	}
 	_ = open[0].Close()
 	await(t, "there is room again", func() bool { return another() == nil })
+}
+
+func TestOversizedRequestIsNotForwardedOrLogged(t *testing.T) {
+	nodes := startNodes(t, 2)
+	for _, n := range nodes {
+		_, err := n.Put(t.Context(), &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 6<<20)})
+		wantError(t, "a put at "+n.ID(), err, rpctypes.ErrGRPCRequestTooLarge)
+	}
+	for _, m := range slices.Concat(nodes[0].Cluster().Members, nodes[1].Cluster().Members) {
+		if m.SentBytes > 1<<20 {
+			t.Errorf("%s was sent %d bytes", m.ID, m.SentBytes)
+		}
+	}
 }
 
 // A new value limit applies immediately, both to single values and to whole transactions.

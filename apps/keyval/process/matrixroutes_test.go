@@ -73,7 +73,8 @@ var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthSta
 
 // harmlessCommands never revoke access. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn revert purge compact configure stage_backup grant_lease keep_lease revoke_lease
-	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token`)
+	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token
+	announce_member withdraw_member`)
 
 // spelledOut formats each pair of a key and a word of its value.
 func spelledOut(format string, tables ...map[string]string) (all []string) {

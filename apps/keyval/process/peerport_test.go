@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -135,15 +136,50 @@ func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 	serveEverything("enforced")
 	c.nodes[0].awaitAnswer(http.MethodPut, "/encryption", secure, http.StatusConflict, "etcdctl auth disable")
 
+	// keyval's commands log in without TLS on the member's machine.
+	home, at := t.TempDir(), "http://"+c.nodes[0].haddr
+	if err := os.WriteFile(filepath.Join(home, "password"), []byte(matrixPassword), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := runIn(t, home, "login", "-user=root", "-password-file=password", "-timeout="+patience.String(), at); got.code != 0 {
+		t.Fatalf("keyval login: %+v", got)
+	}
+	if got := runIn(t, home, "doctor", "-o=json", "-timeout="+patience.String(), "-endpoints="+at); !strings.Contains(got.stdout, "peer-port-root") || strings.Contains(got.stdout, "no-leader") {
+		t.Errorf("keyval doctor: %+v", got)
+	}
+
 	// Alone, a member applies nothing, and knows only from its log that it needs a login.
 	kill9(c.nodes...)
 	c.begin(c.nodes[0])
 	c.http.Transport = anonymous
-	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusServiceUnavailable, "has just started")
-	c.nodes[0].awaitAnswer(http.MethodPost, "/v3/cluster/member/list", "{}", http.StatusServiceUnavailable, "no leader")
+	await(t, "a refusal of the status", func() error {
+		a, err := c.nodes[0].do(http.MethodGet, "/status", "")
+		if err == nil && a.status == http.StatusOK {
+			return finalError{errors.New("it is served without a login")}
+		}
+		if err == nil && a.status != http.StatusUnauthorized {
+			err = errors.New(a.String())
+		}
+		return err
+	})
 	c.http.Transport = withToken{anonymous, token}
+	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "node0")
+	c.nodes[0].awaitAnswer(http.MethodPost, "/v3/cluster/member/list", "{}", http.StatusOK, "node3")
 	kill9(c.nodes[0])
-	c.startAll(c.nodes...)
+	c.begin(c.nodes[0])
+	c.nodes[0].awaitAnswer(http.MethodGet, "/readyz", "", http.StatusServiceUnavailable, "leader")
+
+	// A call that waits for the member to catch up keeps its token.
+	waited := make(chan answer, 1)
+	go func() {
+		a, _ := c.nodes[0].do(http.MethodPost, "/v3/kv/put", `{"key":"YQ=="}`) // it may time out
+		waited <- a
+	}()
+	c.startAll(c.nodes[1:]...)
+	if a := <-waited; strings.Contains(a.body, "user name is empty") {
+		t.Errorf("a put during the restart: %v", a)
+	}
+	c.nodes[0].awaitReady()
 	serveEverything("restarted")
 	c.http.Transport = anonymous
 	for _, n := range c.nodes {
