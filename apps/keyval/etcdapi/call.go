@@ -120,9 +120,18 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 		return err
 	}
 	for {
+		enforced := s.node.Access().Enforced()
 		err := c.Serve(ctx, name, here, atLeader)
 		if err == nil {
 			return answer, nil
+		}
+		// The leader requires authentication, which this node did not know, so it named no user.
+		if !enforced && !c.Forwarded() && sameStatus(err, rpctypes.ErrGRPCUserEmpty) && s.barrier(ctx, false) == nil && s.node.Access().Enforced() {
+			if c == s.anonymous {
+				c = s.newCaller(ctx)
+				ctx = withCaller(ctx, c)
+			}
+			continue
 		}
 		if !noLeader(err) || c.Forwarded() {
 			return nil, asStatus(err)
