@@ -10,7 +10,7 @@ type Data struct {
 	Cluster  uint64 `json:"cluster"` // etcd's id
 	Term     uint64 `json:"term"`    // of the newest entry
 	Index    uint64 `json:"index"`
-	Checksum uint64 `json:"checksum"` // of the keys and the revision as of that entry
+	Checksum uint64 `json:"checksum"` // of the keys, the users and the revision as of that entry
 	Learner  bool   `json:"learner,omitempty"`
 }
 
@@ -47,7 +47,7 @@ func conflict(a, b Greeting) string {
 	case x.Term != y.Term && min(x.Term, y.Term) == restoredTerm: // the older data would win
 		return fmt.Sprintf("only one of nodes %s and %s was just restored from a snapshot: %s%s", a.ID, b.ID, restoreAll, orForce)
 	case x.Term == y.Term && x.Index == y.Index && x.Checksum != y.Checksum:
-		return fmt.Sprintf("nodes %s and %s have different keys after the same entry of etcd's log: %s%s", a.ID, b.ID, restoreAll, orForce)
+		return fmt.Sprintf("nodes %s and %s have different keys or users after the same entry of etcd's log: %s%s", a.ID, b.ID, restoreAll, orForce)
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )
 
@@ -99,6 +100,9 @@ func carrierOf(ctx context.Context) *http.Request {
 
 // propose proposes a command on behalf of the caller.
 func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
+	if s.holdsWrites() {
+		return fsm.Result{}, node.ErrNoLeader
+	}
 	from, p := callerIn(ctx), service.Proposal{Command: c}
 	r, err := from.Propose(ctx, s.node, p)
 	if err == nil && errors.Is(r.Err, fsm.ErrTooLarge) && s.allowLarger(ctx, c) {
@@ -110,6 +114,8 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 	s.refused.note(s.node, err)
 	return r, err
 }
+
+func (s *Server) holdsWrites() bool { return s.HoldWrites != nil && s.HoldWrites() }
 
 // mayRead returns an error unless the caller may read all keys in a range. After a read
 // barrier, the rules that it uses are as new as the data.

@@ -94,6 +94,8 @@ type Config struct {
 	// CheckDisk returns an error while the node's disk hangs, for the health checks. It may be nil.
 	CheckDisk func() error
 
+	// HoldWrites reports whether writes must wait, as they do for a leader. It may be nil.
+	HoldWrites func() bool
 	// OnLostWrite is as in [httpapi.Options]. It may be nil.
 	OnLostWrite func(code string, refused bool)
 	Logger      *slog.Logger // nil discards

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -187,6 +188,25 @@ func TestGRPCConnectionsCountTowardLimit(t *testing.T) {
 	}
 	_ = open[0].Close()
 	await(t, "there is room again", func() bool { return another() == nil })
+}
+
+func TestHeldWritesWait(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	var held atomic.Bool
+	s := New(Config{Node: n.Node, HTTP: n.server.HTTP, Timeout: 50 * time.Millisecond, HoldWrites: held.Load})
+	defer s.Drain(t.Context())
+	put := func() error {
+		_, err := s.propose(withCaller(t.Context(), s.anonymous), command.Write(command.Put([]byte("a"), nil)))
+		return err
+	}
+	held.Store(true)
+	if err := put(); !noLeader(err) || n.Revision() != 0 {
+		t.Errorf("got %v at revision %d, want a write that waits", err, n.Revision())
+	}
+	held.Store(false)
+	if err := put(); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestOversizedRequestIsNotForwardedOrLogged(t *testing.T) {

@@ -119,6 +119,9 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 // [service.Calls]. It returns nil for calls that are more than one command, and for invalid
 // ones.
 func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
+	if s.holdsWrites() {
+		return nil, nil
+	}
 	switch name {
 	case "/etcdserverpb.KV/Put":
 		r := new(pb.PutRequest)

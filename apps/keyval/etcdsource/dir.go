@@ -55,7 +55,12 @@ type Member struct {
 // restartEtcd is the remedy for files that only etcd can make sense of.
 const restartEtcd = "start etcd on all members once more, write any key, and stop it with SIGTERM; or restore a snapshot with etcdutl"
 
-var errRemoved = errors.New("is not in its cluster, so its data may be outdated: add it again, with an empty directory")
+// These errors have remedies of their own.
+var (
+	errRemoved = errors.New("is not in its cluster, so its data may be outdated: add it again, with an empty directory")
+	errCorrupt = errors.New("etcd has raised the alarm CORRUPT, so its members differ: with etcd, replace the member that etcdctl alarm list names, and disarm the alarm")
+	errDamaged = errors.New("etcd might start, but drop what follows: continue from another member with --force-new-cluster, or restore a snapshot with etcdutl")
+)
 
 // OpenDir reads a member's database and the files of its log, oldest first. It changes none of them,
 // and fails if the result could lack a write.
@@ -94,7 +99,7 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case errors.Is(err, errRemoved):
+	case errors.Is(err, errRemoved), errors.Is(err, errCorrupt), errors.Is(err, errDamaged):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, restartEtcd)
@@ -108,7 +113,7 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 func (f *file) readDir(ctx context.Context, logs []string) (*Dir, error) {
 	w, err := readWAL(logs, f.number(bucketMeta, keyApplied))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; %w", err, errDamaged)
 	}
 	d := &Dir{Source: f, Cluster: w.cluster, Term: w.last.term, Index: w.last.index}
 	if w.applied > d.Index { // a follower applies committed entries while it stores them

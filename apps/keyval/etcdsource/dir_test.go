@@ -72,6 +72,7 @@ func TestReplayOfAlarmsAndUsers(t *testing.T) {
 	for want, requests := range map[string][]*pb.InternalRaftRequest{
 		"1 revisions":     {noSpace(pb.AlarmRequest_ACTIVATE), {Put: put}, noSpace(pb.AlarmRequest_DEACTIVATE), {Put: put}},
 		"only etcd knows": {noSpace(pb.AlarmRequest_ACTIVATE), {Txn: nested}},
+		"alarm CORRUPT":   {{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}}},
 		"changes users":   {{AuthUserDelete: &pb.AuthUserDeleteRequest{Name: "root"}}},
 	} {
 		database, _ := restored(t)

@@ -52,6 +52,9 @@ func (s *saved) replay(ctx context.Context, requests []entry, members map[uint64
 			s.revision, r.changed = s.revision+1, false
 		}
 	}
+	if r.hasAlarm(pb.AlarmType_CORRUPT) {
+		return errCorrupt
+	}
 	s.keys = slices.DeleteFunc(append(s.keys, r.added...), func(l location) bool { return l.deleted })
 	slices.SortFunc(s.keys, byKey)
 	return nil

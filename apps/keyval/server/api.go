@@ -36,7 +36,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	s.api.Store(h)
 	etcd := etcdapi.New(etcdapi.Config{
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,
-		Observe: s.etcdCall, Meter: s.etcdMeter(), OnLostWrite: s.noteLostWrite, Logger: s.log,
+		Observe: s.etcdCall, Meter: s.etcdMeter(), OnLostWrite: s.noteLostWrite, HoldWrites: s.lacksCopies, Logger: s.log,
 	})
 	s.etcd.Store(etcd)
 	served := etcd.Handler(h)

@@ -116,17 +116,21 @@ func (s *server) formed() []node.Check {
 	if !s.id.founding || s.cfg.BootstrapExpect < 2 || s.complete.Load() {
 		return nil
 	}
-	voters := 0
-	for _, m := range s.node.Cluster().Members {
-		if m.Role != node.RoleNonvoter {
-			voters++
-		}
-	}
-	if voters < s.cfg.BootstrapExpect {
+	if s.voters() < s.cfg.BootstrapExpect {
 		return []node.Check{{Name: "formed", Reason: "not all of the expected nodes have joined yet"}}
 	}
 	s.complete.Store(true)
 	return nil
+}
+
+// voters returns the number of members that vote.
+func (s *server) voters() (n int) {
+	for _, m := range s.node.Cluster().Members {
+		if m.Role != node.RoleNonvoter {
+			n++
+		}
+	}
+	return n
 }
 
 // maxGreeting bounds the body of a greeting, in bytes.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -21,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A conversion starts a node from the data directory of an etcd member:
@@ -31,13 +33,17 @@ import (
 //     members run keyval, and no etcd can start once the new cluster exists.
 //  4. The founder writes the data as its first snapshot, and the others join it in the usual way.
 //
-// Every start repeats these steps from etcd's files, until the node has Raft state.
+// Every start repeats these steps from etcd's files, until the node has Raft state. etcd's API takes no
+// writes until a majority of the voters has joined.
 type conversion struct {
 	from   *etcdsource.Dir // nil once it is closed
 	origin fsm.Origin
 	leases []fsm.Lease
 	data   bootstrap.Data
 	size   uint64 // of the state
+
+	voters int         // of etcd that take part
+	copied atomic.Bool // see lacksCopies
 }
 
 // conversionAdvice puts a reason of the bootstrap protocol into the terms of a conversion.
@@ -70,7 +76,7 @@ func (s *server) readEtcdData(ctx context.Context) error {
 		err = c.prepare(ctx, s.cfg.Settings)
 	}
 	if err == nil {
-		err = s.takeEtcdMembers(c.from)
+		err = s.takeEtcdMembers(c)
 	}
 	if err == nil && !files.Moved {
 		err = s.checkCapacity(c.size)
@@ -245,14 +251,44 @@ func (s *server) convert(ctx context.Context) error {
 	return c.close()
 }
 
-// finishConversion ends a conversion once this node has the data and a place in the cluster.
+// lacksCopies reports whether a converted cluster has fewer voters than a majority of etcd's. A write
+// that it acknowledged could then be lost with a minority of the machines.
+func (s *server) lacksCopies() bool {
+	c := s.conversion
+	if c == nil || c.copied.Load() {
+		return false
+	}
+	if s.voters() <= c.voters/2 {
+		return true
+	}
+	c.copied.Store(true)
+	return false
+}
+
+// finishConversion ends a conversion once this node has the data and a place in the cluster, and a
+// majority has joined.
 func (s *server) finishConversion(context.Context) error {
 	dir := s.id.dir
-	if dir == nil || !dir.Converting() || !s.node.CaughtUp() || !s.node.Recorded() {
+	if dir == nil || !dir.Converting() || !s.node.CaughtUp() || !s.node.Recorded() || s.lacksCopies() {
 		return nil
 	}
 	s.log.Info("etcd's files are no longer needed: delete them once you do not want to return to them", "dir", dir.KeptEtcd())
 	return dir.FinishConversion()
+}
+
+// watchConversion ends a conversion that outlasts the node's start.
+func (s *server) watchConversion(ctx context.Context) {
+	select {
+	case <-s.served:
+	case <-ctx.Done():
+		return
+	}
+	for s.id.dir != nil && s.id.dir.Converting() && tick.Wait(ctx, 100*time.Millisecond) {
+		if err := s.finishConversion(ctx); err != nil {
+			s.fail(err)
+			return
+		}
+	}
 }
 
 // foundFromEtcd founds a cluster of one from etcd's data.

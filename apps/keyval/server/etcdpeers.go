@@ -29,8 +29,8 @@ func peerAddr(m etcdsource.Member) string {
 
 // takeEtcdMembers replaces the members that the flags name with those in etcd's data. etcd ignores
 // these flags after its first start, so they are often incomplete.
-func (s *server) takeEtcdMembers(from *etcdsource.Dir) error {
-	c := &s.cfg
+func (s *server) takeEtcdMembers(to *conversion) error {
+	c, from := &s.cfg, to.from
 	c.Peers, c.BootstrapExpect, c.ClusterToken = nil, 0, ""
 	for _, m := range from.Others {
 		s.etcdPeers = append(s.etcdPeers, m.PeerURLs[0])
@@ -52,10 +52,13 @@ func (s *server) takeEtcdMembers(from *etcdsource.Dir) error {
 			unstarted++
 		}
 	}
-	c.BootstrapExpect, c.Nonvoter = 1, from.Self.Learner
+	c.BootstrapExpect, c.Nonvoter, to.voters = 1, from.Self.Learner, voters
 	for _, m := range from.Others {
 		if m.Name == "" && unstarted <= voters/2 {
 			s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
+			if !m.Learner {
+				to.voters--
+			}
 			continue
 		}
 		if c.BootstrapExpect++; len(c.Join) == 0 {

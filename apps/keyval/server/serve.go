@@ -353,6 +353,7 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { k.Run(ctx) })
 	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
 	running.Go(func() { s.logConnected(ctx) })
+	running.Go(func() { s.watchConversion(ctx) })
 	running.Go(func() { s.watchClaims(ctx) })
 	running.Go(func() { s.watchUsage(ctx) })
 	s.keepFlags(ctx, running.Go)
