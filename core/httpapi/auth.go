@@ -56,11 +56,13 @@ func (p *proof) Node() (id string, ok bool) {
 	return p.h.opts.PeerNode(p.r)
 }
 
-func (p *proof) CertificateUser() (name string) {
+func (p *proof) CertificateUser() string {
 	if p.h.opts.CertificateUser != nil {
-		name, _ = p.h.opts.CertificateUser(p.r)
+		if name, ok := p.h.opts.CertificateUser(p.r); ok {
+			return name
+		}
 	}
-	return name
+	return ""
 }
 
 func (p *proof) Credentials() service.Credentials {

@@ -160,11 +160,14 @@ func TestPasswordGuessesAreThrottled(t *testing.T) {
 func TestCertificateUser(t *testing.T) {
 	s := newSecured(t)
 	o := s.options(s.stateNode)
-	o.CertificateUser = func(r *http.Request) (string, bool) { return r.Header.Get("Name"), r.Header["Name"] != nil }
+	o.CertificateUser = func(r *http.Request) (string, bool) {
+		return r.Header.Get("Name"), r.Header["Name"] != nil && r.Header["Untrusted"] == nil
+	}
 	h := New(s.stateNode, o)
 	defer h.Close()
 	for headers, status := range map[string]int{
 		"Name: anna": 200, "Name: ben": 403, "Name: carl": 401, "": 401, "Name: anna\n" + s.bearer["ben"]: 403,
+		"Name: anna\nUntrusted: yes": 401,
 	} {
 		if w := send(h, "GET", "/key/a", headers, ""); w.Code != status {
 			t.Errorf("%s: got %d %s, want %d", headers, w.Code, w.Body, status)
