@@ -28,6 +28,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		r.add("throttled", m.ID, "running, but %s", FailureReason(m.Err))
 	case errors.Is(m.Err, errSharedAddress) && (x.running(m) || !x.hasContacts()):
 		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", m.Err.Error()})
+	case errors.Is(m.Err, errSharedAddress):
+		r.add("no-answer", m.ID, "not responding to the leader")
 	case hasStatus(m.Err, http.StatusUnauthorized) && strings.HasPrefix(m.URL, "http://"):
 		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", "a login is not sent to another machine without TLS: run keyval doctor there"})
 	case x.running(m):

@@ -159,6 +159,9 @@ func (cl *Client) refreshContacts(ctx context.Context, x *Examination) {
 	if i := slices.IndexFunc(x.Members, func(m *Member) bool { return m.Status != nil }); source == nil && i >= 0 {
 		source = x.Members[i]
 	}
+	if i := slices.IndexFunc(x.Members, func(m *Member) bool { return errors.Is(m.Err, errSharedAddress) }); source == nil && i >= 0 {
+		source = x.Members[i] // any member answers there, with the leader's view
+	}
 	var now []api.Member
 	if source != nil {
 		if c, err := decode[api.Cluster](cl.get(ctx, source.URL, "/cluster")); err == nil && c.ClusterID == x.Cluster.ClusterID {
