@@ -140,6 +140,8 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 		metrics + "/readyz":                   "ok\n",
 		metrics + "/readyz/linearizable_read": "ok\n",
 		metrics + "/livez/serializable_read":  "ok\n",
+		metrics + "/readyz?verbose":           "[+]non_learner ok",
+		metrics + "/livez?verbose":            "[+]serializable_read ok",
 		metrics + "/metrics":                  "keyval_",
 		also + "/status":                      `"id":"` + n.id + `"`,
 	} {
@@ -152,6 +154,18 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(got), want) {
 			t.Errorf("GET %s: got %s %s, %v, want %s", url, resp.Status, got, err, want)
 		}
+	}
+	learnerMetrics := freeAddr(t)
+	learner := c.node("--initial-cluster-state=existing", "--listen-metrics-urls", "http://"+learnerMetrics)
+	n.awaitAnswer(http.MethodPost, "/v3/cluster/member/add", `{"isLearner":true,"peerURLs":["http://`+learner.raddr+`"]}`, http.StatusOK, "")
+	learner.start()
+	learner.awaitReady()
+	resp, err := c.http.Get("http://" + learnerMetrics + "/readyz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _ = resp.Body.Close(); resp.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("GET /readyz at a learner: got %s, want 503", resp.Status)
 	}
 	n.put("large", strings.Repeat("x", 1<<20))
 	c.keyval("settings", "quota_bytes=1048576")

@@ -130,23 +130,37 @@ func (s *server) addHealth(mux *http.ServeMux) {
 		}
 		reply.JSON(w, status, map[string]string{"health": health, "reason": why})
 	})
-	mux.HandleFunc("GET "+reply.LivePath, func(w http.ResponseWriter, _ *http.Request) { reply.Live(w) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if why := s.unready(); why != "" {
-			http.Error(w, why, http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(w, "ok\n")
-	})
-	oneCheck := func(w http.ResponseWriter, r *http.Request) {
+	etcdChecks := func(w http.ResponseWriter, r *http.Request) {
 		if etcd := s.etcd.Load(); etcd != nil {
 			etcd.Handler(http.NotFoundHandler()).ServeHTTP(w, r)
 			return
 		}
 		http.Error(w, startingText, http.StatusServiceUnavailable)
 	}
-	mux.HandleFunc("GET /livez/", oneCheck)
-	mux.HandleFunc("GET /readyz/", oneCheck)
+	mux.HandleFunc("GET "+reply.LivePath, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery != "" && s.etcd.Load() != nil {
+			etcdChecks(w, r)
+			return
+		}
+		reply.Live(w)
+	})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if q := r.URL.Query(); q.Has("verbose") || q.Has("exclude") {
+			etcdChecks(w, r)
+			return
+		}
+		why := s.unready()
+		if why == "" && s.cfg.hasEtcdFlags() && !s.votes() {
+			why = "this member is a learner"
+		}
+		if why != "" {
+			http.Error(w, why, http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "ok\n")
+	})
+	mux.HandleFunc("GET /livez/", etcdChecks)
+	mux.HandleFunc("GET /readyz/", etcdChecks)
 }
 
 const startingText = "the node is starting"
