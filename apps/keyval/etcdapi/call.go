@@ -129,7 +129,7 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 		if !enforced && !c.Forwarded() && sameStatus(err, rpctypes.ErrGRPCUserEmpty) && s.barrier(ctx, false) == nil && s.node.Access().Enforced() {
 			if c == s.anonymous {
 				c = s.newCaller(ctx)
-				ctx = withCaller(ctx, c)
+				ctx = withCaller(ctx, c) //nolint:fatcontext // at most once
 			}
 			continue
 		}

@@ -35,7 +35,7 @@ func pingingClient(t *testing.T, n *virtualNode, k Keepalive, every time.Duratio
 	s := New(Config{Node: n.Node, HTTP: n.server.HTTP, Keepalive: k})
 	defer drain(s)
 	client := pipeTo(s)
-	defer client.Close() //nolint:errcheck // a pipe has no errors
+	defer client.Close()
 	began, closed := time.Now(), make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, client)

@@ -117,7 +117,15 @@ func TestJoiningMemberIsListedAsAnnounced(t *testing.T) {
 func TestRejectsInvalidPeerURLs(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	for _, urls := range [][]string{
-		nil, {""}, {"a:1"}, {"http://a"}, {"http://a:1/path"}, {"http://u@a:1"}, {"unix://a:1"}, {"http://a,b:1"}, {"http://a:1", "%"},
+		nil,
+		{""},
+		{"a:1"},
+		{"http://a"},
+		{"http://a:1/path"},
+		{"http://u@a:1"},
+		{"unix://a:1"},
+		{"http://a,b:1"},
+		{"http://a:1", "%"},
 		{"http://" + strings.Repeat("a", node.MaxURLs) + ":1"},
 	} {
 		_, err := n.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: urls})

@@ -135,7 +135,7 @@ func TestSnapshotNeedsRecentPermissions(t *testing.T) {
 		must[any](t)(auth.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
 		for name := range login {
 			token := must[*pb.AuthenticateResponse](t)(auth.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: name, Password: "pw"})).Token
-			login[name] = metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, token)
+			login[name] = metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, token) //nolint:fatcontext // they are not nested
 		}
 		refused := func(ctx context.Context, what string, want error) {
 			t.Helper()
@@ -163,7 +163,7 @@ func TestStalledSnapshot(t *testing.T) {
 		n.fill(t, 4, 200_000)
 		conn := must[*grpc.ClientConn](t)(grpc.NewClient("passthrough:n0:80", grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithContextDialer(w.dial), grpc.WithStaticStreamWindowSize(64<<10)))
-		defer conn.Close()
+		defer conn.Close() //nolint:errcheck // its call has ended
 		begin := func(ctx context.Context) pb.Maintenance_SnapshotClient {
 			stream := must[pb.Maintenance_SnapshotClient](t)(pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{}))
 			must[any](t)(stream.Recv())

@@ -101,7 +101,7 @@ func BenchmarkManyWatches(b *testing.B) {
 
 func liveHeap() float64 {
 	var m runtime.MemStats
-	runtime.GC() //nolint:revive // garbage must not count
+	runtime.GC() // garbage must not count
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc)
 }

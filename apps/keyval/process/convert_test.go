@@ -207,19 +207,19 @@ func TestStartsOnKilledEtcd(t *testing.T) {
 }
 
 // etcdLogin returns a context with a user's token, whose password is its name.
-func etcdLogin(n *node, user string) (ctx context.Context) {
+func etcdLogin(n *node, user string) context.Context {
 	n.c.t.Helper()
-	conn := dialEtcd(n)
+	conn, token := dialEtcd(n), ""
 	await(n.c.t, "a login", func() error {
 		if !n.running() {
 			return finalError{n.ended()}
 		}
 		conn.ResetConnectBackoff()
 		r, err := pb.NewAuthClient(conn).Authenticate(n.c.t.Context(), &pb.AuthenticateRequest{Name: user, Password: user})
-		ctx = metadata.AppendToOutgoingContext(n.c.t.Context(), "token", r.GetToken())
+		token = r.GetToken()
 		return err
 	})
-	return ctx
+	return metadata.AppendToOutgoingContext(n.c.t.Context(), "token", token)
 }
 
 // etcd checks permissions when it applies an entry, so its log holds writes that were denied.

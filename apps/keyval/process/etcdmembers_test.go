@@ -104,7 +104,7 @@ func TestEmptiedFirstMember(t *testing.T) {
 	await(t, "the first member to return", func() error {
 		first.wipe()
 		if err := first.tryStart(); err != nil {
-			return fmt.Errorf("%v", err) //nolint:errorlint // not final
+			return fmt.Errorf("%v", err) // not final
 		}
 		if !strings.Contains(first.stderr.String(), "joined the cluster") {
 			return fmt.Errorf("it founded a cluster, and exited with %d", first.code(t))

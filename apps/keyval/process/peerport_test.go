@@ -230,8 +230,9 @@ func TestEtcdFlagsSingleMemberTurnsToTLS(t *testing.T) {
 		if n.process != nil {
 			kill9(n)
 		}
-		n.flags = append(flags, "--listen-client-urls=http://"+local+",https://"+n.haddr, "--advertise-client-urls=https://balancer.example:2379",
+		flags = append(flags, "--listen-client-urls=http://"+local+",https://"+n.haddr, "--advertise-client-urls=https://balancer.example:2379",
 			"--cert-file=node.crt", "--key-file=node.key")
+		n.flags = flags
 		n.start()
 	}
 	expectLocal := func(status int) {

@@ -61,19 +61,23 @@ func TestKeyRows(t *testing.T) {
 		"empty": {},
 		"by revision": {
 			[]*pb.Command{write(put("c"), put("b"), put("a")), write(put("d")), write(put("a"))},
-			[]string{`2.0 "b" 2 1`, `2.1 "c" 2 1`, `3.0 "d" 3 1`, `4.0 "a" 2 2`}, 4,
+			[]string{`2.0 "b" 2 1`, `2.1 "c" 2 1`, `3.0 "d" 3 1`, `4.0 "a" 2 2`},
+			4,
 		},
 		"the newest revision deletes": {
 			[]*pb.Command{write(put("a"), put("b"), put("c")), write(del("c")), write(del("b"))},
-			[]string{`2.0 "a" 2 1`, `4.0t "b" 0 0`}, 4,
+			[]string{`2.0 "a" 2 1`, `4.0t "b" 0 0`},
+			4,
 		},
 		"it deletes and writes": {
 			[]*pb.Command{write(put("a"), put("b")), write(del("a"), del("b"), put("a"))},
-			[]string{`3.0t "a" 0 0`, `3.1t "b" 0 0`, `3.2 "a" 3 1`}, 3,
+			[]string{`3.0t "a" 0 0`, `3.1t "b" 0 0`, `3.2 "a" 3 1`},
+			3,
 		},
 		"its deletion is compacted": {
 			[]*pb.Command{write(put(markPrefix), put("b")), write(del("b")), command.Compact(2)},
-			[]string{`2.0 "\x00keyval" 2 1`, `3.0t "\x00keyval\x00" 0 0`}, 3,
+			[]string{`2.0 "\x00keyval" 2 1`, `3.0t "\x00keyval\x00" 0 0`},
+			3,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
