@@ -40,10 +40,9 @@ type Options struct {
 	// it, because those clients use most of the CPU.
 	UntrustedLock *sync.Mutex
 
-	// Workload, if set, replaces the clients of package workload and all checks of keys. It starts
-	// clients of the nodes at addrs, which alone write keys. Run calls finish once the faults have
-	// ended, and reports its error as a broken promise. It excludes Secured and Namespaces.
-	Workload func(addrs []string) (finish func(context.Context) error)
+	// Workload, if set, replaces the clients of package workload and all checks of keys. It excludes
+	// Secured and Namespaces.
+	Workload Workload
 
 	// Deprecated: Use MaxUntrusted.
 	Crowd int
@@ -151,13 +150,20 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 	return r, nil
 }
 
+// A Workload is a set of clients that alone write the keys of a run.
+type Workload interface {
+	// Start starts clients of the nodes at addrs. [Run] calls finish once the faults have ended, and
+	// reports its error as a broken promise.
+	Start(addrs []string) (finish func(context.Context) error)
+}
+
 // runWorkload injects faults while the clients of Options.Workload run.
 func (c *Cluster) runWorkload(ctx context.Context) (*Result, error) {
 	var addrs []string
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.http)
 	}
-	finish := c.opts.Workload(addrs)
+	finish := c.opts.Workload.Start(addrs)
 	injecting, stopFaults := context.WithTimeout(ctx, c.opts.Length)
 	defer stopFaults()
 	c.injectFaults(injecting)

@@ -77,7 +77,7 @@ func TestEtcdImage(t *testing.T) {
 		}
 	}
 	stop()
-	<-ended
+	<-ended //nolint:errcheck // it was stopped
 }
 
 // kubeadm upgrades only to a tag that is a higher semantic version.

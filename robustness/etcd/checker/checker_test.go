@@ -56,6 +56,11 @@ type round struct {
 	bug      bug    // if set, that of a proxy in front of each node
 }
 
+// startFunc is a [process.Workload].
+type startFunc func(addrs []string) (finish func(context.Context) error)
+
+func (f startFunc) Start(addrs []string) func(context.Context) error { return f(addrs) }
+
 // run returns the round's history, and what broke apart from that. The nodes' files are in dir.
 func (r round) run(t *testing.T, dir string) (reports []report.ClientReport, broken []string) {
 	t.Helper()
@@ -63,7 +68,7 @@ func (r round) run(t *testing.T, dir string) (reports []report.ClientReport, bro
 		Binary: keyval, Dir: dir, Nodes: 3, Seed: r.number, Length: r.length, Only: r.only,
 		Store: []string{"wal", "bolt", "wal", "pebble", "wal"}[r.number%5], Transport: []string{"tcp", "tcp", "grpc", "tcp", "tcp", "grpc", "tls"}[r.number%7],
 	}
-	o.Workload = func(nodes []string) func(context.Context) error {
+	o.Workload = startFunc(func(nodes []string) func(context.Context) error {
 		addrs, patience := nodes, 3*time.Minute
 		if r.bug != nil { // a witness may never get its last event
 			addrs, patience = nil, 2*time.Second
@@ -80,7 +85,7 @@ func (r round) run(t *testing.T, dir string) (reports []report.ClientReport, bro
 			defer func() { reports = c.reports() }()
 			return errors.Join(c.finish(ctx, patience), awaitSameState(ctx, nodes))
 		}
-	}
+	})
 	result, err := process.Run(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
