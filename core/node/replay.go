@@ -40,10 +40,17 @@ type storedStatus struct {
 }
 
 // Replayed reports whether this node's state is at least as new as it was before the node restarted.
-// A node that began without any state must have caught up.
+// A node that began without a log must have applied its own admission.
 func (n *Node) Replayed() bool {
+	if n.CaughtUp() {
+		return true
+	}
+	if n.startupLog.last == 0 {
+		m := n.record(n.cfg.ID)
+		return m != nil && (m.GetIncarnation() == n.cfg.Incarnation || m.GetIncarnation() == 0)
+	}
 	applied := n.applied().index
-	return n.CaughtUp() || n.startupLog.last > 0 && applied >= n.lastVisibleIndex(n.startupLog.last, applied)
+	return applied >= n.lastVisibleIndex(n.startupLog.last, applied)
 }
 
 // StoredStatus is [Node.Status] for a node that has not [Node.Replayed] its log. AppliedIndex,
