@@ -78,7 +78,7 @@ func TestReadLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Put(t.Context(), "k", nil); !errors.Is(err, client.ErrUnavailable) || asked != "" {
+	if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrUnavailable) || asked != "" {
 		t.Errorf("got %v, want %v, and the node was shown %q", err, client.ErrUnavailable, asked)
 	}
 }

@@ -300,6 +300,7 @@ func TestTLSConnectionLimit(t *testing.T) {
 		return status.Code(err) == codes.Unavailable && strings.Contains(err.Error(), "connection limit")
 	})
 	await(t, "a JSON call is refused", func() bool {
+		defer web.Client().CloseIdleConnections() // one that has replaced an idle one is admitted
 		resp, err := web.Client().Post(web.URL+"/v3/kv/range", "", strings.NewReader(`{"key":"YQ=="}`))
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusServiceUnavailable
 	})
