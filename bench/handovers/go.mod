@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226230818-13be4c8836fb
-	github.com/forkbikash/keyval/client v0.0.0-20261226194252-93da44999f31
+	github.com/forkbikash/keyval/client v0.0.0-20261227054528-01702c3d77a3
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )
 
@@ -37,7 +37,7 @@ require (
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261226230816-a11ba479723d // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226194252-93da44999f31 // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
