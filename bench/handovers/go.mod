@@ -39,7 +39,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261226194315-8b9885ef6024 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261227054529-13028cd1b3cc // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
