@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench/handovers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226230818-13be4c8836fb
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227054531-da0d8608ba75
 	github.com/forkbikash/keyval/client v0.0.0-20261227054528-01702c3d77a3
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )

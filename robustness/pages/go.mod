@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226230818-13be4c8836fb
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227054531-da0d8608ba75
 )
 
 require (
