@@ -69,6 +69,10 @@ APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes ro
 # simulated power cuts. Our own log store code is tested in the directories below storage, which
 # run with it.
 STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
+# These packages run without it too. Their tests drive other processes or compute on one goroutine,
+# and take seven times as long with it. Those of core/fsm that use goroutines run with it as well.
+SEQUENTIAL := apps/keyval/demo/scenes apps/keyval/walkthrough core/fsm robustness/sim
+CONCURRENT := TestReadersDuringWrites|TestListingsWhileKeysAreDeleted
 RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 
 # Tests.
@@ -80,6 +84,7 @@ TESTFLAGS ?=
 # Some tests run the built program, whose source the test cache does not track, so results are
 # never cached. Tests in files with the build constraint long run only in test-long.
 TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='$(RACELESS)' STORES='$(STORES)' APART='$(APART)' \
+	SEQUENTIAL='$(SEQUENTIAL)' CONCURRENT='$(CONCURRENT)' \
 	sh scripts/test.sh
 
 test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 TESTFLAGS='-run NAME'

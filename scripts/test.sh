@@ -3,8 +3,8 @@
 #
 # Runs the quick tests, or the long ones: those in files with the build constraint long.
 # FOLDERS are patterns such as ./core/node or ./core/..., or empty for all modules. The flags go
-# to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, STORES
-# and APART (see the Makefile), RACELESS for what runs without the race detector, and BINARY
+# to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, STORES,
+# APART, SEQUENTIAL and CONCURRENT (see the Makefile), RACELESS for what runs without the race detector, and BINARY
 # for the program that the tests run (empty if they build it).
 set -u
 
@@ -66,9 +66,17 @@ if [ -n "$folders" ]; then
 else
 	# Packages start in the order listed, so the slowest come first.
 	stores=$(printf '/%s$|' $STORES)
-	group . "./apps/keyval/process ./apps/keyval/walkthrough $("$GO" list work | grep -vE "${stores%|}")" "$@"
+	if [ -n "$RACE" ]; then
+		group . "./apps/keyval/process $("$GO" list work | grep -vE "$(printf '/%s$|' $SEQUENTIAL)${stores%|}")" "$@"
+		[ "$level" = long ] || group core/fsm . -run="^($CONCURRENT)\$" "$@"
+	else
+		group . "./apps/keyval/process ./apps/keyval/walkthrough $("$GO" list work | grep -vE "${stores%|}")" "$@"
+	fi
 	for module in $APART; do group "$module" ./... "$@"; done
-	RACE=
+	if [ -n "$RACE" ]; then
+		RACE=
+		group . "$(printf './%s ' $SEQUENTIAL)" "$@"
+	fi
 	for module in $STORES; do group "$module" . "$@"; done
 fi
 [ -z "$failed" ] || { echo "tests failed in:$failed" >&2; exit 1; }
