@@ -166,6 +166,12 @@ func Purge(from, to []byte) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Purge{Purge: &pb.Purge{From: from, To: to}}}
 }
 
+// SetQuota limits the size and the number of the keys that begin with prefix. A limit of 0 is none,
+// and without any limit it removes the quota. It requires version 9.
+func SetQuota(prefix []byte, maxBytes, maxKeys uint64) *pb.Command {
+	return &pb.Command{Op: &pb.Command_SetQuota{SetQuota: &pb.Quota{Prefix: prefix, MaxBytes: maxBytes, MaxKeys: maxKeys}}}
+}
+
 // StageBackup returns a command that stages a part of a backup. Parts must come in order, and
 // offset 0 discards the parts staged before. id identifies the restore.
 func StageBackup(id, offset uint64, part []byte) *pb.Command {

@@ -52,6 +52,7 @@ func everyCommand() []*pb.Command {
 		WithMessage(Write(Put([]byte("key"), nil)), "why"), Purge([]byte("a"), []byte("b")),
 		Revert(&pb.Revert{From: []byte("a"), To: []byte("b"), Revision: 1, ExpectedRevision: 2, Partial: true}),
 		AnnounceMember(&pb.Announcement{EtcdId: 1, PeerUrls: []string{"http://a:1"}, Learner: true, TimeMs: 2}), WithdrawMember(1),
+		SetQuota([]byte("a"), 1, 2),
 		As(Write(Delete([]byte("key"))), 7),
 		AddUser(&pb.User{Name: "anna", Password: "hash", Roles: []string{"root", "app"}}), DeleteUser("anna"), SetPassword("anna", "hash"),
 		GrantRole("anna", "app"), RevokeRole("anna", "app"), DeleteRole("app"),
@@ -282,6 +283,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 		8: {WithMessage(Noop(), "why"), Revert(&pb.Revert{}), Purge(nil, nil), Configure(&pb.Settings{JournalBytes: proto.Uint64(0)})},
 		9: {
 			AnnounceMember(&pb.Announcement{}), WithdrawMember(1), SetMember(&pb.Member{EtcdId: 1}),
+			SetQuota(nil, 0, 0), Configure(&pb.Settings{ReservePercent: proto.Uint64(0)}),
 			SetMember(&pb.Member{PeerUrls: []string{"a"}}), SetMember(&pb.Member{ClientUrls: []string{"a"}}),
 		},
 	} {

@@ -20,7 +20,7 @@ const firstVersion = 1
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
-	case c.GetRevert().GetLastRevision() != 0:
+	case c.GetRevert().GetLastRevision() != 0, c.GetSetQuota() != nil, s != nil && s.ReservePercent != nil:
 		return 9
 	case c.GetAnnounceMember() != nil, c.GetWithdrawMember() != nil,
 		m.GetEtcdId() != 0, len(m.GetPeerUrls()) > 0, len(m.GetClientUrls()) > 0:

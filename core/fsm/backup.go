@@ -178,6 +178,11 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.beginAfter(s, origin, s.noteOf(c))
 	n.reassignLeases(then, s)
 	n.purged = s.purged
+	limits := n.quotas.allLimits()
+	if len(limits) == 0 { // as in older backups and imports
+		limits = s.quotas.allLimits()
+	}
+	n.setQuotas(newQuotas(limits, nil))
 	return n, nil
 }
 

@@ -334,6 +334,55 @@ func (t *indexTree) count(r Range) int {
 	return max(0, end-t.below(r.From))
 }
 
+// usageBelow returns the usage of the keys less than key.
+func (t *indexTree) usageBelow(key string) (u Usage) {
+	b := t.root
+	if len(b.low) == 0 {
+		return u
+	}
+	for ; b.branches != nil; b = b.branches[b.child(key)] {
+		for _, child := range b.branches[:b.child(key)] {
+			u = u.plus(usageOfRecords(child.keys, child.bytes))
+		}
+	}
+	i := b.child(key)
+	for _, l := range b.leaves[:i] {
+		u = u.plus(usageOfRecords(int(l.n), l.bytes))
+	}
+	l := b.leaves[i]
+	for _, s := range l.slots[:t.search(l, key)] {
+		u = u.plus(usageOfRecords(1, t.size(s)))
+	}
+	return u
+}
+
+// usage returns the usage of a range that is not reversed.
+func (t *indexTree) usage(r Range) Usage {
+	end := usageOfRecords(t.root.keys, t.root.bytes)
+	if r.To != "" {
+		end = t.usageBelow(r.To)
+	}
+	return end.minus(t.usageBelow(r.From))
+}
+
+// atByte returns the slot that covers an offset into the usage of all keys, which must exceed it.
+func (t *indexTree) atByte(offset int64) slot {
+	skips := func(keys int, bytes uint64) bool {
+		size := usageOfRecords(keys, bytes).Bytes
+		if offset < size {
+			return false
+		}
+		offset -= size
+		return true
+	}
+	b := t.root
+	for b.branches != nil {
+		b = b.branches[slices.IndexFunc(b.branches, func(c *branch) bool { return !skips(c.keys, c.bytes) })]
+	}
+	l := b.leaves[slices.IndexFunc(b.leaves, func(l *leaf) bool { return !skips(int(l.n), l.bytes) })]
+	return l.slots[slices.IndexFunc(l.slots[:l.n], func(s slot) bool { return !skips(1, t.size(s)) })]
+}
+
 // find returns the slot of key, if it is in the tree.
 func (t *indexTree) find(key string) (s slot, found bool) {
 	b := t.root
@@ -520,6 +569,14 @@ func (f forest) count(r Range) (keys int) {
 		keys += o.count(r)
 	}
 	return keys
+}
+
+// usage returns the usage of a range that is not reversed.
+func (f forest) usage(r Range) (u Usage) {
+	for _, o := range f {
+		u = u.plus(o.usage(r))
+	}
+	return u
 }
 
 // below returns the number of keys less than key.

@@ -73,6 +73,7 @@ func (s *State) deleteBulk(b *bulk) {
 	n := uint64(b.keys)
 	s.keys -= n
 	s.size -= n*keyBytes + b.bytes
+	s.accountBulk(b)
 	s.unsettled = append(s.unsettled, b)
 	s.history.bulks = append(s.history.bulks, b)
 	s.history.add(change{revision: b.revision, deleted: true}, n*changeBytes+b.bytes, 0)

@@ -57,6 +57,7 @@ type Origin struct {
 	Index, Term uint64 // of the snapshot in Raft's log
 	Revision    uint64
 	Settings    *pb.Settings // those that are present count as set explicitly
+	Quotas      []*pb.Quota  // ascending by prefix
 	Access      access.Records
 	LastID      uint64 // no id in Access is higher
 }
@@ -73,6 +74,11 @@ func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
 	if err != nil {
 		return nil, err
 	}
+	quotas, err := loadQuotas(o.Quotas, nil)
+	if err != nil {
+		return nil, err
+	}
+	s.setQuotas(quotas)
 	s.setCluster(c.changed(func(n *cluster) { n.id, n.minVersion = o.ClusterID, newest }))
 	s.access.Store(rules)
 	s.index, s.term, s.lastID = o.Index, o.Term, o.LastID

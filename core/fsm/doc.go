@@ -22,6 +22,18 @@
 //		[]*commandpb.Operation{command.Do(command.Put(key, value))},
 //		[]*commandpb.Operation{command.Get(key)})
 //
+// # Quotas and the reserve
+//
+// A [Quota] limits a prefix. The reserve is the last part of the cluster's quota. Within it, a group of
+// keys (see [GroupOf]) can grow only by as much as it leaves free, so the group that fills the cluster
+// is refused at half of the reserve, and the others go on. This needs no rates: the state notes each
+// group's size when it first grows into the reserve, and again each day unless the group is at its limit.
+// Both kinds of limit leave an allowance
+// for updates, because Kubernetes makes an object slightly larger before it deletes it.
+//
+// [State.Usage] takes sizes from the ordered index and rates from the history, so writes pay nothing
+// for it.
+//
 // # Exactly once
 //
 // For idempotency, a command can carry an identity: a number in a session (command.InSession), or a

@@ -49,6 +49,12 @@ var (
 	// deletions, are still applied.
 	ErrFull = errors.New("the cluster's storage quota is reached: delete keys or raise it")
 
+	// ErrQuota means that a quota for a prefix cannot be set. The error that wraps it says why.
+	ErrQuota = errors.New("the quota is invalid")
+
+	// ErrNoQuota means that the prefix whose quota is to be removed has none.
+	ErrNoQuota = errors.New("no quota is set for that prefix")
+
 	// ErrNoSession means that a session does not exist: it was closed, was evicted for a newer one
 	// or for too many unacknowledged answers, or was never opened. The request is not applied now,
 	// and whether it was applied earlier is unknown.

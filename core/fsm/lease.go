@@ -119,7 +119,8 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 	if g.GetId() != 0 && !s.since(version4) {
 		return 0, fmt.Errorf("%w: client-chosen lease ids require version %d", ErrMinVersion, version4)
 	}
-	if err := s.checkQuota(leaseBytes); err != nil {
+	d := s.leaseDemand()
+	if err := cmp.Or(s.checkReserve(&d), s.checkQuota(leaseBytes)); err != nil {
 		return 0, err
 	}
 	if id = g.GetId(); id == 0 {
@@ -127,6 +128,7 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 	} else if s.leases.exists(id) {
 		return 0, ErrLeaseExists
 	}
+	s.enterReserve(&d)
 	s.addLease(lease{id: id, ttl: g.GetTtlMs(), generation: 1, owner: owner})
 	return id, nil
 }
@@ -142,6 +144,7 @@ func (s *State) nextLease() uint64 {
 func (s *State) addLease(l lease) {
 	s.leases.insert(l)
 	s.size += leaseBytes
+	s.accountLeases(1)
 	s.otherSum += l.hash()
 }
 
@@ -194,6 +197,7 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 	}
 	s.leases.end(at)
 	s.size -= leaseBytes
+	s.accountLeases(-1)
 	s.otherSum -= l.hash()
 	return deleted, nil
 }

@@ -105,6 +105,7 @@ type restorer struct {
 	rules    access.Records
 	deleted  []slot // pending deletions of the current revision, in key order
 	notes    map[note]*note
+	limited  *quotas // take effect once the keys are complete
 }
 
 func (rs *restorer) header(raw []byte) error {
@@ -139,7 +140,8 @@ func (rs *restorer) header(raw []byte) error {
 		return errors.New("its settings are invalid")
 	}
 	rs.setCluster(c.hashed())
-	return nil
+	rs.limited, err = loadQuotas(h.GetQuotas(), h.GetBaselines())
+	return err
 }
 
 // key adds a key as it was at the oldest revision. Keys ascend.
@@ -239,6 +241,7 @@ func (rs *restorer) trailer(raw []byte) (err error) {
 		return err
 	}
 	rs.access.Store(rules)
+	rs.setQuotas(rs.limited)
 	if got := rs.Summary(); got.Keys != t.GetKeys() || got.Checksum != t.GetChecksum() {
 		return fmt.Errorf("the state has %d keys and checksum %016x, not %d and %016x",
 			got.Keys, got.Checksum, t.GetKeys(), t.GetChecksum())

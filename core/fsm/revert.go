@@ -63,11 +63,13 @@ func (s *State) DryRun(c *pb.Command) Result {
 }
 
 func (s *State) dryRun(r *pb.Revert, version8 bool) Result {
-	var growth int64
+	s.mu.RLock()
+	d := &demand{quotas: s.quotas, grouped: true}
+	s.mu.RUnlock()
 	var longestKey, longestValue int
 	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker(), version8: version8}}
 	err := plan.run(func(p pair) {
-		if growth += p.then.rec.quotaBytes() - p.now.quotaBytes(); !p.then.absent() {
+		if d.add(p.key, p.now.quotaBytes(), p.then.rec.quotaBytes(), nil); !p.then.absent() {
 			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, len(p.then.rec.fields().value))
 		}
 	})
@@ -78,7 +80,7 @@ func (s *State) dryRun(r *pb.Revert, version8 bool) Result {
 	case longestKey > limits.key || longestValue > limits.value:
 		err = ErrTooLarge
 	default:
-		err = s.checkQuota(growth)
+		err = s.checkDemand(d)
 	}
 	if err != nil {
 		return Result{Revision: s.revision, Err: err}

@@ -35,6 +35,8 @@ var settings = map[protoreflect.Name]struct {
 	"remove_silent_after_seconds": {0, 0, 1 << 30, version4},
 
 	"journal_bytes": {defaultJournalBytes, 0, maxJournalBytes, version8},
+
+	"reserve_percent": {0, 0, maxReservePercent, version9},
 }
 
 // limits holds the settings in the form that writes use.
@@ -42,6 +44,8 @@ type limits struct {
 	historyRevisions, historyBytes uint64
 	defaultRevisions, defaultBytes bool // that limit of the history was never set
 	quota, journalBytes            uint64
+	reservePercent                 uint64
+	defaultReserve                 bool // it was never set
 	key, value, operations         int
 	requests, requestBytes         uint64
 	sessions                       int
@@ -165,6 +169,7 @@ func limitsOf(c *cluster) limits {
 		defaultRevisions: c.hasDefaultFor("history_revisions"), defaultBytes: c.hasDefaultFor("history_bytes"),
 		historyRevisions: s.GetHistoryRevisions(), historyBytes: s.GetHistoryBytes(),
 		quota: s.GetQuotaBytes(), journalBytes: c.value(settingField("journal_bytes")),
+		reservePercent: s.GetReservePercent(), defaultReserve: c.hasDefaultFor("reserve_percent"),
 		key: int(s.GetMaxKeyBytes()), value: int(s.GetMaxValueBytes()), operations: int(s.GetMaxOperations()),
 		requests: s.GetIdempotencyRequests(), requestBytes: s.GetIdempotencyBytes(),
 		sessions:  int(s.GetMaxSessions()),

@@ -21,6 +21,7 @@ type Snapshot struct {
 	state   *State
 	pin     *pin
 	cluster *cluster
+	quotas  *quotas
 	version uint32
 	others  others
 	summary func() Summary
@@ -32,7 +33,7 @@ func (s *State) Snapshot() *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.pin()
-	return &Snapshot{state: s, pin: p, cluster: s.cluster, version: s.version, others: s.copyOthers(), summary: sync.OnceValue(s.summaryLater(p))}
+	return &Snapshot{state: s, pin: p, cluster: s.cluster, quotas: s.quotas, version: s.version, others: s.copyOthers(), summary: sync.OnceValue(s.summaryLater(p))}
 }
 
 // Summary returns the summary of the pinned state.
@@ -139,6 +140,7 @@ func (s *State) yieldBulk(b *bulk, yield func(record) bool) bool {
 }
 
 func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
+	quotas, baselines := sn.quotas.messages()
 	return &snapshotpb.Header{
 		Index:               summary.Index,
 		Term:                summary.Term,
@@ -166,6 +168,8 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		HoldMaxBytes:        sn.others.hold.maxBytes,
 		TimeMs:              sn.others.clock.wall(sn.others.clock.now),
 		Purged:              sn.others.purged,
+		Quotas:              quotas,
+		Baselines:           baselines,
 	}
 }
 

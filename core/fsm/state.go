@@ -28,6 +28,8 @@ type State struct {
 	hold     hold
 	clock    clock
 	journal  journal
+	quotas   *quotas                      // immutable; nil if there are none and the reserve is unused
+	accounts accounts                     // derived from quotas and the keys
 	purged   uint64                       // index of the newest entry that purged versions
 	cluster  *cluster                     // immutable, replaced by every change
 	shared   atomic.Pointer[cluster]      // cluster, for readers that do not hold mu
@@ -125,7 +127,11 @@ func (s *State) ApplyEntry(e Entry, results []Result) []Result {
 func (s *State) begin(e Entry) {
 	s.index, s.term = e.Index, e.Term
 	s.upgradeTo(e.Version)
+	before := s.clock.now
 	s.setTime(e.Time.UnixMilli()) //nolint:forbidigo // the history shows wall-clock times
+	if s.clock.now/sharesRenewedEvery != before/sharesRenewedEvery {
+		s.renewShares()
+	}
 }
 
 // applyAll applies commands one after the other.
@@ -147,6 +153,8 @@ func (s *State) applyAll(commands []*pb.Command, results []Result) {
 			r.Revision = s.revision
 		}
 	}
+	s.releaseReserve()
+	s.forgetInitialSizes()
 	s.compact()
 	s.clock.forget(s.history.oldest)
 	s.journal.evict(s.cluster.limits.journalBytes)
@@ -236,6 +244,8 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 		err = s.revert(op.Revert, r)
 	case *pb.Command_Purge:
 		r.Deleted, err = s.purge(op.Purge)
+	case *pb.Command_SetQuota:
+		err = s.setQuota(op.SetQuota)
 	case *pb.Command_StageBackup:
 		err = s.stage(op.StageBackup)
 	default:

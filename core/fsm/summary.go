@@ -66,12 +66,13 @@ type sums struct {
 	cluster, access, staged, restored uint64
 	hold                              hold
 	clock, journal, purged            uint64
+	quotas                            *quotas
 }
 
 func (s *State) sums() sums {
 	return sums{
 		s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored,
-		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged,
+		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged, s.quotas,
 	}
 }
 
@@ -110,6 +111,9 @@ func (s sums) checksum(h *history, settledSince []*bulk) uint64 {
 		b = appendFrame(b, 't', s.clock)
 		b = appendFrame(b, 'j', s.journal)
 		b = appendFrame(b, 'p', s.purged)
+	}
+	if s.quotas != nil { // since version 9
+		b = appendFrame(b, 'q', s.quotas.hash)
 	}
 	return s.cluster + xxhash.Sum64(b)
 }

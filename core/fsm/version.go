@@ -25,6 +25,7 @@ const (
 	// ends of leases. A revert can target a span. A restore into another cluster skips revisions.
 	// Members can be announced, and have ids and URLs for etcd's API.
 	// A user can have a second password hash, for etcd.
+	// Adds quotas for prefixes, and the reserve.
 	version9 = 9
 
 	newest = command.Version

@@ -23,6 +23,7 @@ type View struct {
 	// Settings omits the settings that [State.HasDefault] reports.
 	Settings *pb.Settings
 	Access   *access.Rules
+	Quotas   []*pb.Quota
 
 	state   *State
 	keys    uint64
@@ -48,6 +49,7 @@ func (s *State) View() *View {
 		state: s, keys: s.keys, leases: s.leases.list(),
 		now: s.pinFrom(s.history.next), newest: s.pinFrom(s.history.after(max(s.history.oldest+1, s.revision) - 1)),
 	}
+	v.Quotas, _ = s.quotas.messages()
 	eachSetting(v.Settings, func(f protoreflect.FieldDescriptor, _ bool, _ uint64) {
 		if !s.cluster.hasDefault(f) {
 			v.Settings.ProtoReflect().Set(f, protoreflect.ValueOfUint64(s.cluster.value(f)))

@@ -150,6 +150,9 @@ func (s *State) advance(at slot, old, rec record, revision uint64) {
 		s.size -= keyBytes + uint64(len(old))
 		s.sum -= was
 	}
+	if s.quotas != nil {
+		s.account(rec.key(), usageOf(rec).minus(usageOf(old)))
+	}
 	e := s.space.entry(at)
 	c := change{rec: rec, old: old, revision: revision, at: at, deleted: !live}
 	s.history.link(&c, e.last)
@@ -178,7 +181,7 @@ func (s *State) newest(key []byte) (record, bool) {
 // index it.
 const keyBytes = 64
 
-// quotaBytes returns what [State.growth] counts for a live record, or 0 for the empty one.
+// quotaBytes returns what a [demand] counts for a live record, or 0 for the empty one.
 func (r record) quotaBytes() int64 {
 	if r == "" {
 		return 0
@@ -186,7 +189,8 @@ func (r record) quotaBytes() int64 {
 	return keyBytes + int64(len(r.key())+len(r.fields().value))
 }
 
-// admit checks that the leases of mutations exist, and that the quota allows what they add.
+// admit checks that the leases of mutations exist, and that the quotas allow what they add. The
+// caller must then carry them out.
 func (s *State) admit(mutations []*pb.Mutation) error {
 	added := uint64(0)
 	for _, m := range mutations {
@@ -197,10 +201,17 @@ func (s *State) admit(mutations []*pb.Mutation) error {
 			added += keyBytes + uint64(len(m.GetKey())+len(put.Put))
 		}
 	}
-	if quota := s.cluster.limits.quota; quota == 0 || s.size+added <= quota {
+	quota, size := s.cluster.limits.quota, s.size+added
+	roomy := quota == 0 || size <= quota/2 || size <= min(quota, s.reserveFrom()) // no reserve exceeds half
+	if added == 0 || roomy && !s.quotas.limitAny(mutations) {
 		return nil
 	}
-	return s.checkQuota(s.growth(mutations))
+	d := s.demandOf(mutations, added)
+	if err := s.checkDemand(d); err != nil {
+		return err
+	}
+	s.enterReserve(d)
+	return nil
 }
 
 // checkQuota refuses to grow the state beyond its quota.
@@ -209,27 +220,6 @@ func (s *State) checkQuota(growth int64) error {
 		return fmt.Errorf("%w: %d of %d bytes are in use", ErrFull, s.size, quota)
 	}
 	return nil
-}
-
-// growth returns the net number of bytes that mutations add. Range deletions count as zero.
-func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
-	sizes := map[string]int64{} // of the keys seen so far
-	for _, m := range mutations {
-		if _, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
-			continue
-		}
-		before, known := sizes[string(m.GetKey())]
-		if rec, found := s.newest(m.GetKey()); found && !known {
-			before = rec.quotaBytes()
-		}
-		after := int64(0)
-		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {
-			after = keyBytes + int64(len(m.GetKey())+len(put.Put))
-		}
-		sizes[string(m.GetKey())] = after
-		bytes += after - before
-	}
-	return bytes
 }
 
 // HistorySize returns the bytes used by superseded versions that are still readable.

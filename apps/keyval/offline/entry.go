@@ -247,6 +247,9 @@ func viewCommand(c *pb.Command) commandView {
 		return commandView{Op: "revert", Detail: fmt.Sprintf("from=%q to=%q revision=%d expected=%d partial=%v", r.GetFrom(), r.GetTo(), r.GetRevision(), r.GetExpectedRevision(), r.GetPartial())}
 	case *pb.Command_Purge:
 		return commandView{Op: "purge", Detail: fmt.Sprintf("from=%q to=%q", op.Purge.GetFrom(), op.Purge.GetTo())}
+	case *pb.Command_SetQuota:
+		q := op.SetQuota
+		return commandView{Op: "set_quota", Detail: fmt.Sprintf("prefix=%q bytes=%d keys=%d", q.GetPrefix(), q.GetMaxBytes(), q.GetMaxKeys())}
 	case *pb.Command_StageBackup:
 		return commandView{Op: "stage_backup", Detail: fmt.Sprintf("%d offset=%d bytes=%d", op.StageBackup.GetId(), op.StageBackup.GetOffset(), len(op.StageBackup.GetPart()))}
 	case *pb.Command_RestoreBackup:

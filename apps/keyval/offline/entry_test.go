@@ -39,6 +39,7 @@ func TestCommandsAreShown(t *testing.T) {
 		},
 		{command.Compact(5), "compact 5"},
 		{command.Revert(&pb.Revert{From: []byte("a"), Revision: 3}), `revert from="a" to="" revision=3 expected=0 partial=false`},
+		{command.SetQuota([]byte("a/"), 100, 0), `set_quota prefix="a/" bytes=100 keys=0`},
 		{command.Purge([]byte("a"), []byte("b")), `purge from="a" to="b"`},
 		{command.RenewHistoryHold(), "hold_history renew"},
 		{command.ReleaseHistoryHold(5), "hold_history release renewed=5"},

@@ -308,7 +308,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -413,6 +413,7 @@ type Command struct {
 	//	*Command_Purge
 	//	*Command_AnnounceMember
 	//	*Command_WithdrawMember
+	//	*Command_SetQuota
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -718,6 +719,15 @@ func (x *Command) GetWithdrawMember() *WithdrawMember {
 	return nil
 }
 
+func (x *Command) GetSetQuota() *Quota {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetQuota); ok {
+			return x.SetQuota
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -814,6 +824,10 @@ type Command_WithdrawMember struct {
 	WithdrawMember *WithdrawMember `protobuf:"bytes,38,opt,name=withdraw_member,json=withdrawMember,proto3,oneof"` // since version 9
 }
 
+type Command_SetQuota struct {
+	SetQuota *Quota `protobuf:"bytes,39,opt,name=set_quota,json=setQuota,proto3,oneof"` // since version 9
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -859,6 +873,8 @@ func (*Command_Purge) isCommand_Op() {}
 func (*Command_AnnounceMember) isCommand_Op() {}
 
 func (*Command_WithdrawMember) isCommand_Op() {}
+
+func (*Command_SetQuota) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -2250,6 +2266,77 @@ func (x *Purge) GetTo() []byte {
 	return nil
 }
 
+// Quota limits the keys that begin with a prefix. A limit of 0 is none, and a command without any
+// limit removes the quota.
+type Quota struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Prefix   []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	MaxBytes uint64                 `protobuf:"varint,2,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	MaxKeys  uint64                 `protobuf:"varint,3,opt,name=max_keys,json=maxKeys,proto3" json:"max_keys,omitempty"`
+	// The size of the keys when the quota was set. The state machine fills it in.
+	InitialBytes  uint64 `protobuf:"varint,4,opt,name=initial_bytes,json=initialBytes,proto3" json:"initial_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Quota) Reset() {
+	*x = Quota{}
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Quota) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Quota) ProtoMessage() {}
+
+func (x *Quota) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Quota.ProtoReflect.Descriptor instead.
+func (*Quota) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Quota) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *Quota) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *Quota) GetMaxKeys() uint64 {
+	if x != nil {
+		return x.MaxKeys
+	}
+	return 0
+}
+
+func (x *Quota) GetInitialBytes() uint64 {
+	if x != nil {
+		return x.InitialBytes
+	}
+	return 0
+}
+
 // OpenSession creates a session, whose requests are applied exactly once.
 type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2259,7 +2346,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +2358,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +2371,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 // CloseSession forgets a session.
@@ -2297,7 +2384,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2396,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2409,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CloseSession) GetId() uint64 {
@@ -2345,7 +2432,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2444,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2457,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -2416,14 +2503,16 @@ type Settings struct {
 	// Since version 4. How long a member may be silent until it is removed by itself; 0 for ever.
 	RemoveSilentAfterSeconds *uint64 `protobuf:"varint,12,opt,name=remove_silent_after_seconds,json=removeSilentAfterSeconds,proto3,oneof" json:"remove_silent_after_seconds,omitempty"`
 	// Since version 8. The size of the journal, which keeps changes beyond the history.
-	JournalBytes  *uint64 `protobuf:"varint,13,opt,name=journal_bytes,json=journalBytes,proto3,oneof" json:"journal_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JournalBytes *uint64 `protobuf:"varint,13,opt,name=journal_bytes,json=journalBytes,proto3,oneof" json:"journal_bytes,omitempty"`
+	// Since version 9. The last part of quota_bytes, of which no prefix can take more than half.
+	ReservePercent *uint64 `protobuf:"varint,14,opt,name=reserve_percent,json=reservePercent,proto3,oneof" json:"reserve_percent,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2524,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2537,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Settings) GetHistoryRevisions() uint64 {
@@ -2542,6 +2631,13 @@ func (x *Settings) GetJournalBytes() uint64 {
 	return 0
 }
 
+func (x *Settings) GetReservePercent() uint64 {
+	if x != nil && x.ReservePercent != nil {
+		return *x.ReservePercent
+	}
+	return 0
+}
+
 // InitCluster names the cluster, once. A second, different name is refused.
 type InitCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2552,7 +2648,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2660,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2673,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2620,7 +2716,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2728,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2741,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Member) GetId() string {
@@ -2768,7 +2864,7 @@ type Announcement struct {
 
 func (x *Announcement) Reset() {
 	*x = Announcement{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2780,7 +2876,7 @@ func (x *Announcement) String() string {
 func (*Announcement) ProtoMessage() {}
 
 func (x *Announcement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2889,7 @@ func (x *Announcement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announcement.ProtoReflect.Descriptor instead.
 func (*Announcement) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Announcement) GetEtcdId() uint64 {
@@ -2834,7 +2930,7 @@ type WithdrawMember struct {
 
 func (x *WithdrawMember) Reset() {
 	*x = WithdrawMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +2942,7 @@ func (x *WithdrawMember) String() string {
 func (*WithdrawMember) ProtoMessage() {}
 
 func (x *WithdrawMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +2955,7 @@ func (x *WithdrawMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawMember.ProtoReflect.Descriptor instead.
 func (*WithdrawMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WithdrawMember) GetEtcdId() uint64 {
@@ -2883,7 +2979,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2991,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3004,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MemberKey) GetAuthority() string {
@@ -2936,7 +3032,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3044,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3057,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2985,7 +3081,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3093,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3106,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -3045,7 +3141,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3153,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3166,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -3098,7 +3194,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3206,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3219,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -3195,7 +3291,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3303,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3316,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *User) GetId() uint64 {
@@ -3272,7 +3368,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3284,7 +3380,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3297,7 +3393,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Role) GetName() string {
@@ -3335,7 +3431,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3443,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3456,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -3411,7 +3507,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3519,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3532,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Token) GetId() uint64 {
@@ -3520,7 +3616,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3628,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3641,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3769,7 +3865,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3877,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +3890,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3828,7 +3924,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3936,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3949,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3882,7 +3978,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3894,7 +3990,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3907,7 +4003,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3941,7 +4037,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3953,7 +4049,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3966,7 +4062,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3987,7 +4083,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3999,7 +4095,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4012,7 +4108,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -4039,7 +4135,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4051,7 +4147,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4064,7 +4160,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -4087,7 +4183,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[44]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4099,7 +4195,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[44]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4112,7 +4208,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -4149,7 +4245,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[45]
+	mi := &file_command_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4257,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[45]
+	mi := &file_command_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4270,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -4205,7 +4301,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xea\r\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xa3\x0e\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4242,7 +4338,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x06revert\x18# \x01(\v2\x19.keyval.command.v1.RevertH\x00R\x06revert\x120\n" +
 	"\x05purge\x18$ \x01(\v2\x18.keyval.command.v1.PurgeH\x00R\x05purge\x12J\n" +
 	"\x0fannounce_member\x18% \x01(\v2\x1f.keyval.command.v1.AnnouncementH\x00R\x0eannounceMember\x12L\n" +
-	"\x0fwithdraw_member\x18& \x01(\v2!.keyval.command.v1.WithdrawMemberH\x00R\x0ewithdrawMemberB\x04\n" +
+	"\x0fwithdraw_member\x18& \x01(\v2!.keyval.command.v1.WithdrawMemberH\x00R\x0ewithdrawMember\x127\n" +
+	"\tset_quota\x18' \x01(\v2\x18.keyval.command.v1.QuotaH\x00R\bsetQuotaB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -4348,14 +4445,19 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\rlast_revision\x18\x06 \x01(\x04R\flastRevision\"+\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\fR\x02to\"\r\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\"|\n" +
+	"\x05Quota\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x1b\n" +
+	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\x12\x19\n" +
+	"\bmax_keys\x18\x03 \x01(\x04R\amaxKeys\x12#\n" +
+	"\rinitial_bytes\x18\x04 \x01(\x04R\finitialBytes\"\r\n" +
 	"\vOpenSession\"\x1e\n" +
 	"\fCloseSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"e\n" +
 	"\tConfigure\x127\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1b.keyval.command.v1.SettingsR\bsettings\x12\x1f\n" +
 	"\vas_defaults\x18\x02 \x01(\bR\n" +
-	"asDefaults\"\x98\a\n" +
+	"asDefaults\"\xda\a\n" +
 	"\bSettings\x120\n" +
 	"\x11history_revisions\x18\x01 \x01(\x04H\x00R\x10historyRevisions\x88\x01\x01\x12(\n" +
 	"\rhistory_bytes\x18\x02 \x01(\x04H\x01R\fhistoryBytes\x88\x01\x01\x12$\n" +
@@ -4372,7 +4474,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x14max_requests_at_once\x18\v \x01(\x04H\n" +
 	"R\x11maxRequestsAtOnce\x88\x01\x01\x12B\n" +
 	"\x1bremove_silent_after_seconds\x18\f \x01(\x04H\vR\x18removeSilentAfterSeconds\x88\x01\x01\x12(\n" +
-	"\rjournal_bytes\x18\r \x01(\x04H\fR\fjournalBytes\x88\x01\x01B\x14\n" +
+	"\rjournal_bytes\x18\r \x01(\x04H\fR\fjournalBytes\x88\x01\x01\x12,\n" +
+	"\x0freserve_percent\x18\x0e \x01(\x04H\rR\x0ereservePercent\x88\x01\x01B\x14\n" +
 	"\x12_history_revisionsB\x10\n" +
 	"\x0e_history_bytesB\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
@@ -4385,7 +4488,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x18_max_requests_per_secondB\x17\n" +
 	"\x15_max_requests_at_onceB\x1e\n" +
 	"\x1c_remove_silent_after_secondsB\x10\n" +
-	"\x0e_journal_bytes\",\n" +
+	"\x0e_journal_bytesB\x12\n" +
+	"\x10_reserve_percent\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xde\x03\n" +
@@ -4537,7 +4641,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -4564,99 +4668,101 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*HoldHistory)(nil),    // 22: keyval.command.v1.HoldHistory
 	(*Revert)(nil),         // 23: keyval.command.v1.Revert
 	(*Purge)(nil),          // 24: keyval.command.v1.Purge
-	(*OpenSession)(nil),    // 25: keyval.command.v1.OpenSession
-	(*CloseSession)(nil),   // 26: keyval.command.v1.CloseSession
-	(*Configure)(nil),      // 27: keyval.command.v1.Configure
-	(*Settings)(nil),       // 28: keyval.command.v1.Settings
-	(*InitCluster)(nil),    // 29: keyval.command.v1.InitCluster
-	(*Member)(nil),         // 30: keyval.command.v1.Member
-	(*Announcement)(nil),   // 31: keyval.command.v1.Announcement
-	(*WithdrawMember)(nil), // 32: keyval.command.v1.WithdrawMember
-	(*MemberKey)(nil),      // 33: keyval.command.v1.MemberKey
-	(*SetMember)(nil),      // 34: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 35: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 36: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 37: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 38: keyval.command.v1.User
-	(*Role)(nil),           // 39: keyval.command.v1.Role
-	(*Permission)(nil),     // 40: keyval.command.v1.Permission
-	(*Token)(nil),          // 41: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 42: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 43: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 44: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 45: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 46: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 47: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 48: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 49: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 50: keyval.command.v1.RestoreBackup
+	(*Quota)(nil),          // 25: keyval.command.v1.Quota
+	(*OpenSession)(nil),    // 26: keyval.command.v1.OpenSession
+	(*CloseSession)(nil),   // 27: keyval.command.v1.CloseSession
+	(*Configure)(nil),      // 28: keyval.command.v1.Configure
+	(*Settings)(nil),       // 29: keyval.command.v1.Settings
+	(*InitCluster)(nil),    // 30: keyval.command.v1.InitCluster
+	(*Member)(nil),         // 31: keyval.command.v1.Member
+	(*Announcement)(nil),   // 32: keyval.command.v1.Announcement
+	(*WithdrawMember)(nil), // 33: keyval.command.v1.WithdrawMember
+	(*MemberKey)(nil),      // 34: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 35: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 36: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 37: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 38: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 39: keyval.command.v1.User
+	(*Role)(nil),           // 40: keyval.command.v1.Role
+	(*Permission)(nil),     // 41: keyval.command.v1.Permission
+	(*Token)(nil),          // 42: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 43: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 44: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 45: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 46: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 47: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 48: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 49: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 50: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 51: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
-	29, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	34, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	35, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	36, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	30, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
+	35, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	36, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	37, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
 	20, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
-	25, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
-	26, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
-	27, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	42, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	37, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	49, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	50, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	26, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
+	27, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
+	28, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
+	43, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	38, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	50, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	51, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
 	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
 	22, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
 	23, // 20: keyval.command.v1.Command.revert:type_name -> keyval.command.v1.Revert
 	24, // 21: keyval.command.v1.Command.purge:type_name -> keyval.command.v1.Purge
-	31, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
-	32, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
-	9,  // 24: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 25: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 26: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 27: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 28: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 29: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 30: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 31: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 32: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 33: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 34: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 35: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 36: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 37: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	7,  // 38: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
-	28, // 39: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	33, // 40: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	30, // 41: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 42: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 43: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	40, // 44: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 45: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 46: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	38, // 47: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	43, // 48: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	44, // 49: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	44, // 50: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	39, // 51: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	45, // 52: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	45, // 53: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	41, // 54: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	46, // 55: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	47, // 56: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	48, // 57: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	40, // 58: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 59: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	32, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
+	33, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
+	25, // 24: keyval.command.v1.Command.set_quota:type_name -> keyval.command.v1.Quota
+	9,  // 25: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 26: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 27: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 28: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 29: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 30: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 31: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 32: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 33: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 34: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 35: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 36: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 37: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 38: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 39: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	29, // 40: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	34, // 41: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	31, // 42: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 43: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 44: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	41, // 45: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 46: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 47: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	39, // 48: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	44, // 49: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	45, // 50: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	45, // 51: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	40, // 52: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	46, // 53: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	46, // 54: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	42, // 55: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	47, // 56: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	48, // 57: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	49, // 58: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	41, // 59: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 60: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4688,6 +4794,7 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_Purge)(nil),
 		(*Command_AnnounceMember)(nil),
 		(*Command_WithdrawMember)(nil),
+		(*Command_SetQuota)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -4713,12 +4820,12 @@ func file_command_commandpb_command_proto_init() {
 		(*HoldHistory_Release)(nil),
 		(*HoldHistory_MaxBytes)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[23].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[32].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[24].OneofWrappers = []any{}
+	file_command_commandpb_command_proto_msgTypes[33].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[37].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[38].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -4739,7 +4846,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -75,6 +75,11 @@ type Header struct {
 	Purged uint64 `protobuf:"varint,27,opt,name=purged,proto3" json:"purged,omitempty"`
 	// Oldest first. Since version 9.
 	Announcements []*commandpb.Announcement `protobuf:"bytes,28,rep,name=announcements,proto3" json:"announcements,omitempty"`
+	// Ascending by prefix. Since version 9.
+	Quotas []*commandpb.Quota `protobuf:"bytes,29,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	// The sizes from which growth into the reserve counts, ascending by prefix. The first has the empty
+	// prefix, and the size of the whole state. There are none while the reserve is unused. Since version 9.
+	Baselines     []*Baseline `protobuf:"bytes,30,rep,name=baselines,proto3" json:"baselines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -291,6 +296,73 @@ func (x *Header) GetAnnouncements() []*commandpb.Announcement {
 	return nil
 }
 
+func (x *Header) GetQuotas() []*commandpb.Quota {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *Header) GetBaselines() []*Baseline {
+	if x != nil {
+		return x.Baselines
+	}
+	return nil
+}
+
+// Baseline is the size that a prefix had when it first grew into the reserve.
+type Baseline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prefix        []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Baseline) Reset() {
+	*x = Baseline{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Baseline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Baseline) ProtoMessage() {}
+
+func (x *Baseline) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Baseline.ProtoReflect.Descriptor instead.
+func (*Baseline) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Baseline) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *Baseline) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // Keys is a block of keys or of changes. Keys are in ascending order, within and across blocks;
 // changes are in the order they were applied.
 type Keys struct {
@@ -302,7 +374,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -314,7 +386,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -327,7 +399,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{1}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Keys) GetKeys() []*Key {
@@ -348,7 +420,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -360,7 +432,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -373,7 +445,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{2}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Key) GetKey() []byte {
@@ -404,7 +476,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +488,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +501,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Version) GetCreateRevision() uint64 {
@@ -484,7 +556,7 @@ type Others struct {
 
 func (x *Others) Reset() {
 	*x = Others{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +568,7 @@ func (x *Others) String() string {
 func (*Others) ProtoMessage() {}
 
 func (x *Others) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +581,7 @@ func (x *Others) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Others.ProtoReflect.Descriptor instead.
 func (*Others) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Others) GetLeases() []*Lease {
@@ -567,7 +639,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +651,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +664,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Lease) GetId() uint64 {
@@ -637,7 +709,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +721,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +734,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Session) GetId() uint64 {
@@ -711,7 +783,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +795,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +808,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Answer) GetSession() uint64 {
@@ -802,7 +874,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +886,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +899,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Result) GetRevision() uint64 {
@@ -913,7 +985,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +997,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1010,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Step) GetKey() *Key {
@@ -1008,7 +1080,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1092,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1105,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Item) GetKey() *Key {
@@ -1074,7 +1146,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1158,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1171,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Journal) GetMarks() []*Stamp {
@@ -1174,7 +1246,7 @@ type Era struct {
 
 func (x *Era) Reset() {
 	*x = Era{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1258,7 @@ func (x *Era) String() string {
 func (*Era) ProtoMessage() {}
 
 func (x *Era) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1271,7 @@ func (x *Era) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Era.ProtoReflect.Descriptor instead.
 func (*Era) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Era) GetRevision() uint64 {
@@ -1241,7 +1313,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1325,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1338,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Restore) GetBackup() *Stamp {
@@ -1296,7 +1368,7 @@ type LeaseEnd struct {
 
 func (x *LeaseEnd) Reset() {
 	*x = LeaseEnd{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1380,7 @@ func (x *LeaseEnd) String() string {
 func (*LeaseEnd) ProtoMessage() {}
 
 func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1393,7 @@ func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseEnd.ProtoReflect.Descriptor instead.
 func (*LeaseEnd) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseEnd) GetFrom() []byte {
@@ -1358,7 +1430,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1442,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1455,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stamp) GetRevision() uint64 {
@@ -1428,7 +1500,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1440,7 +1512,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1453,7 +1525,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Change) GetClass() uint32 {
@@ -1502,7 +1574,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1586,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1599,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Staged) GetId() uint64 {
@@ -1556,7 +1628,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1640,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1653,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Trailer) GetKeys() uint64 {
@@ -1602,7 +1674,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x97\b\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x85\t\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1634,7 +1706,12 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x0ehold_max_bytes\x18\x19 \x01(\x04R\fholdMaxBytes\x12\x17\n" +
 	"\atime_ms\x18\x1a \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06purged\x18\x1b \x01(\x04R\x06purged\x12E\n" +
-	"\rannouncements\x18\x1c \x03(\v2\x1f.keyval.command.v1.AnnouncementR\rannouncements\"3\n" +
+	"\rannouncements\x18\x1c \x03(\v2\x1f.keyval.command.v1.AnnouncementR\rannouncements\x120\n" +
+	"\x06quotas\x18\x1d \x03(\v2\x18.keyval.command.v1.QuotaR\x06quotas\x12:\n" +
+	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\"8\n" +
+	"\bBaseline\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"3\n" +
 	"\x04Keys\x12+\n" +
 	"\x04keys\x18\x01 \x03(\v2\x17.keyval.snapshot.v1.KeyR\x04keys\"N\n" +
 	"\x03Key\x12\x10\n" +
@@ -1751,71 +1828,75 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 	return file_fsm_snapshotpb_snapshot_proto_rawDescData
 }
 
-var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Header)(nil),                 // 0: keyval.snapshot.v1.Header
-	(*Keys)(nil),                   // 1: keyval.snapshot.v1.Keys
-	(*Key)(nil),                    // 2: keyval.snapshot.v1.Key
-	(*Version)(nil),                // 3: keyval.snapshot.v1.Version
-	(*Others)(nil),                 // 4: keyval.snapshot.v1.Others
-	(*Lease)(nil),                  // 5: keyval.snapshot.v1.Lease
-	(*Session)(nil),                // 6: keyval.snapshot.v1.Session
-	(*Answer)(nil),                 // 7: keyval.snapshot.v1.Answer
-	(*Result)(nil),                 // 8: keyval.snapshot.v1.Result
-	(*Step)(nil),                   // 9: keyval.snapshot.v1.Step
-	(*Item)(nil),                   // 10: keyval.snapshot.v1.Item
-	(*Journal)(nil),                // 11: keyval.snapshot.v1.Journal
-	(*Era)(nil),                    // 12: keyval.snapshot.v1.Era
-	(*Restore)(nil),                // 13: keyval.snapshot.v1.Restore
-	(*LeaseEnd)(nil),               // 14: keyval.snapshot.v1.LeaseEnd
-	(*Stamp)(nil),                  // 15: keyval.snapshot.v1.Stamp
-	(*Change)(nil),                 // 16: keyval.snapshot.v1.Change
-	(*Staged)(nil),                 // 17: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),                // 18: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),       // 19: keyval.command.v1.Member
-	(*commandpb.Settings)(nil),     // 20: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),      // 21: keyval.command.v1.Encryption
-	(*commandpb.Announcement)(nil), // 22: keyval.command.v1.Announcement
-	(*commandpb.Role)(nil),         // 23: keyval.command.v1.Role
-	(*commandpb.User)(nil),         // 24: keyval.command.v1.User
-	(*commandpb.Token)(nil),        // 25: keyval.command.v1.Token
+	(*Baseline)(nil),               // 1: keyval.snapshot.v1.Baseline
+	(*Keys)(nil),                   // 2: keyval.snapshot.v1.Keys
+	(*Key)(nil),                    // 3: keyval.snapshot.v1.Key
+	(*Version)(nil),                // 4: keyval.snapshot.v1.Version
+	(*Others)(nil),                 // 5: keyval.snapshot.v1.Others
+	(*Lease)(nil),                  // 6: keyval.snapshot.v1.Lease
+	(*Session)(nil),                // 7: keyval.snapshot.v1.Session
+	(*Answer)(nil),                 // 8: keyval.snapshot.v1.Answer
+	(*Result)(nil),                 // 9: keyval.snapshot.v1.Result
+	(*Step)(nil),                   // 10: keyval.snapshot.v1.Step
+	(*Item)(nil),                   // 11: keyval.snapshot.v1.Item
+	(*Journal)(nil),                // 12: keyval.snapshot.v1.Journal
+	(*Era)(nil),                    // 13: keyval.snapshot.v1.Era
+	(*Restore)(nil),                // 14: keyval.snapshot.v1.Restore
+	(*LeaseEnd)(nil),               // 15: keyval.snapshot.v1.LeaseEnd
+	(*Stamp)(nil),                  // 16: keyval.snapshot.v1.Stamp
+	(*Change)(nil),                 // 17: keyval.snapshot.v1.Change
+	(*Staged)(nil),                 // 18: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),                // 19: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),       // 20: keyval.command.v1.Member
+	(*commandpb.Settings)(nil),     // 21: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),      // 22: keyval.command.v1.Encryption
+	(*commandpb.Announcement)(nil), // 23: keyval.command.v1.Announcement
+	(*commandpb.Quota)(nil),        // 24: keyval.command.v1.Quota
+	(*commandpb.Role)(nil),         // 25: keyval.command.v1.Role
+	(*commandpb.User)(nil),         // 26: keyval.command.v1.User
+	(*commandpb.Token)(nil),        // 27: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
-	19, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
-	20, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
-	21, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
-	21, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
-	22, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
-	2,  // 5: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
-	3,  // 6: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
-	5,  // 7: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
-	6,  // 8: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
-	7,  // 9: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	23, // 10: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	24, // 11: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	25, // 12: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
-	9,  // 13: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
-	2,  // 14: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
-	10, // 15: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
-	10, // 16: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
-	9,  // 17: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
-	2,  // 18: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	15, // 19: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	15, // 20: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	16, // 21: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
-	12, // 22: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
-	13, // 23: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
-	14, // 24: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
-	15, // 25: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
-	15, // 26: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
-	15, // 27: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	3,  // 28: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	3,  // 29: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	20, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
+	21, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
+	22, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
+	22, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
+	23, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
+	24, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
+	1,  // 6: keyval.snapshot.v1.Header.baselines:type_name -> keyval.snapshot.v1.Baseline
+	3,  // 7: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
+	4,  // 8: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
+	6,  // 9: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
+	7,  // 10: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
+	8,  // 11: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
+	25, // 12: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	26, // 13: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	27, // 14: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	10, // 15: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
+	3,  // 16: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
+	11, // 17: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
+	11, // 18: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
+	10, // 19: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
+	3,  // 20: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
+	16, // 21: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	16, // 22: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	17, // 23: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	13, // 24: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
+	14, // 25: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
+	15, // 26: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	16, // 27: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	16, // 28: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	16, // 29: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	4,  // 30: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	4,  // 31: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }
@@ -1829,7 +1910,7 @@ func file_fsm_snapshotpb_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_snapshotpb_snapshot_proto_rawDesc), len(file_fsm_snapshotpb_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
