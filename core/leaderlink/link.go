@@ -61,8 +61,11 @@ type Link struct {
 	ctx       context.Context                // of all streams
 	cancel    context.CancelFunc
 
+	load [256]atomic.Int64 // of the writes in flight, by the hash of their group
+	bulk bulkQueue
+
 	mu     sync.Mutex
-	newest *stream
+	newest [2]*stream // by lane
 }
 
 // New returns a link for n, a member of the given cluster. A nil dial means plain TCP.
@@ -73,7 +76,7 @@ func New(n Node, clusterID string, dial Dial) *Link {
 	l := &Link{
 		node:   n,
 		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}, HeaderCallError: {"true"}},
-		newest: &stream{},
+		newest: [2]*stream{{}, {}},
 	}
 	l.transport.Store(&http.Transport{
 		Proxy: nil, // peers are reached directly, whatever the environment says
@@ -100,18 +103,20 @@ func (l *Link) Reconnect() {
 	// A new pool: a connection that is in use or being dialed now would return to the old one.
 	old := l.transport.Swap(l.transport.Load().Clone())
 	before := l.newest
-	l.newest = &stream{}
+	l.newest = [2]*stream{{}, {}}
 	l.mu.Unlock()
 	old.CloseIdleConnections()
-	if before.opened == nil { // there is none
-		return
-	}
-	go func() {
-		<-before.opened
-		if before.conn != nil {
-			before.conn.Close()
+	for _, s := range before {
+		if s.opened == nil { // there is none
+			continue
 		}
-	}()
+		go func() {
+			<-s.opened
+			if s.conn != nil {
+				s.conn.Close()
+			}
+		}()
+	}
 }
 
 // Close aborts the operations in flight.
@@ -124,6 +129,10 @@ func (l *Link) Close() {
 // leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only
 // for operations that may change something, wraps [node.ErrUnknownOutcome].
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
+	return l.do(ctx, leader, o, mainLane)
+}
+
+func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in lane) (*mux.Result, error) {
 	if leader.HTTPAddr == "" && !l.usesPeerPort() {
 		return nil, &NotServedError{Leader: leader, Reason: NoAddress}
 	}
@@ -132,7 +141,7 @@ func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux
 	}
 	var err error
 	for range 2 { // the stream may end just before it is used
-		s := l.streamTo(leader)
+		s := l.streamTo(leader, in)
 		select {
 		case <-s.opened:
 		case <-ctx.Done():

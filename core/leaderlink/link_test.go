@@ -311,3 +311,52 @@ func TestReconnect(t *testing.T) {
 		t.Errorf("there were %d streams, want 2", len(leader.headers))
 	}
 }
+
+// A group with much in flight overflows into a second stream.
+func TestFloodGetsItsOwnStream(t *testing.T) {
+	l := newLeader(t)
+	n := newFake(l.addr)
+	link := New(n, "cluster", nil)
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer link.Close()
+	send := func(group string, size int) {
+		sending.Go(func() {
+			_, _ = link.DoInGroup(t.Context(), n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a", Body: make([]byte, size)}, group)
+		})
+		<-l.got
+	}
+	// This leader reads nothing more from a stream until it has answered.
+	send("flood/", 2*bulkFrom)
+	send("flood/", 2*bulkFrom)
+	if streams := len(l.headers); streams != 2 {
+		t.Errorf("got %d streams, want 2", streams)
+	}
+}
+
+// A burst is queued, and a lasting flood is shed down to what the link carries in a second.
+func TestBulkQueueSheds(t *testing.T) {
+	var q bulkQueue
+	var sent []time.Time
+	now := time.Now()
+	for range 10_000 { // of a millisecond each, in which five operations arrive and one is answered
+		now = now.Add(time.Millisecond)
+		for range 5 {
+			if q.admit(1, now) {
+				sent = append(sent, now)
+			}
+		}
+		if len(sent) == 0 {
+			t.Fatal("the link is idle")
+		}
+		q.finish(1, sent[0], true)
+		sent = sent[1:]
+	}
+	if wait := now.Sub(sent[0]); wait > maxBulkWait+maxBulkWait/4 {
+		t.Errorf("operations wait for %v", wait)
+	}
+	q = bulkQueue{}
+	if !q.admit(1<<30, now) || !q.admit(1<<30, now.Add(maxBulkWait/2)) {
+		t.Error("a burst was refused")
+	}
+}

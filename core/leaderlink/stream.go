@@ -31,16 +31,16 @@ type stream struct {
 }
 
 // streamTo returns the stream to a leader, or one that is being opened.
-func (l *Link) streamTo(leader node.Peer) *stream {
+func (l *Link) streamTo(leader node.Peer, in lane) *stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.newest
+	s := l.newest[in]
 	if s.to == leader && !s.ended() {
 		return s
 	}
 	s = &stream{to: leader, opened: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(l.ctx)
-	l.newest = s
+	l.newest[in] = s
 	go l.open(s)
 	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, false) })
 	return s

@@ -49,6 +49,7 @@ type entry struct {
 	index     uint64           // log index; set when it is applied
 	committed time.Time        // set when it is applied
 	future    raft.ApplyFuture // nil until Raft has accepted it
+	express   bool             // it is sent before the ordinary entries; see fairness
 	late      bool             // a goroutine is waiting for the future
 
 	answered chan struct{} // closed once results and err are set
@@ -86,6 +87,7 @@ type batcher struct {
 	size         int     // size of the last entry sent
 	backlog      float64 // unanswered proposals, measured in full entries
 	pace         pace
+	fairness     fairness
 }
 
 // newBatcher returns a batcher that writes entries of the current value of version, and counts the
@@ -112,7 +114,12 @@ func newBatcher(apply func([]byte, time.Duration) raft.ApplyFuture, maxCommands 
 // The caller may reuse the commands once propose returns.
 func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.Result, error) {
 	began := b.commits.beginProposal()
-	e, first, err := b.add(ctx, commands)
+	size := 0
+	for _, c := range commands {
+		size += command.Size(c)
+	}
+	e, first, claim, err := b.add(ctx, commands, size)
+	defer b.release(claim)
 	if err != nil {
 		return nil, err
 	}
@@ -133,23 +140,20 @@ func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.R
 // add appends commands to the last waiting entry, and returns the entry and the position of the
 // first command in it. It applies backpressure to writes: while too many entries are waiting, it
 // blocks until one is sent, or returns ErrBusy when ctx ends.
-func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, first int, err error) {
-	size := 0
-	for _, c := range commands {
-		size += command.Size(c)
-	}
+func (b *batcher) add(ctx context.Context, commands []*pb.Command, size int) (e *entry, first int, claim claim, err error) {
 	part := b.fraction(len(commands), size)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	claim, express := b.claim(commands, part)
 	b.backlog += part
 	defer func() {
 		if err != nil {
 			b.backlog -= part
 		}
 	}()
-	for e = b.openEntry(size); e == nil; e = b.openEntry(size) {
+	for e = b.openEntry(size, express); e == nil; e = b.openEntry(size, express) {
 		if b.closed {
-			return nil, 0, ErrClosed
+			return nil, 0, claim, ErrClosed
 		}
 		freed := b.spaceFreed.Next()
 		b.mu.Unlock()
@@ -158,40 +162,44 @@ func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, fi
 			b.mu.Lock()
 		case <-ctx.Done():
 			b.mu.Lock()
-			return nil, 0, ErrBusy
+			return nil, 0, claim, ErrBusy
 		}
 	}
 	data := e.data
 	for _, c := range commands {
 		if data, err = command.Append(data, c); err != nil {
-			return nil, 0, fmt.Errorf("encode command: %w", err)
+			return nil, 0, claim, fmt.Errorf("encode command: %w", err)
 		}
 	}
-	if n := len(b.waiting); n == 0 || b.waiting[n-1] != e {
-		if b.waiting = append(b.waiting, e); n == 0 {
+	if end := b.laneEnd(express); end == 0 || b.waiting[end-1] != e {
+		if b.waiting = slices.Insert(b.waiting, end, e); len(b.waiting) == 1 {
 			b.entriesReady <- struct{}{}
+		} else if express {
+			b.wakeSender()
 		}
 	}
 	first = e.commands
 	e.data, e.commands, e.fraction = data, first+len(commands), e.fraction+part
-	return e, first, nil
+	return e, first, claim, nil
 }
 
-// openEntry returns the last waiting entry if it has space for size more bytes, or else a new one that
-// the caller must queue, or nil if too many are waiting. A caller that has seen the cluster use a
-// version gets an entry of that version or a newer one.
-func (b *batcher) openEntry(size int) *entry {
-	n, version := len(b.waiting), byte(b.version.Load())
+// openEntry returns the last waiting entry of a lane if it has space for size more bytes, or else a new
+// one that the caller must queue, or nil if too many are waiting. A caller that has seen the cluster use
+// a version gets an entry of that version or a newer one.
+func (b *batcher) openEntry(size int, express bool) *entry {
+	n, version, window := b.laneEnd(express), byte(b.version.Load()), b.window()
 	if n > 0 {
-		if e := b.waiting[n-1]; e.data[0] == version && e.commands < b.maxCommands && len(e.data)+size <= maxEntryBytes {
+		e := b.waiting[n-1]
+		fits := e.commands < b.maxCommands && len(e.data)+size <= maxEntryBytes && (express || e.fraction < window/2)
+		if fits && e.express == express && e.data[0] == version {
 			return e
 		}
 	}
-	if b.closed || n > maxCommandsWaiting/b.maxCommands {
+	if b.closed || n > int(float64(maxCommandsWaiting/b.maxCommands)/min(1, window/2)) {
 		return nil
 	}
 	// Expect about the size of the previous entry.
-	e := &entry{data: make([]byte, 1, max(1+size+timeBytes, b.size*5/4)), begun: time.Now(), answered: make(chan struct{})}
+	e := &entry{data: make([]byte, 1, max(1+size+timeBytes, b.size*5/4)), begun: time.Now(), express: express, answered: make(chan struct{})}
 	e.data[0] = version
 	return e
 }
@@ -330,7 +338,7 @@ func (b *batcher) take() *entry {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for !b.closed && (b.suspended || len(b.inFlight) >= maxEntriesInFlight) {
+	for !b.closed && (b.suspended || len(b.inFlight) >= maxEntriesInFlight || b.holdsBack()) {
 		b.mu.Unlock()
 		<-b.done
 		b.mu.Lock()
@@ -428,7 +436,10 @@ func (b *batcher) complete(e *entry, results []fsm.Result, err error) {
 	b.answered.Store(&now)
 	b.pending.Add(-1)
 	b.backlog -= e.fraction
-	b.pace.answered(e.fraction, now.Sub(e.begun), now)
+	b.fairness.answered(e, e.fraction+unanswered(b.inFlight, false), now)
+	if !e.express {
+		b.pace.answered(e.fraction, now.Sub(e.begun), now)
+	}
 	if b.backlog < 1 {
 		b.pace.forget()
 	}

@@ -206,15 +206,21 @@ type Setup struct {
 	Members    []*pb.Member
 	Access     *access.Rules
 	Encryption fsm.Encryption
+	Quotas     []fsm.Quota
 }
 
-func setupOf(s *fsm.State) Setup { return Setup{s.Settings(), s.Members(), s.Access(), s.Encryption()} }
+func setupOf(s *fsm.State) Setup {
+	quotas, _ := s.Quotas()
+	settings := s.Settings()
+	settings.ReservePercent = new(s.Reserve().Percent) // the default depends on the keys
+	return Setup{settings, s.Members(), s.Access(), s.Encryption(), quotas}
+}
 
 // changesSetup reports whether c may change a Setup in more than its tokens, which every login
 // changes.
 func changesSetup(c *pb.Command) bool {
 	switch op := c.GetOp().(type) {
-	case *pb.Command_SetMember, *pb.Command_RemoveMember, *pb.Command_Configure, *pb.Command_SetEncryption, *pb.Command_RestoreBackup:
+	case *pb.Command_SetMember, *pb.Command_RemoveMember, *pb.Command_Configure, *pb.Command_SetQuota, *pb.Command_SetEncryption, *pb.Command_RestoreBackup:
 		return true
 	case *pb.Command_ChangeAccess:
 		a := op.ChangeAccess

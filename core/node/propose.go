@@ -70,7 +70,7 @@ func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Re
 		if n.replica.version.Load() < timeVersion && !n.awaitEstablished(ctx) {
 			return nil, n.notLeader(ctx)
 		}
-		if n.batcher.overloaded() {
+		if n.batcher.sheds(commands) {
 			return nil, ErrBusy
 		}
 	}
@@ -200,12 +200,12 @@ func sheddable(c *pb.Command) bool {
 	return c.GetWrite() != nil || c.GetTxn() != nil || c.GetRevert() != nil
 }
 
-// overloaded reports whether a new proposal would be answered too late. This is load shedding:
-// ProposeAll rejects it with ErrBusy.
-func (b *batcher) overloaded() bool {
+// sheds reports whether commands would be answered too late. This is load shedding: ProposeAll rejects
+// them with ErrBusy.
+func (b *batcher) sheds(commands []*pb.Command) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.backlog > minBacklog && b.pace.expected(b.backlog) > maxBacklogWait
+	return b.backlog > minBacklog && b.pace.expected(b.backlog) > maxBacklogWait && !b.spares(commands)
 }
 
 // fraction returns how much of a full entry the commands fill.

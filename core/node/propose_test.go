@@ -48,17 +48,18 @@ func (l *busyLog) hang(d time.Duration) {
 
 // offer proposes writes at a fixed rate, unless they are rejected, and returns the latencies of the
 // accepted ones.
-func offer(t *testing.T, b *batcher, writes int, every time.Duration, size int) (took []time.Duration) {
+func offer(t *testing.T, b *batcher, key string, writes int, every time.Duration, size int) (took []time.Duration) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for range writes {
 		time.Sleep(every)
 		wg.Go(func() {
 			began := time.Now()
-			if b.overloaded() {
+			c := put(key, size)
+			if b.sheds([]*pb.Command{c}) {
 				return
 			}
-			if _, err := b.propose(t.Context(), put("key", size)); err != nil {
+			if _, err := b.propose(t.Context(), c); err != nil {
 				t.Error(err)
 			}
 			mu.Lock()
@@ -92,7 +93,7 @@ func TestOverload(t *testing.T) {
 					defer closeBatcher(t, b)
 					const lasting = 3 * time.Second
 					each := time.Duration(b.fraction(1, tt.size) * float64(tt.perEntry))
-					took := offer(t, b, int(lasting/each)*times, each/time.Duration(times), tt.size)
+					took := offer(t, b, "key", int(lasting/each)*times, each/time.Duration(times), tt.size)
 					if longest := slices.Max(took) - tt.distance; longest > time.Second {
 						t.Errorf("a write took %v", longest)
 					}
@@ -114,7 +115,7 @@ func TestNoOverload(t *testing.T) {
 		defer closeBatcher(t, b)
 		all := func(what string, writes int, every time.Duration) {
 			t.Helper()
-			if got := len(offer(t, b, writes, every, 10)); got != writes {
+			if got := len(offer(t, b, "key", writes, every, 10)); got != writes {
 				t.Errorf("%s: %d of %d writes were accepted", what, got, writes)
 			}
 		}
@@ -135,10 +136,10 @@ func TestBriefPauseIsNotOverload(t *testing.T) {
 		now = now.Add(300 * time.Millisecond)
 		b.pace.answered(0.01, 400*time.Millisecond, now)
 	}
-	if b.overloaded() {
+	if b.sheds([]*pb.Command{put("key", 1)}) {
 		t.Error("half an entry is too much")
 	}
-	if b.backlog = 5; !b.overloaded() {
+	if b.backlog = 5; !b.sheds([]*pb.Command{put("key", 1)}) {
 		t.Error("five entries are not too much where a part of one takes a third of a second")
 	}
 }

@@ -556,3 +556,12 @@ func (n *Node) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, 
 // this node installs a snapshot. [Node.Revision] is then ahead of it, and the caller must start a
 // new scan.
 func (n *Node) Scan(after uint64) (scan *fsm.Scan, from uint64) { return n.state().Scan(after) }
+
+// Usage reports who uses a prefix in this node's state, as [fsm.State.Usage] does.
+func (n *Node) Usage(q fsm.UsageQuery) fsm.UsageReport { return n.state().Usage(q) }
+
+// Quotas returns the quotas of prefixes and their usage, as [fsm.State.Quotas] does.
+func (n *Node) Quotas() ([]fsm.Quota, []fsm.Usage) { return n.state().Quotas() }
+
+// Reserve returns the state of the reserve, as [fsm.State.Reserve] does.
+func (n *Node) Reserve() fsm.Reserve { return n.state().Reserve() }

@@ -334,12 +334,33 @@ func (s *stream) propose(p *plainWrites) bool {
 	if !s.begin(len(taken.commands), taken.bytes) {
 		return false
 	}
+	if s.Congested != nil && s.Congested() {
+		for _, group := range taken.byGroup() {
+			s.serving.Go(func() { s.servePlain(group) })
+		}
+		return true
+	}
 	select {
 	case s.proposals <- &taken:
 	default:
 		s.serving.Go(func() { s.servePlain(&taken) })
 	}
 	return true
+}
+
+// byGroup divides p, so that a group that causes no load does not wait for one that does.
+func (p *plainWrites) byGroup() map[string]*plainWrites {
+	groups := make(map[string]*plainWrites)
+	for i, c := range p.commands {
+		name := fsm.GroupOfCommand(c)
+		if groups[name] == nil {
+			groups[name] = new(plainWrites)
+		}
+		g := groups[name]
+		g.add(&p.operations[i])
+		g.commands, g.answers = append(g.commands, c), append(g.answers, p.answers[i])
+	}
+	return groups
 }
 
 // proposeLoop serves batches of writes one at a time, which is all that a quiet stream needs. A new

@@ -105,6 +105,12 @@ type Quota interface {
 	End(count int)
 }
 
+// Relay is implemented by an [API] whose stream may come from another node.
+type Relay interface {
+	// Relays reports whether the stream carries the operations of many clients.
+	Relays() bool
+}
+
 // unrestricted is the default for an API without quotas.
 type unrestricted struct{}
 
@@ -152,6 +158,9 @@ type Config struct {
 	ReadBarrier func(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
 	Consistency node.Consistency // for reads that specify none
 	Timeout     time.Duration    // of writes
+
+	// Congested is [node.Node.Congested]. It may be nil.
+	Congested func() bool
 
 	MaxBody func() int          // of an operation
 	Memory  *semaphore.Weighted // for operation bodies and results, in bytes

@@ -22,6 +22,7 @@ type stream struct {
 	quota     Quota
 	tracer    Tracer    // nil for none
 	commander Commander // nil for none
+	scale     int       // of the limits on operations in flight
 	conn      Conn
 	ctx       context.Context // of the operations; ends when no result can be sent
 	cancel    context.CancelFunc
@@ -41,7 +42,7 @@ type stream struct {
 
 // Serve serves a stream until the client or the server ends it. Its operations run in ctx.
 func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
-	st := &stream{Server: s, api: api, quota: unrestricted{}, conn: conn}
+	st := &stream{Server: s, api: api, quota: unrestricted{}, scale: 1, conn: conn}
 	if users, has := api.(Users); has {
 		st.users = users
 	} else {
@@ -49,6 +50,9 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	}
 	if quota, has := api.(Quota); has {
 		st.quota = quota
+	}
+	if relay, has := api.(Relay); has && relay.Relays() {
+		st.scale = relayScale
 	}
 	st.tracer, _ = api.(Tracer)
 	st.commander, _ = api.(Commander)
@@ -202,6 +206,9 @@ const (
 	// flight. The byte limit also applies to unsent results.
 	maxInFlight      = 4096
 	maxInFlightBytes = 8 << 20
+	// A follower's stream has room for more than the leader queues before it sheds load. Backpressure
+	// would make all its clients wait behind the one that floods it.
+	relayScale = 16
 )
 
 // begin waits until the stream has capacity for count operations. It reports false if results can
@@ -209,7 +216,7 @@ const (
 func (s *stream) begin(count, bytes int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.ctx.Err() == nil && s.count > 0 && (s.count+count > maxInFlight || s.bytes+bytes > maxInFlightBytes) {
+	for s.ctx.Err() == nil && s.count > 0 && (s.count+count > s.scale*maxInFlight || s.bytes+bytes > s.scale*maxInFlightBytes) {
 		s.changed.Wait()
 	}
 	s.count += count

@@ -134,7 +134,12 @@ func ToReadRole(name string) func(*access.User) error {
 // MaySeeUsers reports whether a diagnostic response may name users. Such responses are for outages,
 // so this does not wait for current rules, and refuses without them: after a restart, the rules may
 // not say yet that access is enforced. Other nodes may, because they filter for their own clients.
-func (c *Caller) MaySeeUsers() bool {
+func (c *Caller) MaySeeUsers() bool { return c.maySee(access.NeedsRoot.Check) }
+
+// MaySeePrefix is like [Caller.MaySeeUsers] for the name of a prefix. A user must be able to read all its keys.
+func (c *Caller) MaySeePrefix(prefix string) bool { return c.maySee(ToRead(fsm.Prefix(prefix))) }
+
+func (c *Caller) maySee(may func(*access.User) error) bool {
 	fresh := c.s.cfg.Freshness
 	err := c.check(func(from *sender) error {
 		switch {
@@ -143,7 +148,7 @@ func (c *Caller) MaySeeUsers() bool {
 		case !fresh.CaughtUp() || fresh.CheckAccessCurrent() != nil:
 			return node.ErrTooStale
 		}
-		return from.meets(access.NeedsRoot)
+		return from.passes(may)
 	})
 	return err == nil && (fresh.CaughtUp() || c.origin.isPeer())
 }

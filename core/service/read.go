@@ -51,3 +51,9 @@ func (c *Caller) VisibleTokens(ctx context.Context, rules *access.Rules, allUser
 	}
 	return slices.DeleteFunc(rules.Tokens(), func(t *commandpb.Token) bool { return u != access.Anonymous && t.GetUser() != u.ID() }), nil
 }
+
+// VisibleRanges returns a function that reports whether the caller may read all keys of a range.
+func (c *Caller) VisibleRanges(ctx context.Context) (func(fsm.Range) bool, error) {
+	u, err := c.User(ctx)
+	return func(r fsm.Range) bool { return err == nil && ToRead(r)(u) == nil }, err
+}

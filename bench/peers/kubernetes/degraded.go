@@ -18,7 +18,10 @@ import (
 )
 
 // degradedBenchmark measures clusters with slow disks and slow links. Each case has its own cluster.
-type degradedBenchmark struct{ only string }
+type degradedBenchmark struct {
+	cases []degradedCase
+	only  string
+}
 
 type degradedCase struct {
 	name, label string
@@ -54,7 +57,7 @@ func (b *degradedBenchmark) measure(ctx context.Context, s store) (all []result,
 	if s.tls {
 		return nil, errors.New("degraded clusters are measured only with -tls=off")
 	}
-	for _, one := range degradedCases() {
+	for _, one := range b.cases {
 		if !only.MatchString(one.name) {
 			continue
 		}

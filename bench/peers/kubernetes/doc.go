@@ -5,6 +5,7 @@
 //	kubernetes puts           etcd's benchmark tool, with few clients and with mutual TLS
 //	kubernetes nodes          a search for the most nodes that the store carries
 //	kubernetes degraded       slow disks, thin links and long distances; needs strace
+//	kubernetes flood          other writes while one prefix sends five times the capacity
 //
 // Every store has three members, which start with the same etcd flags and serve etcd's
 // client. The stores take turns, each turn on a new cluster. The command prints each turn

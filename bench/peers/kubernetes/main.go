@@ -43,10 +43,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		"writes":        new(writesBenchmark),
 		"puts":          new(putsBenchmark),
 		"nodes":         new(nodesBenchmark),
-		"degraded":      new(degradedBenchmark),
+		"degraded":      &degradedBenchmark{cases: degradedCases()},
+		"flood":         &degradedBenchmark{cases: floodCases()},
 	}
 	if len(args) == 0 || benchmarks[args[0]] == nil {
-		return errors.New("usage: kubernetes control-plane|writes|puts|nodes|degraded [flags]")
+		return errors.New("usage: kubernetes control-plane|writes|puts|nodes|degraded|flood [flags]")
 	}
 	b, f := benchmarks[args[0]], flag.NewFlagSet(args[0], flag.ContinueOnError)
 	p := plan{stores: "etcd,keyval,keyval-inmem", tls: "off,on", rounds: 3}

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+func p99(took []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(took))[len(took)*99/100]
+}
+
+// While one prefix sends five times the capacity, no write to another is shed, those writes wait little,
+// and the cluster still works at its capacity.
+func TestFloodPaysForItself(t *testing.T) {
+	for _, tt := range []struct {
+		name               string
+		size, most         int
+		perEntry, distance time.Duration
+	}{
+		{"small values", 10, 100, 50 * time.Millisecond, 0},
+		{"a distant quorum", 10, 100, 50 * time.Millisecond, 50 * time.Millisecond},
+		{"large values", 100 << 10, maxEntryCommands, 100 * time.Millisecond, 0},
+		{"a thin link", 10 << 10, maxEntryCommands, 500 * time.Millisecond, 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log := &busyLog{perEntry: tt.perEntry, most: tt.most, distance: tt.distance}
+				b := newBatcher(log.apply, tt.most, oldest(), new(atomic.Int32))
+				defer closeBatcher(t, b)
+				const lasting, others = 10 * time.Second, 500
+				var light [2][]time.Duration
+				var writing sync.WaitGroup
+				for i, key := range []string{fsm.NodeLeaseGroup + "node", "/registry/pods/default/web"} {
+					writing.Go(func() { light[i] = offer(t, b, key, others, lasting/others, 10) })
+				}
+				each := time.Duration(b.fraction(1, tt.size) * float64(tt.perEntry))
+				able := int(lasting / each)
+				flood := offer(t, b, "/registry/example.com/reports/r", 5*able, each/5, tt.size)
+				writing.Wait()
+				for _, took := range light {
+					// What was queued before the flood was noticed cannot be overtaken.
+					if settled := took[len(took)/4:]; len(took) != others || p99(settled) > p99(flood)/5 {
+						t.Errorf("%d of %d other writes were accepted, with a p99 of %v; the flood's is %v", len(took), others, p99(settled), p99(flood))
+					}
+				}
+				if len(flood) < able*85/100 || len(flood) > 2*able {
+					t.Errorf("%d writes of the flood were accepted, of %d possible", len(flood), able)
+				}
+			})
+		})
+	}
+}
+
+// A flood that is spread over many prefixes is shed too, and Kubernetes' leases still get through.
+func TestFloodOfManyPrefixes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &busyLog{perEntry: 50 * time.Millisecond, most: 100}
+		b := newBatcher(log.apply, log.most, oldest(), new(atomic.Int32))
+		defer closeBatcher(t, b)
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		for i := range 200 { // five times the capacity
+			writing.Go(func() {
+				time.Sleep(time.Duration(i) * 100 * time.Microsecond)
+				if took := offer(t, b, fmt.Sprintf("job%d/k", i), 150, 20*time.Millisecond, 10); slices.Max(append(took, 0)) > 3*time.Second {
+					t.Errorf("a write took %v", slices.Max(took))
+				}
+			})
+		}
+		if took := offer(t, b, fsm.NodeLeaseGroup+"node", 150, 20*time.Millisecond, 10); len(took) != 150 || p99(took) > maxBacklogWait/2 {
+			t.Errorf("%d of 150 leases were renewed, with a p99 of %v", len(took), p99(took))
+		}
+	})
+}
