@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -176,6 +176,10 @@ etcd-move: build tools-etcd tools-etcdctl tools-kubernetes ## move a control pla
 	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) \
 		$(GO) test -tags long -count=1 -timeout 2h -v -run '^TestMove$$' . -megabytes $(MEGABYTES)
 
+etcd-runaway: build tools-etcd tools-kubernetes ## fill the quota with one resource of a control plane, on keyval and on etcd, and print what still works
+	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
+		$(GO) test -tags long -count=1 -v -run '^TestRunaway' . -runaway-on-etcd
+
 FUZZTIME ?= 10s
 
 fuzz: ## run each fuzz target: FUZZTIME=10s
@@ -244,6 +248,9 @@ bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyva
 
 bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
 	@$(call kubernetes-bench,degraded)
+
+bench-flood: build tools-etcd ## measure other writes while one prefix sends five times the capacity, beside etcd, in six minutes
+	@$(call kubernetes-bench,flood)
 
 KEYS ?= 3200000
 

@@ -37,6 +37,7 @@
 // # Observability
 //
 //   - metrics: Prometheus metrics
+//   - internal/space: when the quota will be full, and which prefix is the cause
 //   - tracing: OpenTelemetry traces
 //   - timeline: recorded events, metrics and outages
 //   - doctor: diagnoses a cluster or a machine

@@ -44,6 +44,10 @@ type Settings struct {
 	// JournalBytes limits the journal, which keeps changes beyond the history. It is absent
 	// while a member runs a release without one.
 	JournalBytes *uint64 `json:"journal_bytes,omitempty"`
+	// ReservePercent is the last part of QuotaBytes, of which no prefix can take more than half. It is at
+	// most 50. Its default is 20 if the cluster has Kubernetes' keys, and otherwise 0. It is absent while
+	// a member runs a release without it.
+	ReservePercent *uint64 `json:"reserve_percent,omitempty"`
 }
 
 // Steps of an [Encryption].

@@ -114,6 +114,11 @@ type Usage struct {
 	// Warnings name resources that are running out and members that the leader has not heard
 	// from for a long time, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
+	// QuotaFullSeconds is when the quota will be full at the rate of the last minute. It is absent if
+	// the state does not grow, or uses less than a quarter of the quota.
+	QuotaFullSeconds int64 `json:"quota_full_seconds,omitempty"`
+	// Prefixes name the cause of a warning about the quota, and prefixes that are at their own limits.
+	Prefixes []PrefixWarning `json:"prefixes,omitempty"`
 	// Requests counts the requests of the last few seconds; nil if unknown.
 	Requests *RecentRequests `json:"requests,omitempty"`
 }

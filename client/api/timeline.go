@@ -148,8 +148,8 @@ type Point struct {
 	Revision uint64 `json:"revision"`
 }
 
-// TimelineEvent is something that happened in a cluster. It never contains keys, values or
-// secrets.
+// TimelineEvent is something that happened in a cluster. It never contains values or secrets, and
+// of keys only prefixes that the user may read.
 type TimelineEvent struct {
 	// At is when it happened or began. Until is when it ended, for an event that lasts.
 	At    time.Time `json:"at"`
@@ -170,7 +170,7 @@ type TimelineEvent struct {
 
 	// User is who caused the event, if known.
 	User string `json:"user,omitempty"`
-	// Subject is the setting, user, role or port that changed.
+	// Subject is the setting, user, role, port or prefix that changed.
 	Subject string `json:"subject,omitempty"`
 	// Old and New are the values of a setting.
 	Old string `json:"old,omitempty"`
@@ -210,6 +210,9 @@ const (
 	KindLeaderYielded = "leader_yielded" // Node gave up leadership because of its disk
 	KindWritesRefused = "writes_refused" // see [Point.Refused]
 	KindWritesFailed  = "writes_failed"  // see [Point.Failed]
+
+	KindQuotaChanged = "quota_changed" // that of the prefix in Subject
+	KindSpaceShort   = "space_short"   // the cluster's quota is running out, or the prefix in Subject is full or the cause
 
 	KindBackup            = "backup"
 	KindRestore           = "restore"

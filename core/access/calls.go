@@ -76,7 +76,7 @@ var permissions = []struct {
 		http: []string{
 			"GET /key", "POST /key", "DELETE /key", "GET /key/{key}", "PUT /key/{key}", "DELETE /key/{key}",
 			"GET /keys", "DELETE /keys", "POST /txn", "GET /watch",
-			"GET /history", "DELETE /history", "GET /diff", "POST /revert",
+			"GET /history", "DELETE /history", "GET /diff", "POST /revert", "GET /usage", "GET /quotas",
 			"GET /leases", "POST /leases", "GET /leases/{id}", "DELETE /leases/{id}", "POST /leases/{id}/keepalive",
 			"POST /sessions", "DELETE /sessions/{id}",
 			"GET /status", "GET /cluster", "GET /overview", "GET /timeline", "GET /settings", "GET /encryption", "GET /access",
@@ -118,7 +118,7 @@ var permissions = []struct {
 	},
 	{
 		needs: NeedsSettings,
-		http:  []string{"PATCH /settings", "POST /compact"},
+		http:  []string{"PATCH /settings", "POST /compact", "PUT /quotas", "DELETE /quotas"},
 		grpc: map[string][]string{
 			"etcdserverpb.KV":          {"Compact"},
 			"etcdserverpb.Maintenance": {"Defragment", "Downgrade"},

@@ -45,7 +45,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		DivergedFrom:   s.DivergedFrom,
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),
 		Shadow:         h.opts.Shadow(),
-		Usage:          h.usage(),
+		Usage:          h.usage().Redacted(w.caller.MaySeePrefix),
 
 		HeartbeatTimeoutMS: s.HeartbeatTimeout.Milliseconds(),
 	}

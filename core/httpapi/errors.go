@@ -324,6 +324,12 @@ func refusedCommand(err error) *failure {
 		return tooLarge(codeAnswerTooLarge, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrFull):
 		return &failure{status: http.StatusInsufficientStorage, code: codeQuotaExceeded, detail: err.Error() + " (the setting quota_bytes, which PATCH /settings changes); nothing was changed"}
+	case errors.As(err, new(*fsm.PrefixFullError)):
+		return &failure{status: http.StatusInsufficientStorage, code: codePrefixQuotaExceeded, detail: err.Error() + "; nothing was changed"}
+	case errors.Is(err, fsm.ErrQuota):
+		return badRequest(codeInvalidQuota, "%v; nothing was changed", err)
+	case errors.Is(err, fsm.ErrNoQuota):
+		return &failure{status: http.StatusNotFound, code: codeQuotaNotFound, detail: err.Error() + "; list the quotas to see their prefixes"}
 	case errors.Is(err, fsm.ErrSetting):
 		return badRequest(codeInvalidSetting, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrReused):

@@ -1,13 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
+	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -116,11 +120,24 @@ func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node
 		if onBehalfOf != "" { // first, where operations.User looks for it
 			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, onBehalfOf), fields...)
 		}
-		result, err = h.sendToLeader(ctx, leader, o)
+		result, err = h.sendToLeader(ctx, leader, o, cmp.Or(from.Group(), groupOfTarget(o.Target)))
 		h.forwards.record(err)
 		return err == nil && result.Status == http.StatusUnauthorized, err
 	})
 	return result, err
+}
+
+// groupOfTarget returns the group of the key that a target names, and otherwise the kind of the call.
+func groupOfTarget(target string) string {
+	if escaped, isKey := strings.CutPrefix(target, "/key/"); isKey {
+		key, _ := url.PathUnescape(escaped) // it was parsed before
+		return fsm.GroupOf(key)
+	}
+	if strings.HasPrefix(target, pathCall) { // its query is its name
+		return target
+	}
+	path, _, _ := strings.Cut(target, "?")
+	return path
 }
 
 // relayResponse sends the leader's response to the client.

@@ -249,7 +249,7 @@ func New(n Node, o Options) *Handler {
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
 		Node: batchNode{n, h.service}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
-		MaxBody: h.maxBody, Memory: h.memory.free,
+		MaxBody: h.maxBody, Memory: h.memory.free, Congested: h.congested,
 	})
 	h.revisions = newKeptRevisions(h.optional.revisions)
 	h.routes = h.newRoutes()

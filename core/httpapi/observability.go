@@ -48,7 +48,7 @@ func (h *Handler) getMetrics(w *response, r *http.Request, _ string) error {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no metrics"}
 	}
 	h.setCommon(w.Header())
-	h.opts.Metrics.ServeHTTP(w, r)
+	h.opts.Metrics.ServeHTTP(w, r.WithContext(withViewer(r.Context(), w.streamCaller()))) // a scrape that times out outlives w
 	return nil
 }
 
@@ -128,7 +128,7 @@ func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
 	}
-	overview := h.opts.Overview(r.Context(), w.caller.Meets(access.NeedsMetrics) == nil)
+	overview := h.opts.Overview(withViewer(r.Context(), &w.caller), w.caller.Meets(access.NeedsMetrics) == nil)
 	overview.NodeID = h.node.ID()
 	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
 }
@@ -207,18 +207,18 @@ func (w *response) endTrace() {
 	w.traceEnd(end)
 }
 
-// sendToLeader is [leaderlink.Link.Do] with tracing.
-func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
+// sendToLeader is [leaderlink.Link.DoInGroup] with tracing.
+func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
 	if h.opts.Trace == nil || h.opts.Trace.PassOn == nil {
-		return h.leader.Do(ctx, leader, o)
+		return h.leader.DoInGroup(ctx, leader, o, group)
 	}
 	header, end := h.opts.Trace.PassOn(ctx, leader)
 	if end == nil {
-		return h.leader.Do(ctx, leader, o)
+		return h.leader.DoInGroup(ctx, leader, o, group)
 	}
 	followed := *o
 	followed.Fields = slices.Concat(o.Fields, mux.FieldsOf(header))
-	result, err := h.leader.Do(ctx, leader, &followed)
+	result, err := h.leader.DoInGroup(ctx, leader, &followed, group)
 	if err != nil {
 		end(0, err)
 		return nil, err
@@ -316,4 +316,5 @@ var auditedFields = map[string]bool{
 	"cluster_id": true, "log_store": true, "transport": true, "command_version": true, "encryption_change": true, "goal": true,
 	"size": true, "access": true, "revision": true, "drained": true, "votes": true, "nonvoter": true,
 	"to": true, "to_revision": true, "expected_revision": true, "partial": true, "dry_run": true,
+	"max_bytes": true, "max_keys": true,
 }

@@ -34,6 +34,7 @@ type optional struct {
 	}
 	snapshots interface{ Snapshot() *fsm.Snapshot }
 	history   historian
+	usage     accountant
 	times     interface {
 		SpanAt(t time.Time) (fsm.Span, error)
 	}
@@ -55,6 +56,8 @@ type optional struct {
 	}
 	// Without it, a listing fails if its revision is compacted between two pages.
 	revisions revisionKeeper
+	// Without it, a batch of writes shares the fate of its busiest prefix under overload.
+	queue interface{ Congested() bool }
 	// Without it, no warning names the members that have long been silent.
 	silence interface{ Silent() []node.Silent }
 }
@@ -81,6 +84,8 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.snapshots, n)
 	setIfImplemented(&o.history, n)
 	setIfImplemented(&o.times, n)
+	setIfImplemented(&o.usage, n)
+	setIfImplemented(&o.queue, n)
 	setIfImplemented(&o.members, n)
 	setIfImplemented(&o.leadership, n)
 	setIfImplemented(&o.evaluator, n)

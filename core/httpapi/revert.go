@@ -169,7 +169,7 @@ func pastFailure(err error) *failure {
 // auditedTarget returns the path of a request and, for a revert or a purge, its range.
 func auditedTarget(r *http.Request) string {
 	path := r.URL.EscapedPath()
-	if isRead(r) || path != pathRevert && path != pathHistory {
+	if isRead(r) || path != pathRevert && path != pathHistory && path != "/quotas" {
 		return path
 	}
 	keys := url.Values{}

@@ -126,6 +126,16 @@ func (h *Handler) newRoutes() routes {
 				patch: write(h, pathArg, h.readJSON, h.patchSettings),
 				allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent,
 			},
+			"/usage": {
+				get:   ifSupported(h.optional.usage, "usage", read(h, h.parseGetUsage, h.getUsage)),
+				allow: "GET, HEAD", params: append([]string{"prefix", "limit"}, readParams...),
+			},
+			"/quotas": {
+				get:    ifSupported(h.optional.usage, "quotas", read(h, h.parseRead, h.getQuotas)),
+				put:    ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, h.readJSON, h.putQuota)),
+				delete: ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, noBody, h.deleteQuota)),
+				allow:  "GET, HEAD, PUT, DELETE", params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
+			},
 			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: described},
 			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), allow: "GET, HEAD", params: historyParams},
 			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), allow: "POST", writeParams: keyOrRangeParams, headers: described},

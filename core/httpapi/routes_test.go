@@ -164,6 +164,10 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		{"GET", "/watch?prefix=a&since=0&wait=1m", "", ""},
 		{"GET", "/settings?consistency=leader", "", ""},
 		{"PATCH", "/settings", "Idempotency-Key: k", `{"max_operations":256}`},
+		{"PUT", "/quotas?prefix=a", "Idempotency-Key: l", `{"max_bytes":10000,"max_keys":100}`},
+		{"GET", "/quotas?consistency=leader", "", ""},
+		{"GET", "/usage?prefix=a&limit=5", "", ""},
+		{"DELETE", "/quotas?prefix=a", "Idempotency-Key: m", ""},
 		{"GET", "/encryption", "", ""},
 		{"PUT", "/encryption", "", `{"goal":"accept"}`},
 		{"GET", "/access?consistency=leader", "", ""},
@@ -251,7 +255,11 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel() // ends a watch
 			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, arguments.Replace(path)+queries[path], strings.NewReader(`{"if_unused":true}`)))
+			query := queries[path]
+			if path == "/quotas" && method != "GET" {
+				query = "?prefix=1"
+			}
+			h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, arguments.Replace(path)+query, strings.NewReader(`{"if_unused":true}`)))
 			var p api.Problem
 			if _ = json.Unmarshal(w.Body.Bytes(), &p); w.Code != 400 || !slices.Contains(want, p.Code) {
 				t.Errorf("%s %s: got %d %.200s, want 400 with one of %q", method, path, w.Code, w.Body, want)

@@ -24,6 +24,9 @@ func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readI
 // patchSettings changes the settings that the body names.
 func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	changed, err := decodeSettings(body)
+	if err == nil && changed.ReservePercent != nil && h.optional.usage != nil {
+		err = h.checkQuotas()
+	}
 	if err != nil {
 		return proposal{}, err
 	}
@@ -57,7 +60,7 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes,
+		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
 	}, nil
 }
 
@@ -66,6 +69,9 @@ func (h *Handler) settings() api.Settings {
 	s := wireSettings(h.node.Settings())
 	if h.checkHistory() != nil {
 		s.JournalBytes = nil
+	}
+	if s.ReservePercent = nil; h.optional.usage != nil && h.checkQuotas() == nil {
+		s.ReservePercent = new(h.optional.usage.Reserve().Percent) // the default depends on the keys
 	}
 	return s
 }
@@ -76,7 +82,7 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes,
+		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
 	}
 }
 

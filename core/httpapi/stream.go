@@ -117,6 +117,11 @@ func (s operations) AfterRevoked(end func(why error)) (stop func()) {
 // MayRead implements [opstream.Users].
 func (s operations) MayRead(id uint64, key string) bool { return s.from.BatchMayRead(id, key) }
 
+// Relays implements [opstream.Relay].
+func (s operations) Relays() bool { return s.stream.Header[api.HeaderForwardedBy] != nil }
+
+func (h *Handler) congested() bool { return h.optional.queue != nil && h.optional.queue.Congested() }
+
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.
 type batchNode struct {
 	Node

@@ -28,7 +28,7 @@ func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 	if !w.caller.MaySeeUsers() {
 		hidden = append(hidden, api.HiddenAccess)
 	}
-	t := h.opts.Timeline(r.Context(), q, hidden)
+	t := h.opts.Timeline(withViewer(r.Context(), &w.caller), q, hidden)
 	t.NodeID, t.At = h.node.ID(), now
 	return h.sendJSON(w, http.StatusOK, typeJSON, t)
 }

@@ -149,14 +149,33 @@ groups:
       - alert: KeyvalQuotaShort
         expr: |
           max by (cluster, exported_cluster) (
-            keyval_state_bytes / (keyval_quota_bytes > 0) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
-          ) > 0.9
+            (
+              keyval_state_bytes / (keyval_quota_bytes > 0) > 0.9
+                or keyval_state_bytes / (keyval_quota_bytes > 0) and keyval_quota_full_seconds < 3600
+            ) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The quota of a keyval cluster is nearly exhausted
-          description: "{{ $value | humanizePercentage }} of the quota of the cluster {{ or $labels.exported_cluster $labels.cluster }} is used. Writes are refused at 100%."
+          description: >-
+            {{ $here := printf "and on (job, instance) instance:keyval_node_info:present{cluster=%q, exported_cluster=%q}" $labels.cluster $labels.exported_cluster -}}
+            {{ $value | humanizePercentage }} of the quota of the cluster {{ or $labels.exported_cluster $labels.cluster }} is used. Writes are refused at 100%.
+            {{- range printf "min(keyval_quota_full_seconds < Inf %s)" $here | query }} At this rate, that is in {{ .Value | humanizeDuration }}.{{ end }}
+            {{- range printf "topk(1, keyval_prefix_growth_bytes_per_second > 0 %s)" $here | query }} The prefix {{ .Labels.prefix }} grows fastest, by {{ .Value | humanize1024 }}B a second.{{ end }}
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalquotashort
+
+      - alert: KeyvalPrefixFull
+        expr: |
+          max by (cluster, exported_cluster, prefix) (
+            keyval_full_prefixes * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A prefix in a keyval cluster is full
+          description: "{{ with $labels.prefix }}The prefix {{ . }}{{ else }}A prefix{{ end }} in the cluster {{ or $labels.exported_cluster $labels.cluster }} is at or near its limit, where its new keys are refused."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalprefixfull
 
       - alert: KeyvalDiskShort
         expr: |

@@ -13,6 +13,22 @@ import (
 	"github.com/chromedp/cdproto/input"
 )
 
+func TestUsage(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/1", strings.Repeat("x", 5000))
+	ask(t, "PUT", node+"/key/small", "x")
+	p := open(t, page(c, 0, "keys"))
+	p.click("Usage")
+	p.until("the largest prefix comes first", `/^<b>\/\s+5 KiB/.test(document.querySelector('.usage tbody tr')?.innerText)`)
+	p.checkAccess("the usage")
+	p.picture("usage")
+	p.eval("document.querySelector('.usage tbody a').click()")
+	p.until("it shows one level deeper", "document.querySelector('.usage tbody a')?.innerText === '<b>/jobs/'")
+	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/2", "x")
+	p.until("it follows a write", "document.querySelector('.usage tbody td:last-child')?.innerText === '2'")
+}
+
 // Keys and values are text, whatever they contain, and each key can be opened.
 func TestHostileKeys(t *testing.T) {
 	c := start(t, 1)

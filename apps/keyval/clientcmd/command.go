@@ -321,8 +321,8 @@ func groups() []group {
 		}},
 		{name: "History", commands: []*command{historyCommand(), diffCommand(), revertCommand(), purgeCommand()}},
 		{name: "Coordination", commands: append(leaseCommands(), lockCommand(), electCommand())},
-		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member"}, commands: slices.Concat(
-			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), secureCommand(), benchCommand(), eventsCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},
+		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member", "quota": "limit the size of a prefix"}, commands: slices.Concat(
+			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), usageCommand()}, quotaCommands(), []*command{secureCommand(), benchCommand(), eventsCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},
 		{name: "Access", brief: map[string]string{
 			"user": "manage users, their passwords and their roles", "role": "manage roles and their permissions",
 			"token": "manage tokens for programs and joining nodes", "access": "enable or disable authentication",

@@ -21,9 +21,9 @@ const (
 	exitUnknown = 4 // a write may have been applied
 )
 
-// notMetCodes are the API error codes for users, roles and tokens that map to exitNotMet.
+// notMetCodes are the API error codes for users, roles, tokens and quotas that map to exitNotMet.
 var notMetCodes = []string{
-	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists",
+	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists", "quota_not_found",
 }
 
 // failure turns a command's error into a message for the user and an exit code. An ExitError is

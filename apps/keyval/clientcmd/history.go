@@ -42,6 +42,11 @@ func withMessage(cmd *command) *command {
 // message, and the others would make the command retry until it times out. A new cluster gets a
 // second to learn the versions of its members. It also refuses moments that this cluster would misread.
 func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) error {
+	return s.requireVersion(ctx, api.HistoryVersion, moments...)
+}
+
+// requireVersion is like [session.requireHistory] for what any format version has added.
+func (s *session) requireVersion(ctx context.Context, version uint32, moments ...*momentFlag) error {
 	for end := time.Now().Add(time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status := s.anyStatus(ctx)
 		for _, f := range moments {
@@ -50,9 +55,9 @@ func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) er
 			}
 		}
 		switch {
-		case status.MinVersion >= api.HistoryVersion, status.CommandVersion == 0: // 0: no node answered
+		case status.MinVersion >= version, status.CommandVersion == 0: // 0: no node answered
 			return nil
-		case status.CommandVersion >= api.HistoryVersion && (!status.CaughtUp || status.Leader == nil): // it cannot tell
+		case status.CommandVersion >= version && (!status.CaughtUp || status.Leader == nil): // it cannot tell
 			return nil
 		case time.Now().After(end):
 			return entry.ErrTooNew

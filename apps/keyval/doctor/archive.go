@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -59,6 +60,7 @@ var descriptions = []struct{ pattern, has string }{
 // version.
 func NewArchive(x *Examination, r *Report, version string) (*Archive, error) {
 	a := &Archive{contents: make(map[string][]byte), missing: r.Unknown}
+	x, r = x.Redacted(noPrefix), withoutPrefixes(r, x)
 	for _, one := range []struct {
 		name string
 		v    any
@@ -74,6 +76,28 @@ func NewArchive(x *Examination, r *Report, version string) (*Archive, error) {
 	}
 	return a, nil
 }
+
+func noPrefix(string) bool { return false }
+
+// withoutPrefixes returns a copy of r without the names of the prefixes that x warns of.
+func withoutPrefixes(r *Report, x *Examination) *Report {
+	redacted := *r
+	redacted.Findings = slices.Clone(r.Findings)
+	for _, m := range x.Members {
+		if m.Status == nil || m.Status.Usage == nil {
+			continue
+		}
+		for _, w := range m.Status.Usage.Prefixes {
+			for i, f := range redacted.Findings {
+				redacted.Findings[i].Message = strings.ReplaceAll(f.Message, w.String(), w.Redacted(noPrefix).String())
+			}
+		}
+	}
+	return &redacted
+}
+
+// prefixSamples matches the lines of metrics that name a prefix.
+var prefixSamples = regexp.MustCompile(`(?m)^keyval_\w+\{prefix=".*\n?`)
 
 func (a *Archive) add(name string, content []byte) {
 	if a.contents[name] == nil {
@@ -124,7 +148,7 @@ func (a *Archive) addMember(m *Member) error {
 		}
 	}
 	if m.Metrics != nil {
-		a.add(at+"metrics.txt", m.Metrics)
+		a.add(at+"metrics.txt", prefixSamples.ReplaceAll(m.Metrics, nil))
 	}
 	return nil
 }

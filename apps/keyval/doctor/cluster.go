@@ -72,23 +72,35 @@ func (x *Examination) leader() (leader *Member) {
 	return leader
 }
 
-// judgeQuota reports on the quota, which applies to the whole cluster, as the most current member
-// sees it.
+// judgeQuota reports on the quota, which applies to the whole cluster, as the most current member of
+// the newest release sees it.
 func (x *Examination) judgeQuota(r *Report) {
 	var newest *api.Status
 	for _, m := range x.Members {
-		if s := m.Status; s != nil && s.Usage != nil && (newest == nil || s.AppliedIndex > newest.AppliedIndex) {
+		if s := m.Status; s != nil && s.Usage != nil && (newest == nil || cmp.Or(cmp.Compare(s.CommandVersion, newest.CommandVersion), cmp.Compare(s.AppliedIndex, newest.AppliedIndex)) > 0) {
 			newest = s
 		}
 	}
 	if newest == nil {
 		return
 	}
-	u := newest.Usage
+	u, before := newest.Usage, len(r.Findings)
 	if u.QuotaBytes > 0 && float64(u.StateBytes) >= 0.999*float64(u.QuotaBytes) {
 		r.add("quota-full", "", "the quota of %s is used up", size(u.QuotaBytes))
 	} else if i := slices.IndexFunc(u.Warnings, isQuotaWarning); i >= 0 {
 		r.advise("shortage", "", u.Warnings[i])
+	}
+	if i := slices.IndexFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause }); i >= 0 && len(r.Findings) > before {
+		r.last().Message += "; " + u.Prefixes[i].String()
+		r.last().Remedy = "see keyval usage; delete keys, limit that prefix with keyval quota set, or raise the quota with keyval settings quota_bytes=SIZE"
+	}
+	if len(r.Findings) > before && newest.MinVersion > 0 && newest.MinVersion < api.QuotaVersion {
+		r.last().Remedy += "; quotas for prefixes and the reserve wait until all members are upgraded"
+	}
+	for _, w := range u.Prefixes {
+		if w.Kind == api.PrefixFull {
+			r.add("prefix-full", "", "%s", w)
+		}
 	}
 }
 
@@ -97,7 +109,7 @@ func isQuotaWarning(w string) bool { return strings.Contains(w, "the quota of ")
 // judgeFailures reports members that fail many requests. A missing leader or a full quota makes
 // healthy members fail requests too, and is reported instead.
 func (x *Examination) judgeFailures(r *Report) {
-	if has(r.Findings, "no-leader") || has(r.Findings, "quota-full") {
+	if has(r.Findings, "no-leader") || has(r.Findings, "quota-full") || has(r.Findings, "prefix-full") {
 		return
 	}
 	for _, m := range x.Members {

@@ -76,6 +76,21 @@ func (x *Examination) WithoutMetrics() *Examination {
 	return public
 }
 
+// Redacted returns a copy of x whose statuses name only visible prefixes.
+func (x *Examination) Redacted(visible func(prefix string) bool) *Examination {
+	y := *x
+	y.Members = nil
+	for _, m := range x.Members {
+		redacted := *m
+		if m.Status != nil {
+			redacted.Status = new(*m.Status)
+			redacted.Status.Usage = m.Status.Usage.Redacted(visible)
+		}
+		y.Members = append(y.Members, &redacted)
+	}
+	return &y
+}
+
 // Examine queries all members of the cluster that the endpoints belong to. If no endpoint reports
 // the membership, the result has only the endpoints. It returns an error only if authentication
 // fails or the endpoints belong to different clusters.

@@ -112,6 +112,9 @@ func faults() []fault {
 		{"quota-full", 3, func(x *Examination) {
 			x.Members[0].Status.Usage = &api.Usage{StateBytes: 900, QuotaBytes: 900, Warnings: []string{"the quota of 900B is used up: delete keys"}}
 		}, "the quota of 900B is used up"},
+		{"prefix-full", 3, func(x *Examination) {
+			x.Members[0].Status.Usage = &api.Usage{Prefixes: []api.PrefixWarning{{Kind: api.PrefixFull, Prefix: "a/", Message: "is full"}}}
+		}, `the prefix "a/" is full`},
 		{"certificate-ended", 3, func(x *Examination) { x.Members[0].Diagnostics.Certificates[0].NotAfter = time.Now().AddDate(0, 0, -1) }, "expired on"},
 		{"certificate-ends", 3, func(x *Examination) {
 			soon := time.Now().AddDate(0, 0, 2)

@@ -89,6 +89,8 @@ func asStatus(err error) error {
 		return rpctypes.ErrGRPCPermissionDenied
 	case errors.As(err, &exceeded), errors.As(err, new(*credentials.ThrottledError)):
 		return status.Error(codes.ResourceExhausted, err.Error())
+	case errors.As(err, new(*fsm.PrefixFullError)): // not etcd's error, which means that the whole store is full
+		return status.Error(codes.ResourceExhausted, prefixFull+err.Error())
 	case errors.As(err, &refused):
 		return refusedStatus(refused)
 	case errors.Is(err, fsm.ErrAnswerTooLarge), errors.Is(err, access.ErrName), errors.Is(err, credentials.ErrPassword), errors.Is(err, credentials.ErrHash):

@@ -1,6 +1,8 @@
 package etcdapi
 
 import (
+	"strings"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -8,6 +10,9 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 )
+
+// prefixFull begins the message of a write that the limit of a prefix has refused.
+const prefixFull = "quota exceeded: "
 
 // noteLostWrite reports a call that ended with err to Config.OnLostWrite, if it is a write that the
 // cluster could not serve.
@@ -40,6 +45,8 @@ func whyLost(err error) (reason string, refused bool) {
 		return "busy", true
 	case sameStatus(err, rpctypes.ErrGRPCStopped):
 		return "shutting_down", true
+	case code == codes.ResourceExhausted && strings.HasPrefix(status.Convert(err).Message(), prefixFull):
+		return "prefix_quota_exceeded", true
 	case code == codes.ResourceExhausted:
 		return "too_many_requests", true
 	case code == codes.Unavailable, code == codes.DeadlineExceeded, code == codes.Canceled:

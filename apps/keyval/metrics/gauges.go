@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -33,6 +36,11 @@ type Source struct {
 	Activity     func() httpapi.Activity
 	Certificates func() []api.Certificate
 	Others       []prometheus.Collector // are served too
+
+	// Prefixes returns the usage of the main prefixes, and the warnings about them. A scrape gets the names
+	// that [httpapi.VisiblePrefixes] allows, or all with PublicPrefixes.
+	Prefixes       func() (fsm.UsageReport, []api.PrefixWarning)
+	PublicPrefixes bool
 }
 
 // readings are the values read for one scrape.
@@ -238,6 +246,8 @@ var usageGauges = []gauge{
 		func(l *readings) float64 { return float64(l.usage.StateBytes) }),
 	one("keyval_quota_bytes", "The quota, above which writes that add data are refused; 0 means no limit.",
 		func(l *readings) float64 { return float64(l.usage.QuotaBytes) }),
+	one("keyval_quota_full_seconds", "When the quota will be full at the rate of the last minute. Infinite without growth, and below a quarter of the quota.",
+		func(l *readings) float64 { return cmp.Or(float64(l.usage.QuotaFullSeconds), math.Inf(1)) }),
 	one("keyval_history_bytes", "Replaced values that can still be read.", func(l *readings) float64 { return float64(l.usage.HistoryBytes) }),
 	one("keyval_history_limit_bytes", "The limit on keyval_history_bytes that is in effect. It can exceed the setting while a client compacts the history.",
 		func(l *readings) float64 { return float64(l.usage.HistoryLimitBytes) }),

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/stall"
 )
@@ -115,16 +116,31 @@ func (m *Metrics) LogCall(c stall.Call, took time.Duration, err error) {
 	m.LogCalls("")(c, took, err)
 }
 
-// scrapeTimeout limits one scrape. Prometheus gives up after ten seconds.
-const scrapeTimeout = 10 * time.Second
+const (
+	// scrapeTimeout limits one scrape. Prometheus gives up after ten seconds.
+	scrapeTimeout = 10 * time.Second
+	maxScrapes    = 4 // at a time
+)
 
 // Handler registers the gauges of s, and returns the handler that serves all metrics.
 func (m *Metrics) Handler(s Source) http.Handler {
 	m.registry.MustRegister(newGauges(s))
 	m.registry.MustRegister(s.Others...)
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
-		MaxRequestsInFlight: 4, Timeout: scrapeTimeout, EnableOpenMetrics: true,
-	})
+	scrapes := make(chan struct{}, maxScrapes)
+	return http.TimeoutHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case scrapes <- struct{}{}:
+			defer func() { <-scrapes }()
+		default:
+			http.Error(w, "too many scrapes at once: try again later", http.StatusServiceUnavailable)
+			return
+		}
+		own, visible := prometheus.NewRegistry(), httpapi.VisiblePrefixes(r.Context())
+		if s.Prefixes != nil {
+			own.MustRegister(prefixes{s.Prefixes, func(prefix string) bool { return s.PublicPrefixes || visible(prefix) }})
+		}
+		promhttp.HandlerFor(prometheus.Gatherers{m.registry, own}, promhttp.HandlerOpts{EnableOpenMetrics: true}).ServeHTTP(w, r)
+	}), scrapeTimeout, "the scrape timed out\n")
 }
 
 // requests counts HTTP requests. Every request looks up its route's series, so the lookup takes no

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/stall"
@@ -42,6 +44,13 @@ func scrape(t *testing.T, m *Metrics) string {
 	free := uint64(5)
 	h := m.Handler(Source{
 		Node: fakeNode{}, Version: "v1", Usage: func() *api.Usage { return &api.Usage{FreeBytes: &free} },
+		PublicPrefixes: true, Prefixes: func() (fsm.UsageReport, []api.PrefixWarning) {
+			parts := []fsm.PrefixUsage{{Prefix: "a\"/", Usage: fsm.Usage{Keys: 2, Bytes: 300}}, {Prefix: "key", IsKey: true}, {Prefix: "\xff/"}}
+			for i := range 100 {
+				parts = append(parts, fsm.PrefixUsage{Prefix: fmt.Sprint(i, "/"), Writes: float64(i)})
+			}
+			return fsm.UsageReport{Parts: parts}, []api.PrefixWarning{{Kind: api.PrefixFull, Prefix: "b/"}}
+		},
 		Checks:   func() []node.Check { return []node.Check{{Name: "log_store"}} },
 		Settings: func() *commandpb.Settings { return &commandpb.Settings{MaxOperations: proto.Uint64(0)} },
 		Age:      func() (time.Duration, bool) { return time.Second / 4, true },
@@ -84,11 +93,15 @@ func TestMetrics(t *testing.T) {
 		`keyval_forwarded_requests_total{result="answered"} 8`, `keyval_forwarded_requests_total{result="failed"} 9`,
 		`keyval_last_backup_timestamp_seconds{cluster=""} 1000`, `keyval_certificate_expiry_timestamp_seconds{port="raft"} 2000`, `keyval_certificate_expiry_timestamp_seconds{port="http"} 1500`,
 		`keyval_http_requests_total{route="/key/{key}",status="404"} 1`, `keyval_http_request_seconds_count{route="none"} 1`,
+		`keyval_prefix_bytes{prefix="a\"/"} 300`, `keyval_prefix_writes_per_second{prefix="99/"} 99`, `keyval_full_prefixes{prefix="b/"} 1`, `keyval_quota_full_seconds +Inf`,
 		`go_goroutines `,
 	} {
 		if !strings.Contains(got, "\n"+want) {
 			t.Errorf("it lacks %s", want)
 		}
+	}
+	if n := strings.Count(got, "\nkeyval_prefix_keys{"); n != 2*maxPrefixes {
+		t.Errorf("got %d prefixes, want %d", n, 2*maxPrefixes)
 	}
 	if t.Failed() {
 		t.Log(got)

@@ -169,7 +169,7 @@ func (c *cluster) expectNoHistory() {
 	var running []*process
 	for _, n := range c.nodes {
 		n.awaitReady()
-		for _, line := range []string{"history", "revert -to r1 a", "put -m why a 1", "settings journal_bytes=1MiB"} {
+		for _, line := range []string{"history", "revert -to r1 a", "put -m why a 1", "settings journal_bytes=1MiB", "quota list", "quota set a/ 1MiB"} {
 			running = append(running, c.command(append(strings.Fields(line), "-endpoints", n.haddr)...))
 		}
 	}

@@ -35,6 +35,7 @@ var protectedRoutes = map[string]string{
 	"/leases": "GET POST", "/leases/{id}": "GET DELETE", "/leases/{id}/keepalive": "POST",
 	"/sessions": "POST", "/sessions/{id}": "DELETE", "/stream": "POST", "/watch": "GET",
 
+	"/usage": "GET", "/quotas": "GET PUT DELETE",
 	"/settings": "GET PATCH", "/encryption": "GET PUT", "/access": "GET PATCH",
 	"/users": "GET POST", "/users/{name}": "GET DELETE", "/users/{name}/password": "PUT", "/users/{name}/roles/{role}": "PUT DELETE",
 	"/roles": "GET POST", "/roles/{name}": "GET DELETE", "/roles/{name}/grant": "POST", "/roles/{name}/revoke": "POST",
@@ -74,7 +75,7 @@ var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthSta
 // harmlessCommands never revoke access. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn revert purge compact configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token
-	announce_member withdraw_member`)
+	announce_member withdraw_member set_quota`)
 
 // spelledOut formats each pair of a key and a word of its value.
 func spelledOut(format string, tables ...map[string]string) (all []string) {

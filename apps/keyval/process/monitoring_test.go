@@ -103,8 +103,8 @@ func (c *cluster) keepBusy() (stop func()) {
 	var working sync.WaitGroup
 	for _, work := range []func(i int){
 		func(i int) {
-			_, _ = streams.Put(c.t.Context(), "streamed", []byte(fmt.Sprint(i)))
-			_, _ = streams.Get(c.t.Context(), "streamed")
+			_, _ = streams.Put(c.t.Context(), "streamed/key", []byte(fmt.Sprint(i)))
+			_, _ = streams.Get(c.t.Context(), "streamed/key")
 		},
 		func(i int) { _, _ = c.nodes[i%2].do(http.MethodPut, "/key/put", fmt.Sprint(i)) }, // one of the nodes forwards it
 		func(int) { _, _ = c.nodes[0].do(http.MethodGet, "/watch?key=put&wait=1s", "") },

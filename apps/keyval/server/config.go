@@ -142,6 +142,8 @@ type Config struct {
 	// EtcdMetrics adds the metrics that etcd's alerts and dashboard read. ExtensiveMetrics adds the
 	// latency of calls to those.
 	EtcdMetrics, ExtensiveMetrics bool
+	// MetricsPrefixes names prefixes in the metrics, even for those who may not read their keys.
+	MetricsPrefixes bool
 
 	LogLevel  slog.Level
 	LogFormat string // text or json

@@ -176,7 +176,7 @@ func (c *conversion) readAccessAndLeases(ctx context.Context) error {
 // take precedence over the flags, as they do at a restart.
 func (c *conversion) restoreExtras(own *etcdsnap.Extras) {
 	proto.Merge(c.origin.Settings, own.Settings)
-	c.origin.LastID = max(c.origin.LastID, own.LastID)
+	c.origin.Quotas, c.origin.LastID = own.Quotas, max(c.origin.LastID, own.LastID)
 	if own.Access != nil {
 		c.origin.Access = *own.Access
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -166,7 +167,7 @@ func (o *overview) build(ctx context.Context, all bool) api.Overview {
 	if !all {
 		x = x.WithoutMetrics()
 	}
-	result := x.Overview(o.self.ID)
+	result := x.Redacted(httpapi.VisiblePrefixes(ctx)).Overview(o.self.ID)
 	result.At = at
 	return result
 }

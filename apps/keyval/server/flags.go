@@ -293,6 +293,11 @@ func (f *Flags) loggingSettings() []*cmdline.Setting {
 			Parse: cmdline.Text(&f.cfg.MetricsAddr, address.Check),
 		},
 		{
+			Name:  "metrics-prefixes",
+			Usage: "name the largest and the busiest prefixes in the metrics, even on -metrics-addr and for users who may not read them",
+			Parse: cmdline.Bool(&f.cfg.MetricsPrefixes),
+		},
+		{
 			Name:  "pprof",
 			Usage: "serve /debug/pprof even if -metrics-addr is not a loopback address, without authentication",
 			Parse: cmdline.Bool(&f.cfg.Profiles),

@@ -12,6 +12,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -184,6 +186,8 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 			u.FreeBytes = free
 		}
 	}
+	outlook := s.space.Outlook(u.StateBytes, u.QuotaBytes)
+	u.QuotaFullSeconds, u.Prefixes = int64(outlook.FullIn/time.Second), outlook.Warnings
 	short := shortages(u)
 	if why := historyShortage(&state, s.limits.total); why != "" {
 		short["history"] = why
@@ -269,13 +273,17 @@ func (w *requestWindow) recent(now requestCounts) *api.RecentRequests {
 // shortages returns a warning for each resource that is running low, keyed by resource.
 func shortages(u *api.Usage) map[string]string {
 	short := make(map[string]string)
+	var forecast string
+	if in := time.Duration(u.QuotaFullSeconds) * time.Second; in > 0 && in < space.Horizon {
+		forecast = fmt.Sprintf(", and at this rate it is full in %v", in)
+	}
 	switch used := 100 * float64(u.StateBytes) / float64(u.QuotaBytes); {
-	case u.QuotaBytes == 0 || used < warnPercent:
+	case u.QuotaBytes == 0 || used < warnPercent && forecast == "":
 	case used >= 99.9:
 		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; delete keys, or raise quota_bytes with PATCH /settings",
 			sizeText(u.QuotaBytes))
 	default:
-		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes))
+		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes), forecast)
 	}
 	if needed := datadir.SpaceNeeded(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
 		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",
@@ -293,6 +301,7 @@ func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt
 // when it recovers.
 func (s *server) watchUsage(ctx context.Context) {
 	var known map[string]string
+	var recorded map[api.PrefixWarning]bool
 	tick := time.NewTicker(usageInterval)
 	defer tick.Stop()
 	for {
@@ -301,6 +310,7 @@ func (s *server) watchUsage(ctx context.Context) {
 		s.requests.advance(s.countRequests(s.node.Status()))
 		usage, now := s.usageAndShortages()
 		s.sampleTimeline(usage)
+		recorded = s.recordSpace(usage, now["quota"], recorded)
 		for what, why := range now {
 			if known[what] == "" {
 				s.log.Warn("a resource is running low", "what", what, "reason", why)
@@ -318,4 +328,34 @@ func (s *server) watchUsage(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// recordSpace adds the warnings about space to the leader's timeline and log, unless they were there at
+// the last call, which returned known. Quota is the warning about the cluster's quota, or empty.
+func (s *server) recordSpace(u *api.Usage, quota string, known map[api.PrefixWarning]bool) map[api.PrefixWarning]bool {
+	// An older member would pass the names on to any user.
+	if status := s.node.Status(); status.State != "leader" || status.MinVersion < api.QuotaVersion {
+		return nil
+	}
+	now := make(map[api.PrefixWarning]bool)
+	record := func(w api.PrefixWarning, message string) {
+		if w.Message = ""; !known[w] && !now[w] {
+			s.timeline.SpaceShort(w.Prefix, message)
+			s.log.Warn("space is running out", "reason", message)
+		}
+		now[w] = true
+	}
+	quota, _, _ = strings.Cut(quota, ": ")
+	cause := api.PrefixWarning{Kind: api.PrefixCause}
+	for _, w := range u.Prefixes {
+		if w.Kind == api.PrefixFull {
+			record(w, w.String())
+		} else if quota != "" {
+			cause, quota = w, quota+"; "+w.String()
+		}
+	}
+	if quota != "" {
+		record(cause, quota)
+	}
+	return now
 }

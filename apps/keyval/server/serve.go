@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdmetrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -117,6 +118,7 @@ type server struct {
 
 	id       identity
 	disk     diskUse
+	space    *space.Monitor // nil until the API is served
 	requests requestWindow
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
@@ -333,6 +335,7 @@ func (s *server) openNode(context.Context) error {
 
 // serveAPI serves the metrics, and opens the gate.
 func (s *server) serveAPI(ctx context.Context) error {
+	s.space = space.NewMonitor(s.node)
 	h := s.metricsHandler()
 	if err := s.serveMetrics(ctx, h); err != nil {
 		return err

@@ -20,6 +20,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -54,12 +57,24 @@ func (s *server) noteLostWrite(code string, refused bool) {
 func (s *server) metricsHandler() http.Handler {
 	source := metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
-		Settings: s.node.Settings, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
+		Settings: s.settingsInEffect, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
+		Prefixes: s.prefixes, PublicPrefixes: s.cfg.MetricsPrefixes,
 	}
 	if s.etcdMetrics != nil {
 		source.Others = s.etcdMetrics.Collectors(s.node, etcdapi.MemberID)
 	}
 	return s.metrics.Handler(source)
+}
+
+func (s *server) settingsInEffect() *commandpb.Settings {
+	settings := s.node.Settings()
+	settings.ReservePercent = new(s.node.Reserve().Percent) // the default depends on the keys
+	return settings
+}
+
+func (s *server) prefixes() (fsm.UsageReport, []api.PrefixWarning) {
+	status := s.node.Status()
+	return s.space.Report(), s.space.Outlook(status.StateBytes, status.QuotaBytes).Warnings
 }
 
 // stateAge returns an upper bound on the staleness of this node's state, if one is known.
@@ -69,8 +84,8 @@ func (s *server) stateAge() (age time.Duration, known bool) {
 }
 
 func (s *server) activity() httpapi.Activity {
-	if api := s.api.Load(); api != nil {
-		return api.Activity()
+	if h := s.api.Load(); h != nil {
+		return h.Activity()
 	}
 	return httpapi.Activity{}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/stall"
 )
@@ -100,6 +101,7 @@ func (c *timelineCollector) collect(ctx context.Context, q api.TimelineQuery, hi
 		t, limit = timeline.Merge(q, c.parts(ctx, q, t)), q.Limit
 	}
 	timeline.Restrict(&t, hidden, limit)
+	timeline.HidePrefixes(&t, httpapi.VisiblePrefixes(ctx))
 	return t
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -14,6 +15,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
 // Change records what a log entry has changed; see [node.Config].
@@ -29,6 +31,9 @@ func (r *Recorder) Change(c node.Change) {
 	} else if c.Before.Access != c.After.Access {
 		all.users(c.Before.Access, c.After.Access)
 		all.roles(c.Before.Access, c.After.Access)
+	}
+	if !c.Restored {
+		all.quotas(c.Before.Quotas, c.After.Quotas)
 	}
 	all.enforcement(c.Before.Access.Enforced(), c.After.Access.Enforced())
 	all.settings(c.Before.Settings, c.After.Settings)
@@ -145,6 +150,38 @@ func (c *changes) settings(before, after *pb.Settings) {
 			e := api.TimelineEvent{Kind: api.KindSettingChanged, Subject: string(f.Name()), Old: strconv.FormatUint(was, 10), New: strconv.FormatUint(is, 10)}
 			c.add(e, "the setting %s changed from %d to %d", f.Name(), was, is)
 		}
+	}
+}
+
+func (c *changes) quotas(before, after []fsm.Quota) {
+	limits := func(all []fsm.Quota) map[string]string {
+		texts := make(map[string]string)
+		for _, q := range all {
+			var both []string
+			if q.MaxBytes > 0 {
+				both = append(both, bytesize.Format(q.MaxBytes))
+			}
+			if q.MaxKeys > 0 {
+				both = append(both, fmt.Sprintf("%d keys", q.MaxKeys))
+			}
+			texts[q.Prefix] = list(both)
+		}
+		return texts
+	}
+	was, is := limits(before), limits(after)
+	for _, q := range slices.Concat(before, after) {
+		if was[q.Prefix] == is[q.Prefix] {
+			continue
+		}
+		w := api.PrefixWarning{Message: "no longer has a quota"}
+		if utf8.ValidString(q.Prefix) {
+			w.Prefix = q.Prefix
+		}
+		if is[q.Prefix] != "" {
+			w.Message = "has a quota of " + is[q.Prefix]
+		}
+		c.add(api.TimelineEvent{Kind: api.KindQuotaChanged, Subject: w.Prefix, Old: was[q.Prefix], New: is[q.Prefix]}, "%s", w)
+		was[q.Prefix] = is[q.Prefix]
 	}
 }
 

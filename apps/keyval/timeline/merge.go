@@ -120,6 +120,7 @@ var reasons = map[string]string{
 	"busy":                   "the leader was overloaded",
 	"too_many_requests":      "clients exceeded the rate limit",
 	"quota_exceeded":         "the quota was used up",
+	"prefix_quota_exceeded":  "a prefix was full",
 	"shutting_down":          "a node was stopping",
 	"not_caught_up":          "it had not caught up since its start",
 	"too_stale":              "it was out of contact with the leader",
@@ -214,4 +215,18 @@ func Restrict(t *api.Timeline, hidden []string, limit int) {
 	}
 	t.OmittedEvents = max(0, len(t.Events)-limit)
 	t.Events = append([]api.TimelineEvent{}, t.Events[t.OmittedEvents:]...)
+}
+
+// HidePrefixes removes from t the names of prefixes that are not visible.
+func HidePrefixes(t *api.Timeline, visible func(prefix string) bool) {
+	for i, e := range t.Events {
+		if text := namelessMessages[e.Kind]; text != "" && e.Subject != "" && !visible(e.Subject) {
+			t.Events[i].Subject, t.Events[i].Message = "", text
+		}
+	}
+}
+
+var namelessMessages = map[string]string{
+	api.KindQuotaChanged: "the quota of a prefix changed",
+	api.KindSpaceShort:   "a prefix is running out of space, or is filling the cluster's quota",
 }

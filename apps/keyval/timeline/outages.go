@@ -194,7 +194,7 @@ var absenceTexts = map[string]string{
 // countLostWrites adds each series of lost writes to the last outage that it began in or near.
 func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 	for _, e := range seen {
-		if e.Kind != api.KindWritesRefused && e.Kind != api.KindWritesFailed || e.Reason == "too_many_requests" || e.Reason == "quota_exceeded" {
+		if e.Kind != api.KindWritesRefused && e.Kind != api.KindWritesFailed || e.Reason == "too_many_requests" || strings.HasSuffix(e.Reason, "quota_exceeded") {
 			continue
 		}
 		after, _ := slices.BinarySearchFunc(all, e.At, func(o api.Outage, t time.Time) int { return o.Since.Compare(t) })

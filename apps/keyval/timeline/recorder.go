@@ -274,6 +274,13 @@ func (r *Recorder) Certificate(port, serial string, expires time.Time) {
 	}
 }
 
+// SpaceShort records a warning about space. The message may name the prefix, which may be empty.
+func (r *Recorder) SpaceShort(prefix, message string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Severity: warning, Subject: prefix, Message: message})
+}
+
 // SyncFailed records that the log store has failed or hangs.
 func (r *Recorder) SyncFailed(err error) {
 	r.own(api.TimelineEvent{Kind: api.KindSyncFailed, Severity: critical, Message: "cannot use its log: " + err.Error()})

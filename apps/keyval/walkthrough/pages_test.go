@@ -10,6 +10,8 @@ func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md") }
 
 func TestHistory(t *testing.T) { walk(t, "docs/history.md") }
 
+func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md") }
+
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md") }
 
 func TestOperations(t *testing.T) { walk(t, "docs/operations.md") }

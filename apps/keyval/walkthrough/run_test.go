@@ -24,7 +24,7 @@ import (
 )
 
 // walked are the files whose commands are run.
-var walked = []string{"README.md", "CLUSTERING.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md"}
+var walked = []string{"README.md", "CLUSTERING.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md"}
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 

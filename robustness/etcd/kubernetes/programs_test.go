@@ -44,7 +44,7 @@ func kubernetesPrograms(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"kubeadm", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+	for _, name := range []string{"kubeadm", "kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		if _, err := exec.LookPath(filepath.Join(bin, name)); err != nil {
 			skipUnlessCI(t, name+" is missing: make tools-kubernetes installs it into bin/tools, with micromamba")
 		}

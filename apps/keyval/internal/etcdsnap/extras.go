@@ -32,7 +32,7 @@ const (
 const (
 	bucketKeyval = "keyval"
 
-	keyHeader = "header" // a snapshotpb.Header with settings, last_id and access_changes
+	keyHeader = "header" // a snapshotpb.Header with settings, quotas, last_id and access_changes
 	keyOthers = "others" // a snapshotpb.Others with leases, roles, users and tokens
 )
 
@@ -40,6 +40,7 @@ const (
 type Extras struct {
 	// Settings has the settings that were set, and omits those that had their defaults.
 	Settings *commandpb.Settings
+	Quotas   []*commandpb.Quota
 	// LastID is the highest id that was assigned to a user, token, lease or session.
 	LastID uint64
 	// Access has the users, roles and tokens, with their ids, rights and hashes. It is nil if etcd
@@ -61,7 +62,7 @@ func ReadExtras(tx *bbolt.Tx) (*Extras, error) {
 	if err := cmp.Or(readMessage(tx, keyHeader, &header), readMessage(tx, keyOthers, &others)); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", bucketKeyval, err)
 	}
-	e := &Extras{Settings: header.GetSettings(), LastID: header.GetLastId(), Leases: map[uint64]fsm.Lease{}}
+	e := &Extras{Settings: header.GetSettings(), Quotas: header.GetQuotas(), LastID: header.GetLastId(), Leases: map[uint64]fsm.Lease{}}
 	if bytes.Equal(get(tx, bucketAuth, keyAuthRevision), authRevision(header.GetAccessChanges())) {
 		e.Access = &access.Records{
 			Enforced: bytes.Equal(get(tx, bucketAuth, keyAuthEnabled), []byte{1}), // enabling it takes no revision

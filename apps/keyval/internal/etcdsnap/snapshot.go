@@ -217,7 +217,7 @@ func (s *Snapshot) users(put func(key, value []byte) bool) {
 // extras puts what [ReadExtras] reads. Join tokens are only valid for this cluster's authority.
 func (s *Snapshot) extras(put func(key, value []byte) bool) {
 	rules := s.view.Access.WithoutJoins().Records()
-	put([]byte(keyHeader), s.encode(&snapshotpb.Header{Settings: s.view.Settings, LastId: s.view.LastID, AccessChanges: rules.Changes}))
+	put([]byte(keyHeader), s.encode(&snapshotpb.Header{Settings: s.view.Settings, Quotas: s.view.Quotas, LastId: s.view.LastID, AccessChanges: rules.Changes}))
 	others := &snapshotpb.Others{Roles: rules.Roles, Users: rules.Users, Tokens: rules.Tokens}
 	for l := range s.view.Leases() {
 		if l.Owner != 0 || l.TTL%time.Second != 0 {

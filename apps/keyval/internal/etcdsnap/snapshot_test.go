@@ -107,7 +107,7 @@ func TestKeyRows(t *testing.T) {
 // withAccess creates root (1), anna (2), a token (3), a join token, and the leases 5, 6 and 7.
 func withAccess() []*pb.Command {
 	return []*pb.Command{
-		command.Configure(&pb.Settings{MaxKeyBytes: proto.Uint64(99)}),
+		command.Configure(&pb.Settings{MaxKeyBytes: proto.Uint64(99)}), command.SetQuota([]byte("a"), 0, 7),
 		command.AddRole(&pb.Role{Name: "ops", Rights: []pb.Right{pb.Right_RIGHT_BACKUP}, Permissions: []*pb.Permission{{Read: true}}}),
 		command.AddUser(&pb.User{Name: "root", Password: "argon", EtcdPassword: "bcrypt", Roles: []string{access.Root}}),
 		command.AddUser(&pb.User{Name: "anna", Password: "only argon", Roles: []string{"ops"}}),
@@ -143,6 +143,9 @@ func readExtras(t *testing.T, db *bbolt.DB) (e *Extras) {
 func TestExtras(t *testing.T) {
 	state, db := save(t, withAccess()...)
 	e := readExtras(t, db)
+	if len(e.Quotas) != 1 || e.Quotas[0].GetMaxKeys() != 7 {
+		t.Errorf("got the quotas %v", e.Quotas)
+	}
 	if !proto.Equal(e.Settings, &pb.Settings{MaxKeyBytes: proto.Uint64(99)}) || e.LastID != state.LastID() {
 		t.Errorf("got the settings %v and the id %d", e.Settings, e.LastID)
 	}

@@ -7,6 +7,38 @@ rule_files:
 evaluation_interval: 1m
 
 tests:
+  - name: one prefix is filling the quota, and another is full
+    interval: 1m
+    input_series:
+      - {series: 'keyval_node_info{job="keyval", instance="a:1", cluster="c", node="a"}', values: "1x10"}
+      - {series: 'up{job="keyval", instance="a:1"}', values: "1x10"}
+      - {series: 'keyval_state_bytes{job="keyval", instance="a:1"}', values: "400x10"}
+      - {series: 'keyval_quota_bytes{job="keyval", instance="a:1"}', values: "1000x10"}
+      - {series: 'keyval_quota_full_seconds{job="keyval", instance="a:1"}', values: "7200 600x9"}
+      - {series: 'keyval_prefix_growth_bytes_per_second{job="keyval", instance="a:1", prefix="slow/"}', values: "1x10"}
+      - {series: 'keyval_prefix_growth_bytes_per_second{job="keyval", instance="a:1", prefix="fast/"}', values: "2048x10"}
+      - {series: 'keyval_prefix_growth_bytes_per_second{job="other", instance="b:1", prefix="other/"}', values: "4096x10"}
+      - {series: 'keyval_full_prefixes{job="keyval", instance="a:1"}', values: "0x10"}
+      - {series: 'keyval_full_prefixes{job="keyval", instance="a:1", prefix="team/"}', values: "1x10"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: KeyvalQuotaShort}
+      - eval_time: 8m
+        alertname: KeyvalQuotaShort
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: The quota of a keyval cluster is nearly exhausted
+              description: 40% of the quota of the cluster c is used. Writes are refused at 100%. At this rate, that is in 10m 0s. The prefix fast/ grows fastest, by 2kiB a second.
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalquotashort
+      - eval_time: 8m
+        alertname: KeyvalPrefixFull
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, prefix: team/}
+            exp_annotations:
+              summary: A prefix in a keyval cluster is full
+              description: The prefix team/ in the cluster c is at or near its limit, where its new keys are refused.
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalprefixfull
+
   - name: all nodes are down
     interval: 1m
     input_series:

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// The findings name prefixes, and an archive, which is for strangers, does not.
+func TestPrefixesInFindingsButNotInArchive(t *testing.T) {
+	x := &Examination{Members: []*Member{{Member: api.Member{ID: "n0"}, Metrics: []byte("keyval_keys 1\nkeyval_prefix_keys{prefix=\"secret/\"} 1\n"), Status: &api.Status{Usage: &api.Usage{
+		Warnings: []string{"50 % of the quota of 1GiB is used, and at this rate it is full in 5m0s: delete keys"},
+		Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Prefix: "secret/a: b", Message: "grows"}, {Kind: api.PrefixFull, Prefix: "secret/c", Message: "is full"}},
+	}}}}}
+	var r Report
+	x.judgeQuota(&r)
+	if len(r.Findings) != 2 || !strings.HasSuffix(r.Findings[0].Message, `full in 5m0s; the prefix "secret/a: b" grows`) || r.Findings[1].Message != `the prefix "secret/c" is full` {
+		t.Fatalf("got %+v", r.Findings)
+	}
+	a, err := NewArchive(x, &r, "v1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, content := range a.contents {
+		if strings.Contains(string(content), "secret/") {
+			t.Errorf("%s names a prefix:\n%s", name, content)
+		}
+	}
+	if got := string(a.contents["nodes/n0/metrics.txt"]); got != "keyval_keys 1\n" {
+		t.Errorf("got the metrics %q", got)
+	}
+}
