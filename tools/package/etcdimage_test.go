@@ -67,10 +67,13 @@ func TestEtcdImage(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- node.Wait() }()
 	ready := func() *exec.Cmd {
-		return u.command(t.Context(), "/usr/local/bin/keyval", "ready", "-endpoints", client)
+		return u.command(t.Context(), "/usr/local/bin/keyval", "ready", "-haddr", strings.TrimPrefix(client, "http://"))
 	}
-	for ready().Run() != nil {
+	for late := time.After(2 * time.Minute); ready().Run() != nil; {
 		select {
+		case <-late:
+			out, _ := ready().CombinedOutput()
+			t.Fatalf("it is not ready: %s", out)
 		case err := <-ended:
 			t.Fatalf("it ended with %v:\n%s", err, &said)
 		case <-time.After(50 * time.Millisecond):
