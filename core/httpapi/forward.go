@@ -1,13 +1,10 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
@@ -98,6 +95,9 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 			passed[name] = given
 		}
 	}
+	if c.command.GetWrite() != nil || c.command.GetTxn() != nil {
+		ctx = leaderlink.WithGroup(ctx, fsm.GroupOfCommand(c.command))
+	}
 	result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: mux.FieldsOf(passed), Body: c.body})
 	if err != nil {
 		return err
@@ -120,24 +120,11 @@ func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node
 		if onBehalfOf != "" { // first, where operations.User looks for it
 			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, onBehalfOf), fields...)
 		}
-		result, err = h.sendToLeader(ctx, leader, o, cmp.Or(from.Group(), groupOfTarget(o.Target)))
+		result, err = h.sendToLeader(ctx, leader, o)
 		h.forwards.record(err)
 		return err == nil && result.Status == http.StatusUnauthorized, err
 	})
 	return result, err
-}
-
-// groupOfTarget returns the group of the key that a target names, and otherwise the kind of the call.
-func groupOfTarget(target string) string {
-	if escaped, isKey := strings.CutPrefix(target, "/key/"); isKey {
-		key, _ := url.PathUnescape(escaped) // it was parsed before
-		return fsm.GroupOf(key)
-	}
-	if strings.HasPrefix(target, pathCall) { // its query is its name
-		return target
-	}
-	path, _, _ := strings.Cut(target, "?")
-	return path
 }
 
 // relayResponse sends the leader's response to the client.

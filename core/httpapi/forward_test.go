@@ -3,10 +3,13 @@ package httpapi
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -359,5 +362,41 @@ func TestProxyToAnotherCluster(t *testing.T) {
 	}
 	if _, body := callServer(t, "GET", fs.URL+"/cluster", ""); !strings.Contains(body, `"cluster_id":"c1"`) {
 		t.Errorf("GET /cluster tells of another cluster: %s", body)
+	}
+}
+
+// A transaction counts for its own prefix, so only the prefix with much in flight needs a second stream.
+func TestForwardedTransactionsAreGroupedByPrefix(t *testing.T) {
+	leader, arrived, release := newFake("n1"), make(chan struct{}), make(chan struct{})
+	leader.propose = func(context.Context) (fsm.Result, error) {
+		arrived <- struct{}{}
+		<-release
+		return fsm.Result{}, node.ErrBusy
+	}
+	var streams atomic.Int32
+	h := New(newFake("n2").follow(at("n1", serve(t, leader, Options{}))), Options{
+		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			streams.Add(1)
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	})
+	defer h.Close()
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer close(release)
+	send := func(key string, size int) (streamsUsed int32) {
+		body := fmt.Sprintf(`{"success":[{"op":"put","key":%q,"value":%q}]}`, key, strings.Repeat("v", size))
+		sending.Go(func() {
+			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "POST", "/txn", strings.NewReader(body)))
+		})
+		<-arrived
+		return streams.Load()
+	}
+	before := send("flood/1", 200<<10)
+	if got := send("other/1", 1); got != before {
+		t.Errorf("got %d connections after a write to another prefix, want %d", got, before)
+	}
+	if got := send("flood/2", 1); got == before {
+		t.Error("a write to the flooding prefix did not open another connection")
 	}
 }

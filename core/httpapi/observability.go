@@ -207,18 +207,18 @@ func (w *response) endTrace() {
 	w.traceEnd(end)
 }
 
-// sendToLeader is [leaderlink.Link.DoInGroup] with tracing.
-func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
+// sendToLeader is [leaderlink.Link.Do] with tracing.
+func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	if h.opts.Trace == nil || h.opts.Trace.PassOn == nil {
-		return h.leader.DoInGroup(ctx, leader, o, group)
+		return h.leader.Do(ctx, leader, o)
 	}
 	header, end := h.opts.Trace.PassOn(ctx, leader)
 	if end == nil {
-		return h.leader.DoInGroup(ctx, leader, o, group)
+		return h.leader.Do(ctx, leader, o)
 	}
 	followed := *o
 	followed.Fields = slices.Concat(o.Fields, mux.FieldsOf(header))
-	result, err := h.leader.DoInGroup(ctx, leader, &followed, group)
+	result, err := h.leader.Do(ctx, leader, &followed)
 	if err != nil {
 		end(0, err)
 		return nil, err

@@ -160,7 +160,7 @@ func change(h *Handler, readBody bodyFunc, decode decodeFunc[string]) handlerFun
 func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) error {
 	r = cmp.Or(p.request, r)
 	c := leaderCall{
-		body: body, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
+		body: body, command: p.command, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
 		referable: p.command != nil, syncRules: p.build != nil, relayed: p.relayed,
 	}
 	if p.command != nil {
@@ -262,7 +262,8 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 
 // leaderCall says how a request reaches the leader.
 type leaderCall struct {
-	body      []byte // as received, for forwarding
+	body      []byte             // as received, for forwarding
+	command   *commandpb.Command // what the leader will propose; nil if only it can tell
 	timeout   time.Duration
 	referable bool              // it obeys Options.Forward
 	syncRules bool              // catch up with the leader's rules before responding

@@ -4,6 +4,7 @@ import (
 	"context"
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
@@ -34,13 +35,28 @@ const (
 
 var groupSeed = maphash.MakeSeed()
 
-// DoInGroup is [Link.Do] for an operation on a group of keys, which may have any name. A group with much
-// in flight gets a second stream, so that other operations do not wait behind it. If that is overloaded,
-// the error is [node.ErrBusy], and nothing was sent.
-func (l *Link) DoInGroup(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
-	load, size := &l.load[maphash.String(groupSeed, group)%uint64(len(l.load))], int64(operationBytes+len(o.Body))
-	defer load.Add(-size)
-	if load.Add(size)-size <= bulkFrom || group == fsm.NodeLeaseGroup {
+type groupKey struct{}
+
+// WithGroup returns the context for forwarding a write to a group of keys (see [fsm.GroupOf]). A group
+// with much in flight gets a second stream, so that other operations do not wait behind it. If that is
+// overloaded, [Link.Do] returns [node.ErrBusy], and has sent nothing.
+func WithGroup(ctx context.Context, group string) context.Context {
+	return context.WithValue(ctx, groupKey{}, group)
+}
+
+// groupLoads counts the bytes that each group has in flight, in a count-min sketch.
+type groupLoads [2][1024]atomic.Int64
+
+// add returns the group's previous count, or more if it shares both of its cells with other groups.
+func (g *groupLoads) add(hash uint64, bytes int64) int64 {
+	const size = uint64(len(g[0]))
+	return min(g[0][hash%size].Add(bytes), g[1][hash/size%size].Add(bytes)) - bytes
+}
+
+func (l *Link) doInGroup(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
+	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Body))
+	defer l.loads.add(hash, -size)
+	if l.loads.add(hash, size) <= bulkFrom || group == fsm.NodeLeaseGroup {
 		return l.do(ctx, leader, o, mainLane)
 	}
 	began := time.Now()

@@ -61,8 +61,8 @@ type Link struct {
 	ctx       context.Context                // of all streams
 	cancel    context.CancelFunc
 
-	load [256]atomic.Int64 // of the writes in flight, by the hash of their group
-	bulk bulkQueue
+	loads groupLoads
+	bulk  bulkQueue
 
 	mu     sync.Mutex
 	newest [2]*stream // by lane
@@ -127,8 +127,11 @@ func (l *Link) Close() {
 
 // Do sends o to the leader, at most once, and returns the result. A node that is no longer the
 // leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only
-// for operations that may change something, wraps [node.ErrUnknownOutcome].
+// for operations that may change something, wraps [node.ErrUnknownOutcome]. See also [WithGroup].
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
+	if group, isWrite := ctx.Value(groupKey{}).(string); isWrite {
+		return l.doInGroup(ctx, leader, o, group)
+	}
 	return l.do(ctx, leader, o, mainLane)
 }
 

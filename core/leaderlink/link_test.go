@@ -322,7 +322,7 @@ func TestFloodGetsItsOwnStream(t *testing.T) {
 	defer link.Close()
 	send := func(group string, size int) {
 		sending.Go(func() {
-			_, _ = link.DoInGroup(t.Context(), n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a", Body: make([]byte, size)}, group)
+			_, _ = link.Do(WithGroup(t.Context(), group), n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a", Body: make([]byte, size)})
 		})
 		<-l.got
 	}

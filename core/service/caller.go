@@ -49,8 +49,6 @@ type Caller struct {
 	last   atomic.Pointer[sender] // caches the result of sender
 
 	as func() (*sender, error) // overrides the credentials: see LogIn and Detached
-
-	group atomic.Pointer[string] // see Group
 }
 
 // NewRequest returns the caller of a request whose context is ctx. If the request is an operation on

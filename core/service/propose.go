@@ -48,19 +48,7 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 			return r, err
 		}
 	}
-	if r, err = to.Propose(ctx, p.Command); err != nil {
-		c.group.Store(new(fsm.GroupOfCommand(p.Command)))
-	}
-	return r, err
-}
-
-// Group returns the [fsm.GroupOfCommand] of the last command that this node could not propose for the
-// caller, or "". A [Link] can use it to keep one group's calls from delaying the others.
-func (c *Caller) Group() string {
-	if group := c.group.Load(); group != nil {
-		return *group
-	}
-	return ""
+	return to.Propose(ctx, p.Command)
 }
 
 // ProposeAll proposes a batch of commands, each with the user that [Caller.BatchUser] has returned.

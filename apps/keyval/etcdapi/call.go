@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -168,6 +170,9 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	if err != nil {
 		return nil, err
 	}
+	if key := firstChange(request); key != nil {
+		ctx = leaderlink.WithGroup(ctx, fsm.GroupOf(string(key)))
+	}
 	reply, refused, err := callerIn(ctx).AtLeader(ctx, leader, name, body)
 	if err != nil {
 		return nil, err
@@ -196,6 +201,25 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 		a.GetHeader().MemberId = s.member()
 	}
 	return answer, nil
+}
+
+// firstChange returns the first key that a request may change, or nil. See [fsm.GroupOfCommand].
+func firstChange(request proto.Message) []byte {
+	switch r := request.(type) {
+	case *pb.PutRequest:
+		return r.GetKey()
+	case *pb.DeleteRangeRequest:
+		return r.GetKey()
+	case *pb.TxnRequest:
+		for _, o := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
+			for _, nested := range []proto.Message{o.GetRequestPut(), o.GetRequestDeleteRange(), o.GetRequestTxn()} {
+				if key := firstChange(nested); key != nil {
+					return key
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // Call serves a call that a follower has forwarded: see [service.Calls].
