@@ -194,39 +194,3 @@ func mergeFigures(t *api.Timeline) {
 	t.Total = &whole.sorted()[0]
 	t.Total.Latencies = nil
 }
-
-// Restrict removes from t what the client may not see, and then the oldest events beyond limit.
-// Hidden is as in [api.Timeline].
-func Restrict(t *api.Timeline, hidden []string, limit int) {
-	t.Hidden = hidden
-	if slices.Contains(hidden, api.HiddenMetrics) {
-		t.Points, t.Total = []api.Point{}, nil
-		for i := range t.Members {
-			t.Members[i].Points = []api.Point{}
-		}
-	}
-	if slices.Contains(hidden, api.HiddenAccess) {
-		t.Events = slices.DeleteFunc(t.Events, func(e api.TimelineEvent) bool {
-			return e.Kind == api.KindUserChanged || e.Kind == api.KindRoleChanged
-		})
-		for i := range t.Events {
-			t.Events[i].User = ""
-		}
-	}
-	t.OmittedEvents = max(0, len(t.Events)-limit)
-	t.Events = append([]api.TimelineEvent{}, t.Events[t.OmittedEvents:]...)
-}
-
-// HidePrefixes removes from t the names of prefixes that are not visible.
-func HidePrefixes(t *api.Timeline, visible func(prefix string) bool) {
-	for i, e := range t.Events {
-		if text := namelessMessages[e.Kind]; text != "" && e.Subject != "" && !visible(e.Subject) {
-			t.Events[i].Subject, t.Events[i].Message = "", text
-		}
-	}
-}
-
-var namelessMessages = map[string]string{
-	api.KindQuotaChanged: "the quota of a prefix changed",
-	api.KindSpaceShort:   "a prefix is running out of space, or is filling the cluster's quota",
-}

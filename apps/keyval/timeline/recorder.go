@@ -46,6 +46,7 @@ type Recorder struct {
 	node    string
 	events  []*record // by time
 	byID    map[string]*record
+	classes classCounts
 	tallies map[tallyKey]*record // the events that are still counting
 	run     *record              // this run's start
 	closed  bool
@@ -151,8 +152,8 @@ func (r *Recorder) Close(failure error) {
 	}
 }
 
-// add inserts an event, unless its ID is known or it is older than all that fit. The caller holds
-// the lock.
+// add inserts an event, unless its ID is known or it would be evicted at once. The caller holds the
+// lock.
 func (r *Recorder) add(e api.TimelineEvent) *record {
 	if r.closed || r.byID[e.ID] != nil {
 		return nil
@@ -175,21 +176,30 @@ func (r *Recorder) add(e api.TimelineEvent) *record {
 	}
 	added := &record{TimelineEvent: e}
 	if r.byID == nil {
-		r.byID = make(map[string]*record)
+		r.byID, r.classes = make(map[string]*record), classCounts{}
 	}
 	r.events, r.byID[e.ID] = slices.Insert(r.events, at, added), added
-	if len(r.events) > maxEvents {
-		// The start stays, so that the next run can tell how this one ended.
-		oldest := slices.IndexFunc(r.events, func(e *record) bool { return e != r.run && (e != added || e.Kind != api.KindNodeStarted) })
-		evicted := r.events[oldest]
-		delete(r.byID, evicted.ID)
-		if r.events = slices.Delete(r.events, oldest, oldest+1); evicted == added {
-			return nil
-		}
+	r.classes[classOf(e.Kind)]++
+	if len(r.events) > maxEvents && r.evict(added) == added {
+		return nil
 	}
 	r.changed(added)
 	r.signal()
 	return added
+}
+
+// evict removes the oldest event of the largest class, and returns it. This run's start stays, so
+// that the next run can tell how this one ended.
+func (r *Recorder) evict(added *record) *record {
+	class := r.classes.largest()
+	oldest := slices.IndexFunc(r.events, func(e *record) bool {
+		return classOf(e.Kind) == class && e != r.run && (e != added || e.Kind != api.KindNodeStarted)
+	})
+	evicted := r.events[oldest]
+	r.events = slices.Delete(r.events, oldest, oldest+1)
+	delete(r.byID, evicted.ID)
+	r.classes[class]--
+	return evicted
 }
 
 // changed queues e to be saved with the next event or sample.
