@@ -84,7 +84,7 @@ func (w PrefixWarning) String() string {
 
 // Redacted returns w if its prefix is visible, and otherwise a warning that tells neither its name nor its size.
 func (w PrefixWarning) Redacted(visible func(prefix string) bool) PrefixWarning {
-	if w.Prefix != "" && !visible(w.Prefix) {
+	if w.Other == "" && !visible(w.Prefix) { // a prefix that is not UTF-8 counts as the empty one
 		w.Prefix, w.Message = "", "is at or near its limit"
 		if w.Kind == PrefixCause {
 			w.Message = "is the cause"
