@@ -43,6 +43,7 @@ const (
 type entry struct {
 	data      []byte // built by command.Append
 	commands  int
+	writes    int     // see Commit
 	fraction  float64 // of a full entry
 	begun     time.Time
 	sent      time.Time
@@ -176,6 +177,11 @@ func (b *batcher) add(ctx context.Context, commands []*pb.Command, size int) (e 
 			b.entriesReady <- struct{}{}
 		} else if express {
 			b.wakeSender()
+		}
+	}
+	for _, c := range commands {
+		if sheddable(c) {
+			e.writes++
 		}
 	}
 	first = e.commands

@@ -12,6 +12,7 @@ import (
 // apply to all its commands.
 type Commit struct {
 	Commands int
+	Writes   int // the commands that write keys: puts, deletes, transactions and reverts
 	// Gathered is how long the first command waited before the entry was handed to Raft. Replicated
 	// is the time from then until a quorum had it on disk. Applied is the time from then until it
 	// was applied, including the entries before it.
@@ -48,7 +49,7 @@ func (b *batcher) noteCommitted() {
 func (b *batcher) reportCommit(e *entry) {
 	if c := &b.commits; c.observe != nil {
 		c.observe(Commit{
-			Commands: e.commands, Gathered: e.sent.Sub(e.begun),
+			Commands: e.commands, Writes: e.writes, Gathered: e.sent.Sub(e.begun),
 			Replicated: c.at.Sub(e.sent), Applied: time.Since(c.at),
 			Followers: c.quorum.Sub(e.sent), Disk: c.at.Sub(c.quorum),
 		})

@@ -29,11 +29,11 @@ func TestOnCommitIsCalled(t *testing.T) {
 			b.applied(index, data, results, err)
 		}
 		defer closeBatcher(t, b)
-		if _, err := b.propose(t.Context(), put("a", 1), put("b", 1)); err != nil {
+		if _, err := b.propose(t.Context(), put("a", 1), command.Noop(), put("b", 1)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		want := Commit{Commands: 2, Replicated: time.Millisecond + 3*time.Microsecond, Applied: time.Microsecond, Followers: time.Millisecond, Disk: 3 * time.Microsecond}
+		want := Commit{Commands: 3, Writes: 2, Replicated: time.Millisecond + 3*time.Microsecond, Applied: time.Microsecond, Followers: time.Millisecond, Disk: 3 * time.Microsecond}
 		if len(told) != 1 || told[0] != want {
 			t.Errorf("it told of %+v, want %+v", told, want)
 		}

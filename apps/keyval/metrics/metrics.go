@@ -31,6 +31,9 @@ type Metrics struct {
 	stages   stages
 	commands prometheus.Counter
 
+	writes       atomic.Uint64
+	writeEntries []atomic.Uint64 // by latency bucket
+
 	logCalls  *prometheus.HistogramVec
 	logErrors *prometheus.CounterVec
 
@@ -49,7 +52,7 @@ func stagesOf(all *prometheus.HistogramVec) stages {
 
 // New returns metrics that so far cover only the process.
 func New() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry()}
+	m := &Metrics{registry: prometheus.NewRegistry(), writeEntries: make([]atomic.Uint64, len(seconds)+1)}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	commits := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "keyval_commit_seconds", Buckets: seconds,
@@ -78,21 +81,23 @@ func (m *Metrics) Commit(c node.Commit) {
 	s.disk.Observe(c.Disk.Seconds())
 	s.replicated.Observe(c.Replicated.Seconds())
 	s.applied.Observe(c.Applied.Seconds())
-	s.total.Observe((c.Gathered + c.Replicated + c.Applied).Seconds())
+	total := (c.Gathered + c.Replicated + c.Applied).Seconds()
+	s.total.Observe(total)
 	m.commands.Add(float64(c.Commands))
+	if c.Writes > 0 {
+		bucket, _ := slices.BinarySearch(seconds, total)
+		m.writeEntries[bucket].Add(1)
+		m.writes.Add(uint64(c.Writes))
+	}
 }
 
-// Commits returns the number of commands that this node has committed, and of their log entries
-// in each latency bucket. The last bucket has no upper bound.
-func (m *Metrics) Commits() (commands uint64, entries []uint64) {
-	var count, total dto.Metric
-	_ = m.commands.Write(&count) // these fail only for labels that are inconsistent
-	_ = m.stages.total.(prometheus.Metric).Write(&total)
-	var below uint64
-	for _, b := range total.GetHistogram().GetBucket() {
-		entries, below = append(entries, b.GetCumulativeCount()-below), b.GetCumulativeCount()
+// Commits returns the number of writes that this node has committed, and of their log entries in
+// each latency bucket. The last bucket has no upper bound. The node's own commands do not count.
+func (m *Metrics) Commits() (writes uint64, entries []uint64) {
+	for i := range m.writeEntries {
+		entries = append(entries, m.writeEntries[i].Load())
 	}
-	return uint64(count.GetCounter().GetValue()), append(entries, total.GetHistogram().GetSampleCount()-below)
+	return m.writes.Load(), entries
 }
 
 // LogCalls returns a function that records calls to the named log store.

@@ -162,3 +162,14 @@ func TestDataRequests(t *testing.T) {
 		t.Errorf("got %d requests and %d failures, want 4 and 2", total, failed)
 	}
 }
+
+func TestCommitsCountsOnlyWrites(t *testing.T) {
+	m := New()
+	m.Commit(node.Commit{Commands: 1, Replicated: time.Second})
+	m.Commit(node.Commit{Commands: 3, Writes: 2, Replicated: time.Millisecond})
+	m.Commit(node.Commit{Commands: 1, Writes: 1, Replicated: time.Minute})
+	want := [17]uint64{3: 1, 16: 1}
+	if writes, entries := m.Commits(); writes != 3 || [17]uint64(entries) != want {
+		t.Errorf("got %d writes in the entries %v, want 3 in %v", writes, entries, want)
+	}
+}
