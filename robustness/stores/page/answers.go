@@ -78,7 +78,7 @@ func answers() []answer {
 		}, {
 			"badger",
 			[]string{"full disk"},
-			"it retries forever, and neither writes nor `Close` return",
+			"on a full disk it retries forever, and neither writes nor `Close` return",
 			"as above",
 		}, {
 			"badger",

@@ -15,8 +15,12 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range c.Stores {
+		checked := make(map[string]bool)
+		for _, r := range s.Rules {
+			checked[r.Rule] = r.Outcome != ""
+		}
 		for _, r := range logstoretest.Rules() {
-			if outcome(s, r.Name) == "" {
+			if !checked[r.Name] {
 				t.Errorf("%s was not checked against %s: run make scorecard", s.Name, r.Name)
 			}
 		}
