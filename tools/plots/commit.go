@@ -85,28 +85,25 @@ func medianFigure(rounds [][]string, column, part int) figure {
 	return all[len(all)/2]
 }
 
-// text returns the table in Markdown. Its core has only one client and the durable stores.
-func (t commitTable) text(core bool) string {
+// text returns the rows for a number of clients in Markdown, with the durable stores.
+func (t commitTable) text(clients string) string {
 	var b strings.Builder
-	line := func(network, nodes, clients, limit string, cell func(i int) string) {
-		cells := []string{network, nodes, clients, limit}
-		if core {
-			cells = slices.Delete(cells, 2, 3)
-		}
+	line := func(network, nodes, limit string, cell func(i int) string) {
+		cells := []string{network, nodes, limit}
 		for i, store := range t.stores {
-			if !core || store != "inmem" {
+			if store != "inmem" {
 				cells = append(cells, cell(i))
 			}
 		}
 		b.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}
-	line("network", "nodes", "clients", "limit", func(i int) string { return t.stores[i] })
-	line("---", "---:", "---:", "---:", func(int) string { return "---:" })
+	line("network", "nodes", "limit", func(i int) string { return t.stores[i] })
+	line("---", "---:", "---:", func(int) string { return "---:" })
 	for _, r := range t.rows {
-		if core && r.clients != "1" {
+		if r.clients != clients {
 			continue
 		}
-		line(r.network, r.nodes, r.clients, string(r.limit), func(i int) string {
+		line(r.network, r.nodes, string(r.limit), func(i int) string {
 			text := fmt.Sprintf("%s / %s", r.cells[i].p50, r.cells[i].p99)
 			if r.cells[i].shared {
 				text += ` \*`

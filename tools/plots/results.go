@@ -15,7 +15,8 @@ import (
 // results holds the contents of a file in Go's benchmark format.
 type results struct {
 	all    []result
-	config map[string]string // the lines before the benchmarks, such as date and cpu
+	header map[string]string // what scripts/measured.sh wrote: date, command, cpu and cpus
+	rounds int               // how often the most frequent benchmark was run
 	tables map[string]string // Markdown tables in the file, by their first cell
 }
 
@@ -31,15 +32,20 @@ func read(name string) (*results, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &results{config: make(map[string]string), tables: tablesIn(string(data))}
+	f := &results{header: make(map[string]string), tables: tablesIn(string(data))}
+	header, _, _ := strings.Cut(string(data), "\n\n")
+	for line := range strings.Lines(header) {
+		key, value, _ := strings.Cut(line, ":")
+		f.header[key] = strings.Join(strings.Fields(value), " ")
+	}
+	runs := make(map[string]int)
 	reader := benchfmt.NewReader(bytes.NewReader(data), name)
 	for reader.Scan() {
 		switch r := reader.Result().(type) {
 		case *benchfmt.Result:
 			f.all = append(f.all, newResult(r))
-			for _, c := range r.Config {
-				f.config[c.Key] = string(c.Value)
-			}
+			runs[r.Name.String()]++
+			f.rounds = max(f.rounds, runs[r.Name.String()])
 		case *benchfmt.SyntaxError:
 			return nil, r
 		}
@@ -85,9 +91,13 @@ func newResult(r *benchfmt.Result) result {
 	return out
 }
 
-// about returns the date, the machine and the command.
-func (rs *results) about() string {
-	return fmt.Sprintf("%s, %s, %s CPUs: %s", rs.config["date"], strings.Join(strings.Fields(rs.config["cpu"]), " "), rs.config["cpus"], rs.config["command"])
+// caption says how, when and where the results were measured.
+func (rs *results) caption() string {
+	rounds := "one round"
+	if rs.rounds > 1 {
+		rounds = fmt.Sprintf("%d rounds", rs.rounds)
+	}
+	return fmt.Sprintf("`%s`: %s on %s, %s, %s CPUs.\n", rs.header["command"], rounds, rs.header["date"], rs.header["cpu"], rs.header["cpus"])
 }
 
 // selection matches the results that have the given name parts, such as "nodes=3
@@ -103,19 +113,30 @@ func (s selection) has(r result) bool {
 	return r.what == s.what
 }
 
-// median returns the median of a figure over the selected results.
-func (rs *results) median(s selection, unit string) (float64, bool) {
-	var values []float64
+// A sample holds one figure of each round, in ascending order.
+type sample []float64
+
+// sample returns a figure of the selected results.
+func (rs *results) sample(s selection, unit string) (values sample) {
 	for _, r := range rs.all {
 		if v, ok := r.figures[unit]; ok && s.has(r) {
 			values = append(values, v)
 		}
 	}
-	if len(values) == 0 {
-		return 0, false
-	}
 	slices.Sort(values)
-	return values[len(values)/2], true
+	return values
+}
+
+func (s sample) median() float64 {
+	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+}
+
+// String returns the median, and the range if there are several rounds.
+func (s sample) String() string {
+	if len(s) == 1 {
+		return number(s[0])
+	}
+	return fmt.Sprintf("%s (%s–%s)", number(s.median()), number(s[0]), number(s[len(s)-1]))
 }
 
 // values returns the sorted, distinct values of a name part in the selected results.

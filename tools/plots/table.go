@@ -2,125 +2,119 @@ package main
 
 import (
 	"fmt"
-	"os"
+	"strconv"
 	"strings"
 )
 
-// A grid is a table with a row for each value of a part, and a column for each figure.
-type grid struct {
-	name, from string
-	selection
-	rows    string
+// A table shows the results of one file in docs/performance.md.
+type table struct {
+	from    string
 	columns []column
+	rows    []row
 }
 
-// column shows one figure of the results that also match parts.
-type column struct{ head, parts, unit string }
+// A column has the results with the given name parts.
+type column struct{ head, parts string }
 
-var grids = []grid{
-	{
-		name: "transports", from: "clusters.txt", selection: selection{what: "Transports"}, rows: "transport",
-		columns: []column{
-			{"p50 µs, 1 client", "clients=1", "p50-µs"},
-			{"writes/s, 256 clients", "clients=256", "writes/s"},
-			{"CPU µs a write", "clients=256", "CPU-µs/write"},
-		},
-	},
-	{
-		name: "floor", from: "clusters.txt", selection: selection{what: "DiskFloor"}, rows: "file",
-		columns: []column{{"p50 µs", "", "p50-µs"}, {"p99 µs", "", "p99-µs"}},
-	},
-	{
-		name: "recovery", from: "recovery.txt", selection: selection{what: "Recovery"}, rows: "writes",
-		columns: []column{
-			{"ms, to 10,000 keys", "keys=10000", "recovery-ms"},
-			{"ms, to 1,000,000 keys", "keys=1000000", "recovery-ms"},
-			{"ms, to 10,000,000 keys", "keys=10000000", "recovery-ms"},
-		},
-	},
-	{
-		name: "sizes", from: "sizes.txt", selection: selection{what: "Sizes"}, rows: "what",
-		columns: []column{{"once", "times=1", "ms"}, {"10 times", "times=10", "ms"}, {"100 times", "times=100", "ms"}},
-	},
-	{
-		name: "millions", from: "millions.txt", selection: selection{what: "Millions"}, rows: "what",
-		columns: []column{{"etcd", "peer=etcd", "value"}, {"keyval", "peer=keyval", "value"}},
-	},
-	{
-		name: "backup", from: "backup.txt", selection: selection{what: "Backup"}, rows: "during",
-		columns: []column{
-			{"p50 µs, 100,000 keys", "keys=100000", "p50-µs"},
-			{"p99 µs, 100,000 keys", "keys=100000", "p99-µs"},
-			{"seconds, 100,000 keys", "keys=100000", "s"},
-			{"p50 µs, 1,000,000 keys", "keys=1000000", "p50-µs"},
-			{"p99 µs, 1,000,000 keys", "keys=1000000", "p99-µs"},
-			{"seconds, 1,000,000 keys", "keys=1000000", "s"},
-			{"memory of the leader, MB", "keys=1000000", "memory-MB"},
-		},
-	},
-	{
-		name: "disturbance", from: "clusters.txt", selection: selection{what: "Disturbance"}, rows: "event",
-		columns: []column{
-			{"p50 µs", "", "p50-µs"},
-			{"p99 µs", "", "p99-µs"},
-			{"longest time without writes, ms", "", "ms-without-writes"},
-		},
-	},
+// A row has one figure of the selected results. In its label, {keys} stands for their number of keys.
+type row struct {
+	label string
+	selection
+	unit string
 }
 
-func (g grid) text(f *results) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "| %s |", g.rows)
-	for _, c := range g.columns {
-		fmt.Fprintf(&b, " %s |", c.head)
+var (
+	peers  = []column{{"etcd", "peer=etcd"}, {"keyval, HTTP", "peer=keyval"}, {"keyval, Go client", "peer=keyval-go-client"}}
+	stores = []column{{"etcd", "store=etcd"}, {"keyval", "store=keyval"}}
+)
+
+var tables = []table{
+	{"peers.txt", peers, []row{
+		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
+		{"writes/s, 256 clients", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"},
+		{"linearizable reads/s, 256 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=256"}, "reads/s"},
+		{"failover, ms", selection{"Peers", "op=leader-killed nodes=3"}, "ms-without-writes"},
+	}},
+	{"etcd.txt", []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval-etcd-api"}}, []row{
+		{"puts/s, 1 client", selection{"Peers", "op=benchmark-put clients=1"}, "writes/s"},
+		{"puts/s, 64 clients", selection{"Peers", "op=benchmark-put clients=64"}, "writes/s"},
+		{"linearizable reads/s, 64 clients", selection{"Peers", "op=benchmark-range-linearizable clients=64"}, "writes/s"},
+		{"watch latency, p50 in µs", selection{"Peers", "op=benchmark-watch-latency"}, "p50-µs"},
+	}},
+	{"kubernetes.txt", []column{
+		{"etcd", "store=etcd tls=false"},
+		{"keyval", "store=keyval tls=false"},
+		{"etcd, TLS", "store=etcd tls=true"},
+		{"keyval, TLS", "store=keyval tls=true"},
+	}, []row{
+		{"CPU, s", selection{what: "Rollout"}, "CPU-s"},
+		{"update latency, ms", selection{what: "Rollout"}, "update-ms"},
+		{"memory, MB", selection{what: "Rollout"}, "peak-MB"},
+		{"CPU when idle, ms/s", selection{what: "Idle"}, "CPU-ms/s"},
+	}},
+	{"kubernetes-nodes.txt", stores, []row{
+		{"simulated nodes", selection{what: "Nodes"}, "nodes"},
+		{"memory at that size, MB", selection{what: "Nodes"}, "peak-MB"},
+	}},
+	{"millions.txt", []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval"}}, []row{
+		{"peak memory with {keys} keys, GB", selection{"Millions", "what=peak-memory-after-lists-GB"}, "value"},
+		{"disk, GB", selection{"Millions", "what=disk-GB"}, "value"},
+		{"restart, s", selection{"Millions", "what=start-after-fill-s"}, "value"},
+	}},
+	{"backup.txt", []column{{"keyval", "keys=1000000"}}, []row{
+		{"write p99 without a backup, µs", selection{"Backup", "during=nothing"}, "p99-µs"},
+		{"write p99 during backups, µs", selection{"Backup", "during=backup"}, "p99-µs"},
+		{"one backup, s", selection{"Backup", "during=backup"}, "s"},
+		{"one restore, s", selection{"Backup", "during=restore"}, "s"},
+	}},
+}
+
+// text returns the table in Markdown. It omits a column that was not measured, and fails for one
+// that was measured in part.
+func (t table) text(f *results) (string, error) {
+	lines := []string{"| |", "|---|"}
+	for _, r := range t.rows {
+		label := r.label
+		for _, keys := range f.values(r.selection, "keys") {
+			n, _ := strconv.ParseFloat(keys, 64)
+			label = strings.ReplaceAll(label, "{keys}", number(n))
+		}
+		lines = append(lines, "| "+label+" |")
 	}
-	b.WriteString("\n|---|" + strings.Repeat("---:|", len(g.columns)) + "\n")
-	for _, row := range f.values(g.selection, g.rows) {
-		fmt.Fprintf(&b, "| %s |", row)
-		for _, c := range g.columns {
-			value, ok := f.median(selection{g.what, g.parts + " " + g.rows + "=" + row + " " + c.parts}, c.unit)
-			switch {
-			case !ok:
-				b.WriteString(" |")
-			case value < 10:
-				fmt.Fprintf(&b, " %.1f |", value)
-			default:
-				fmt.Fprintf(&b, " %.0f |", value)
+	for _, c := range t.columns {
+		cells := []string{" " + c.head + " |", "---:|"}
+		for _, r := range t.rows {
+			if s := f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit); len(s) > 0 {
+				cells = append(cells, " "+s.String()+" |")
 			}
 		}
-		b.WriteString("\n")
-	}
-	return b.String()
-}
-
-// throughput returns the header and the "per second" rows of a comparison, without the
-// second column, which names the unit.
-func throughput(table string) string {
-	var b strings.Builder
-	for i, line := range strings.Split(table, "\n") {
-		cells := strings.SplitN(line, "|", 4)
-		if len(cells) == 4 && (i < 2 || strings.TrimSpace(cells[2]) == "per second") {
-			fmt.Fprintf(&b, "|%s|%s\n", cells[1], cells[3])
+		if len(cells) == 2 {
+			continue
+		}
+		if len(cells) < len(lines) {
+			return "", fmt.Errorf("%s lacks some results for the column %q", t.from, c.head)
+		}
+		for i, cell := range cells {
+			lines[i] += cell
 		}
 	}
-	return b.String()
+	if lines[0] == "| |" {
+		return "", fmt.Errorf("%s has no results for its table", t.from)
+	}
+	return strings.Join(lines, "\n") + "\n", nil
 }
 
-// fill replaces the text between <!-- NAME --> and <!-- end --> in a file.
-func fill(name string, tables map[string]string) error {
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return err
+// number formats v with three significant digits, or as a whole number with thousands separators.
+func number(v float64) string {
+	switch {
+	case v < 10:
+		return fmt.Sprintf("%.2f", v)
+	case v < 100:
+		return fmt.Sprintf("%.1f", v)
 	}
-	text := string(data)
-	for table, content := range tables {
-		begin := "<!-- " + table + " -->\n"
-		before, rest, found := strings.Cut(text, begin)
-		_, after, ended := strings.Cut(rest, "<!-- end -->\n")
-		if !found || !ended {
-			return fmt.Errorf("%s has no markers for the table %q", name, table)
-		}
-		text = before + begin + content + "<!-- end -->\n" + after
+	text := fmt.Sprintf("%.0f", v)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
 	}
-	return os.WriteFile(name, []byte(text), 0o644)
+	return text
 }

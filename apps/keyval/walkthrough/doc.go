@@ -13,7 +13,8 @@
 //   - "# on 192.168.0.1" says whose home directory is seen from there on;
 //   - "# Ctrl-C" interrupts the node that was started last, and "# Ctrl-C in
 //     node1's terminal" that one, which must then end without an error;
-//   - "# Wait for the end of node1" does that, and it must be without an error.
+//   - "# node1 crashes" kills that node, and "# node1 exits" waits until it has
+//     exited without an error.
 //
 // A command that the tests do not know how to run fails them. Each file is
 // walked through on loopback addresses and in home directories of its own. The quick tests

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -71,11 +72,13 @@ type command struct {
 }
 
 const (
-	onMachine  = "# on "
-	prints     = "# => "
-	interrupt  = "# Ctrl-C"
-	untilEnded = "# Wait for the end of "
+	onMachine = "# on "
+	prints    = "# => "
+	interrupt = "# Ctrl-C"
 )
+
+// nodeEvent matches a comment that says what happens to a node.
+var nodeEvent = regexp.MustCompile(`^# (\S+) (crashes|exits)$`)
 
 // commands splits a bash block into commands.
 func commands(f fence) (all []command, err error) {
@@ -92,7 +95,7 @@ func commands(f fence) (all []command, err error) {
 			last.want = append(last.want, output)
 		case strings.HasPrefix(line, onMachine):
 			machine, _, _ = strings.Cut(strings.TrimPrefix(line, onMachine), ",")
-		case strings.HasPrefix(line, "#") && !strings.HasPrefix(line, interrupt) && !strings.HasPrefix(line, untilEnded):
+		case strings.HasPrefix(line, "#") && !strings.HasPrefix(line, interrupt) && !nodeEvent.MatchString(line):
 		case continued:
 			all[len(all)-1].text += " " + strings.TrimSuffix(line, `\`)
 		default:

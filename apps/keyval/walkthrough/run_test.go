@@ -24,7 +24,7 @@ import (
 )
 
 // walked are the files whose commands are run.
-var walked = []string{"README.md", "CLUSTERING.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md"}
+var walked = []string{"README.md", "CLUSTERING.md", "docs/secure.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md"}
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 
@@ -74,8 +74,11 @@ func (s *session) run(c command) error {
 	switch {
 	case strings.HasPrefix(c.text, interrupt):
 		return s.interrupt(c)
-	case strings.HasPrefix(c.text, untilEnded):
-		return s.awaitEnd(strings.TrimPrefix(c.text, untilEnded))
+	case nodeEvent.MatchString(c.text):
+		m := nodeEvent.FindStringSubmatch(c.text)
+		return s.awaitEnd(m[1], m[2] == "crashes")
+	case verb == "git":
+		return s.checkClone(c.text)
 	case verb == "keyval":
 		return s.once(c, !isNode(c.text) && !showsFailure(c))
 	case verb == "curl":
@@ -244,12 +247,17 @@ func (s *session) ended(n *process, want error) error {
 	return nil
 }
 
-// awaitEnd waits until the node exits on its own, without an error.
-func (s *session) awaitEnd(id string) error {
+// awaitEnd kills the node if it is to crash, and otherwise waits until it exits without an error.
+func (s *session) awaitEnd(id string, crash bool) error {
 	for _, n := range slices.Backward(s.nodes) {
-		if flagOf(n.text, "-id", "") == id {
-			return s.ended(n, nil)
+		if flagOf(n.text, "-id", "") != id {
+			continue
 		}
+		if crash {
+			n.signal(syscall.SIGKILL)
+			return s.ended(n, &exec.ExitError{})
+		}
+		return s.ended(n, nil)
 	}
 	return errors.New("no such node was started")
 }
@@ -297,6 +305,19 @@ func (s *session) copy(c command) error {
 	cmd.Env = append(cmd.Env, "TO="+filepath.Join(s.homeOf(m[2]), m[3]))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+// checkClone checks that the command clones the repository that the module paths name. The
+// session already works in a clone.
+func (s *session) checkClone(text string) error {
+	m := regexp.MustCompile(`(?m)^module (\S+/(\S+))/apps/keyval$`).FindStringSubmatch(read(s.t, "apps/keyval/go.mod"))
+	if m == nil {
+		return errors.New("apps/keyval/go.mod names no repository")
+	}
+	if want := "git clone https://" + m[1] + " && cd " + m[2]; text != want {
+		return fmt.Errorf("want %s", want)
 	}
 	return nil
 }

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// published holds the results that the pages show.
+type published struct {
+	files  map[string]*results // by file name
+	commit commitTable
+}
+
+func load(dir string) (p published, err error) {
+	names := []string{"commit.txt"}
+	for _, t := range tables {
+		names = append(names, t.from)
+	}
+	p.files = make(map[string]*results)
+	for _, name := range names {
+		if p.files[name], err = read(filepath.Join(dir, name)); err != nil {
+			return p, err
+		}
+	}
+	p.commit, err = readCommitTable(p.files["commit.txt"].tables["network"])
+	return p, err
+}
+
+// pages returns the up-to-date text of each page, by its path.
+func (p published) pages(root string) (map[string]string, error) {
+	performance := map[string]string{"commit.txt": p.commit.text("64") + "\n" + p.files["commit.txt"].caption()}
+	for _, t := range tables {
+		text, err := t.text(p.files[t.from])
+		if err != nil {
+			return nil, err
+		}
+		performance[t.from] = text + "\n" + p.files[t.from].caption()
+	}
+	texts := make(map[string]string)
+	for name, parts := range map[string]map[string]string{
+		filepath.Join(root, "docs", "performance.md"): performance,
+		filepath.Join(root, "README.md"):              {"commit.txt": p.commit.text("1"), "kubernetes": p.kubernetesSummary()},
+	} {
+		text, err := fill(name, parts)
+		if err != nil {
+			return nil, err
+		}
+		texts[name] = text
+	}
+	return texts, nil
+}
+
+// kubernetesSummary returns the README's paragraph on Kubernetes. Its ranges cover the runs with and
+// without TLS.
+func (p published) kubernetesSummary() string {
+	plane, nodes := p.files["kubernetes.txt"], p.files["kubernetes-nodes.txt"]
+	ratios := func(unit string) string {
+		var all []float64
+		for _, tls := range plane.values(selection{what: "Rollout"}, "tls") {
+			of := func(store string) sample {
+				return plane.sample(selection{"Rollout", "tls=" + tls + " store=" + store}, unit)
+			}
+			all = append(all, of("keyval").median()/of("etcd").median())
+		}
+		ends := []string{fmt.Sprintf("%.2f", slices.Min(all)), fmt.Sprintf("%.2f", slices.Max(all))}
+		return strings.Join(slices.Compact(ends), " to ")
+	}
+	largest := func(store, unit string) string {
+		return number(nodes.sample(selection{"Nodes", "store=" + store}, unit).median())
+	}
+	return fmt.Sprintf("Under a real Kubernetes control plane (`make bench-kubernetes`), keyval needs %s times etcd's CPU and %s times its memory, and an update takes %s times as long. "+
+		"It sustains %s simulated Kubernetes nodes with %s MB per member; etcd sustains %s with %s MB (`make bench-kubernetes-nodes`).\n",
+		ratios("CPU-s"), ratios("peak-MB"), ratios("update-ms"),
+		largest("keyval", "nodes"), largest("keyval", "peak-MB"), largest("etcd", "nodes"), largest("etcd", "peak-MB"))
+}
+
+// fill returns the text of a file with each part between its <!-- NAME --> and <!-- end -->.
+func fill(name string, parts map[string]string) (string, error) {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return "", err
+	}
+	text := string(data)
+	for part, content := range parts {
+		begin := "<!-- " + part + " -->\n"
+		before, rest, found := strings.Cut(text, begin)
+		_, after, ended := strings.Cut(rest, "<!-- end -->\n")
+		if !found || !ended {
+			return "", fmt.Errorf("%s has no markers for %q", name, part)
+		}
+		text = before + begin + content + "<!-- end -->\n" + after
+	}
+	return text, nil
+}
