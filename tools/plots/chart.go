@@ -19,6 +19,7 @@ func drawPeers(f *results, to string) error {
 	p.X.Label.Text, p.Y.Label.Text = "concurrent clients", "writes per second"
 	p.X.Scale, p.Y.Min = plot.LogScale{}, 0
 	p.Legend.Top, p.Legend.Left = true, true
+	p.Legend.Padding, p.Legend.XOffs, p.Legend.YOffs = vg.Points(4), vg.Points(12), -vg.Points(24)
 	p.Add(plotter.NewGrid())
 	var ticks plot.ConstantTicks
 	for _, clients := range f.values(writes, "clients") {
