@@ -71,6 +71,10 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	var format string
+	if err := cmdline.OneOf(&format, "table", "json")(c.String("o")); err != nil {
+		return cmdline.Usagef("-o %q: %w", c.String("o"), err)
+	}
 	var selected entryRange
 	if c.IsSet("entries") {
 		if selected, err = parseRange(c.String("entries")); err != nil {
@@ -91,7 +95,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.Bool("json") {
+	if format == "json" || c.Bool("json") {
 		err = selected.each(store, in, func(v entryView) error { in.Entries = append(in.Entries, v); return nil })
 		if err != nil {
 			return err

@@ -80,6 +80,14 @@ func TestInspectEntries(t *testing.T) {
 	}
 }
 
+func TestInspectOutputFormat(t *testing.T) {
+	path := member(t, "bolt", filled(t, 3))
+	got, want := keyval("log", "inspect", "-o", "json", path), keyval("log", "inspect", "-json", path)
+	if wantRun(t, got, `"node_id"`); got.stdout != want.stdout {
+		t.Errorf("-o json printed %s, want %s", got.stdout, want.stdout)
+	}
+}
+
 // A node that was stopped before it wrote anything.
 func TestInspectEmptyLog(t *testing.T) {
 	path := t.TempDir()
@@ -105,6 +113,7 @@ func TestLogRejectsInvalidArguments(t *testing.T) {
 		{[]string{"inspect", "-jsno", path}, "unknown flag -jsno (did you mean -json?); see keyval log -h"},
 		{[]string{"inspect", path, "-jsno"}, "unknown flag -jsno (did you mean -json?); see keyval log -h"},
 		{[]string{"inspect", path, "-json", "-entries", "9:1"}, `-entries "9:1"`},
+		{[]string{"inspect", path, "-o", "yaml"}, `-o "yaml": must be one of table, json`},
 		{[]string{"migrate", path, "-to", "wall"}, "(did you mean wal?)"},
 		{[]string{"verify", path, path}, "unexpected arguments after the data directory"},
 		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": expected FROM:TO`},

@@ -36,7 +36,8 @@ Usage:
 Flags for inspect:
   -entries FROM:TO         also print these log entries, decoded; either bound can be
                            omitted, as in FROM: or :TO
-  -json                    print one JSON document
+  -o FORMAT                output format: table or json
+  -json                    same as -o json
 
 Flags for migrate:
   -to NAME[:ARG]           the log store to move to: %s
@@ -70,7 +71,7 @@ func (p program) logCommand() *cli.Command {
 	commands := []*cli.Command{
 		{
 			Name:   "inspect",
-			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "entries"}, &cli.BoolFlag{Name: "json"}},
+			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "entries"}, &cli.StringFlag{Name: "o", Value: "table"}, &cli.BoolFlag{Name: "json"}},
 			Action: p.inspectCommand,
 		},
 		{
