@@ -39,12 +39,16 @@ func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption
 		if err == nil {
 			return revision, nil
 		}
+		r.refusals.record(e, err)
 		if ctx.Err() != nil {
-			return 0, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+			return 0, fmt.Errorf("%w: %w; last error: %w", ErrUnavailable, ctx.Err(), r.refusals.explain(err))
 		}
 		err = c.checkReplaced(ctx, r, err)
-		if begun || kindOf(err) == permanent || time.Now().After(end) {
+		if begun || kindOf(err) == permanent {
 			return 0, err
+		}
+		if time.Now().After(end) {
+			return 0, fmt.Errorf("%w; last error: %w", ErrUnavailable, r.refusals.explain(err))
 		}
 		c.failedAt(e, err, time.Since(began))
 		sleep(ctx, backoff(try))

@@ -43,6 +43,8 @@ type call struct {
 	base  string
 	query url.Values
 	fresh bool // it waits for the newest revision that the client has seen
+
+	refusals refusals // of its attempts so far
 }
 
 func (c *call) reads() bool { return c.method == http.MethodGet || c.dryRun }
@@ -155,7 +157,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		}
 		sleep(ctx, max(hold, backoff(try)))
 		if ctx.Err() != nil {
-			return response{}, fmt.Errorf("%w: %w; last error: %w", outcome, ctx.Err(), err)
+			return response{}, fmt.Errorf("%w: %w; last error: %w", outcome, ctx.Err(), r.refusals.explain(err))
 		}
 		if a, err = c.try(ctx, r, within); err == nil {
 			return a, nil
@@ -178,6 +180,7 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (respon
 	began := time.Now()
 	a, err := c.send(ctx, e, r, began.Add(within))
 	if err != nil {
+		r.refusals.record(e, err)
 		switch {
 		case kindOf(err) == permanent:
 		case ctx.Err() == nil:

@@ -21,9 +21,9 @@ var (
 	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
 	// the oldest revision that remains.
 	ErrCompacted = errors.New("keyval: the revision has been compacted")
-	// ErrHistoryIncomplete means that the history no longer tells what keys were at a [Moment],
-	// or that a restore has discarded that moment.
-	ErrHistoryIncomplete = errors.New("keyval: the versions of that moment are no longer known")
+	// ErrHistoryIncomplete means that the versions of keys at a [Moment] are no longer available,
+	// or that a restore has discarded that part of the history.
+	ErrHistoryIncomplete = errors.New("keyval: the requested versions are no longer available")
 	// ErrBeforeHistory means that a [Moment] precedes the history. [Error] holds where it begins.
 	ErrBeforeHistory = errors.New("keyval: the history begins later")
 	// ErrReplaced means that a different cluster now answers, or that the cluster was restored
@@ -48,7 +48,8 @@ var (
 	// retries when allowed, so a call returns this error only if that would be past its
 	// deadline.
 	ErrTooManyRequests = errors.New("keyval: too many requests")
-	// ErrUnavailable means that no node served the call in time. Nothing was changed.
+	// ErrUnavailable means that no node served the call in time. Nothing was changed. If a node
+	// that is still up gave a reason, the error also wraps that [Error].
 	ErrUnavailable = errors.New("keyval: no node served the call in time")
 	// ErrUnknownOutcome means that a write may have been applied, or may still be. Check
 	// before you repeat it.

@@ -211,6 +211,7 @@ func (l *Lease) Detach() {
 // renew renews the lease until it ends. Jitter spreads out the renewals of leases that were
 // granted together.
 func (l *Lease) renew() {
+	var refused refusals // since the last renewal
 	for failures := 0; ; {
 		if failures == 0 {
 			sleep(l.held, time.Until(l.Until())-l.ttl*2/3-rand.N(l.ttl/12))
@@ -224,20 +225,21 @@ func (l *Lease) renew() {
 		sent := time.Now()
 		// The timeout below leaves time for several attempts.
 		r := renewal(l.id, l.state)
+		r.refusals = refused
 		_, err := l.client.try(l.held, r, min(attemptTimeout, time.Until(l.lostAt())/3))
 		if err != nil {
 			err = l.client.checkReplaced(l.held, r, err) // ends the lease if the cluster was replaced
 		}
 		switch {
 		case err == nil:
-			failures = 0
+			failures, refused = 0, nil
 			l.renewed(sent)
 		case errors.Is(err, ErrLeaseNotFound):
 			l.end(fmt.Errorf("%w: %w", ErrLeaseLost, err))
 		default:
-			failures++
+			failures, refused = failures+1, r.refusals
 			l.mu.Lock()
-			l.failed = err
+			l.failed = refused.explain(err)
 			l.mu.Unlock()
 		}
 	}

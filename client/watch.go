@@ -78,6 +78,7 @@ type watch struct {
 	stopped  bool        // the caller left the loop
 	served   bool        // the current node has sent a message
 	failures int         // since the last message
+	refusals refusals    // likewise
 	giveUp   *time.Timer // runs while no node serves it
 
 	interrupted func(why error) // see OnInterruption; may be nil
@@ -92,6 +93,7 @@ func (w *watch) run(ctx context.Context) error {
 	w.giveUp = time.AfterFunc(c.watchTimeout, cancel)
 	defer w.giveUp.Stop()
 	w.interrupted, _ = ctx.Value(interruptionKey{}).(func(error))
+	var failure error // of the last attempt that was not canceled
 	for trying.Err() == nil {
 		e, r := c.next(), w.request()
 		began := time.Now()
@@ -112,8 +114,12 @@ func (w *watch) run(ctx context.Context) error {
 		default:
 			c.failedAt(e, err, time.Since(began))
 		}
-		if w.failures >= len(c.endpoints) && trying.Err() == nil { // every endpoint was tried
-			w.reportInterruption(err)
+		if trying.Err() == nil {
+			w.refusals.record(e, err)
+			failure = w.refusals.explain(err)
+			if w.failures >= len(c.endpoints) { // every endpoint was tried
+				w.reportInterruption(failure)
+			}
 		}
 		hold := time.Duration(0)
 		if errors.Is(err, ErrTooManyRequests) {
@@ -122,10 +128,13 @@ func (w *watch) run(ctx context.Context) error {
 		sleep(trying, max(hold, backoff(w.failures)))
 		w.failures++
 	}
-	if ctx.Err() == nil {
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case failure == nil:
 		return fmt.Errorf("%w: the watch could not reconnect within %v", ErrUnavailable, c.watchTimeout)
 	}
-	return ctx.Err()
+	return fmt.Errorf("%w: the watch could not reconnect within %v: %w", ErrUnavailable, c.watchTimeout, failure)
 }
 
 var errStreamEnded = errors.New("keyval: the stream of events ended")
@@ -160,7 +169,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			return err
 		}
 		if m.event != api.EventError {
-			w.served, w.failures = true, 0
+			w.served, w.failures, w.refusals = true, 0, nil
 			w.reportInterruption(nil)
 			w.giveUp.Stop()
 		}
