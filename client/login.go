@@ -26,6 +26,9 @@ type Login struct {
 	// Endpoints are nodes of the cluster.
 	Endpoints []string `json:"endpoints"`
 	ClusterID string   `json:"cluster_id,omitempty"`
+	// Members are the advertised URLs of the members that the command line has already tried. It
+	// adds those that it can reach to Endpoints.
+	Members []string `json:"members,omitempty"`
 	// Authority is the fingerprint of the cluster's own certificate authority, as defined by
 	// package pinned. That authority issues certificates only to the cluster's nodes, so host
 	// names need not be verified.

@@ -96,6 +96,9 @@ const (
 	DirVariable = envPrefix + "DIR"
 	// EndpointsVariable sets the endpoints for commands that connect to a cluster.
 	EndpointsVariable = envPrefix + "ENDPOINTS"
+	// TokenVariable holds a token for those commands, which then use no saved login. It has no flag,
+	// because other users can read a command's arguments.
+	TokenVariable = envPrefix + "TOKEN"
 )
 
 // MisspelledVariables maps each environment variable that looks like a misspelling of one that the

@@ -67,6 +67,27 @@ func Remove(path string, l client.Login) error {
 	})
 }
 
+// Refresh saves the endpoints and members of l in the login with the same token, if it is still
+// saved. It leaves a file unchanged that is read-only or belongs to another user, as under sudo.
+func Refresh(path string, l client.Login) error {
+	path, err := client.LoginFile(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || !isOwn(info) {
+		return err
+	}
+	return change(path, func(all []client.Login) []client.Login {
+		for i := range all {
+			if all[i].Token == l.Token {
+				all[i].Endpoints, all[i].Members = l.Endpoints, l.Members
+			}
+		}
+		return all
+	})
+}
+
 // change updates the file atomically, under a lock that serializes concurrent updates.
 func change(path string, to func([]client.Login) []client.Login) (err error) {
 	path, err = client.LoginFile(path)

@@ -108,3 +108,25 @@ func TestSaveFailsWithoutWritableLocation(t *testing.T) {
 		t.Errorf("got %v, want an error that says where else", err)
 	}
 }
+
+func TestRefresh(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "login.json")
+	keep(t, file, login("1", "older", "https://a"))
+	keep(t, file, login("2", "newer", "https://x"))
+	refresh := func(l client.Login, want ...string) {
+		t.Helper()
+		if err := logins.Refresh(file, l); err != nil {
+			t.Fatal(err)
+		}
+		all, err := client.ReadLogins(file)
+		if err != nil || len(all) != 2 || all[0].Token != "newer" || !slices.Equal(all[1].Endpoints, want) {
+			t.Errorf("got %v, %v, want the same default, and the endpoints %v", all, err, want)
+		}
+	}
+	refresh(login("1", "older", "https://a", "https://b"), "https://a", "https://b")
+	refresh(login("1", "logged out", "https://c"), "https://a", "https://b")
+	if err := os.Chmod(file, 0o400); err != nil {
+		t.Fatal(err)
+	}
+	refresh(login("1", "older", "https://c"), "https://a", "https://b")
+}

@@ -11,6 +11,7 @@ type Page struct {
 	Version  string
 	Overview string // the program's help text
 	Commands []Command
+	Common   string // describes flags that the commands' help texts only name
 }
 
 // A Command is a section of the page.
@@ -36,6 +37,7 @@ func (p Page) Roff() string {
 	}
 	b.WriteString(".SH COMMON FLAGS\nCommands that connect to a cluster also accept these flags.\n")
 	all.write(&b)
+	write(&b, parse(p.Common))
 	return b.String()
 }
 
