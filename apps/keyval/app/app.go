@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/offline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/server"
@@ -60,13 +61,17 @@ func (p program) run(ctx context.Context, args []string) int {
 		p.isEtcd = true
 		args = append([]string{args[0], etcdName}, args[1:]...)
 	}
-	return p.Run(ctx, p.app(), args)
+	app := p.app()
+	if len(args) > 0 {
+		args = slices.Concat(args[:1], commandFirst(app, args[1:]))
+	}
+	return p.Run(ctx, app, args)
 }
 
 // app builds the command line. Without a subcommand it runs a node, as the original keyval did.
 func (p program) app() *cli.App {
 	node := server.NewFlags(p.plugs)
-	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, client.LoginVariable, server.JoinTokenVariable}, new(cmdline.TLS).Variables()...)
+	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, cmdline.TokenVariable, client.LoginVariable, server.JoinTokenVariable}, new(cmdline.TLS).Variables()...)
 	var flags []cli.Flag // accepted both before and after "serve"
 	for _, s := range node.Settings() {
 		flags, p.Variables = append(flags, s.Flag()), append(p.Variables, s.Env())
@@ -87,7 +92,7 @@ func (p program) app() *cli.App {
 			OnUsageError: p.ExplainUsage("keyval -h", help()),
 		},
 	}, clientcmd.Commands(p.Process, p.plugs), offline.Commands(p.Process, p.plugs), []*cli.Command{
-		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
+		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
 	})
 	p.preferDataDirs(app.Commands, node)
 	return app
@@ -99,14 +104,18 @@ func (p program) helpCommand(c *cli.Context) error {
 		_, err := io.WriteString(p.Stdout, help())
 		return err
 	}
+	if c.Args().First() == clientTopic {
+		_, err := io.WriteString(p.Stdout, clientHelp())
+		return err
+	}
 	// Pass on only the names of commands: after an argument, -h could be a value, as in put KEY -h.
 	line, commands := []string{c.App.Name}, c.App.Commands
 	for _, word := range c.Args().Slice() {
-		i := slices.IndexFunc(commands, func(cmd *cli.Command) bool { return cmd.Name == word })
-		if i < 0 {
+		cmd := findCommand(commands, word)
+		if cmd == nil {
 			break
 		}
-		line, commands = append(line, word), commands[i].Subcommands
+		line, commands = append(line, word), cmd.Subcommands
 	}
 	if len(line) == 1 {
 		return unknownCommand(c.App, c.Args().First(), false)
@@ -117,16 +126,14 @@ func (p program) helpCommand(c *cli.Context) error {
 // serveHelpCommand lists the flags of a node.
 const serveHelpCommand = "keyval serve -h"
 
-// explainRootUsage handles flag errors before the command name, where only node flags are valid.
-// For a command's flag, it says where the flag belongs.
+// explainRootUsage handles flag errors in a command line that names no command, where only node flags
+// are valid.
 func (p program) explainRootUsage() cli.OnUsageErrorFunc {
 	explain := p.ExplainUsage(serveHelpCommand, help())
 	return func(c *cli.Context, err error, isSubcommand bool) error {
 		name, _ := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
-		for _, cmd := range c.App.Commands {
-			if slices.ContainsFunc(cmd.Flags, func(f cli.Flag) bool { return f.Names()[0] == name }) {
-				return cmdline.Usagef("-%s goes after the command, as in keyval %s -%s", name, cmd.Name, name)
-			}
+		if commandFlag(c.App.Commands, name) != nil {
+			return cmdline.Usagef("-%s is not a node flag, and no command that takes it follows: see keyval -h", name)
 		}
 		return explain(c, err, isSubcommand)
 	}
@@ -165,6 +172,25 @@ func (p program) plain(c plainCommand) *cli.Command {
 	return cmd
 }
 
+// output is the value of -o, for commands that print one line for each result.
+type output string
+
+func (o *output) setting() *cmdline.Setting {
+	return &cmdline.Setting{
+		Name: "o", Arg: "FORMAT", NoEnv: true, Usage: "output format: table, json", Default: "table", Words: []string{"table", "json"},
+		Parse: cmdline.OneOf(o, "table", "json"),
+	}
+}
+
+// print prints a result: as JSON the fields, and otherwise the text.
+func (o *output) print(to io.Writer, text string, fields map[string]any) error {
+	if *o == "json" {
+		return safejson.NewEncoder(to).Encode(fields)
+	}
+	_, err := fmt.Fprintln(to, text)
+	return err
+}
+
 // version is set by the linker in release builds. `go install` does not need it.
 var version string
 
@@ -185,6 +211,19 @@ func buildVersion() string {
 		}
 	}
 	return "(devel)"
+}
+
+// versionCommand is keyval version.
+func (p program) versionCommand() *cli.Command {
+	var out output
+	return p.plain(plainCommand{
+		name: "version", summary: "print the version", settings: []*cmdline.Setting{out.setting()},
+		head:    "keyval version prints the version of this program. keyval status shows those of the nodes.\n\nFlags:\n",
+		argHint: func(string) string { return "use keyval status for the version of a node" },
+		run: func(context.Context) error {
+			return out.print(p.Stdout, versionLine(), map[string]any{"version": buildVersion(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
+		},
+	})
 }
 
 func versionLine() string {

@@ -109,6 +109,9 @@ func TestFlagsProduceServerConfig(t *testing.T) {
 		{line: "-id a ./d -nonvoter -join :11001", want: func(c *server.Config) {
 			c.ID, c.Nonvoter, c.Join = "a", true, []string{"http://localhost:11001"}
 		}},
+		{line: "-id node0 data", want: func(c *server.Config) { c.ID, c.Dir = "node0", "data" }},
+		{line: "node0 -id node0", want: func(c *server.Config) { c.ID, c.Dir = "node0", "node0" }},
+		{line: "-id get ./d", want: func(c *server.Config) { c.ID = "get" }},
 		{line: "serve d", want: func(c *server.Config) { c.Dir = "d" }},
 		{line: ".", want: func(c *server.Config) { c.Dir = "." }},
 		{line: `data\node0`, want: func(c *server.Config) { c.Dir = `data\node0` }},
@@ -246,8 +249,9 @@ func TestEverySetting(t *testing.T) {
 
 func TestHelp(t *testing.T) {
 	for golden, lines := range map[string][]string{
-		"help.txt":  {"-h", "help", "--help", "-help", "help -h", "-id x -h -bogus", "-h ./d", "./d -h"},
-		"serve.txt": {"serve -h", "help serve", "serve -id x --help ./d", "serve ./d -h", "help serve ./d"},
+		"help.txt":       {"-h", "help", "--help", "-help", "help -h", "-id x -h -bogus", "-h ./d", "./d -h"},
+		"connection.txt": {"help client"},
+		"serve.txt":      {"serve -h", "help serve", "serve -id x --help ./d", "serve ./d -h", "help serve ./d"},
 	} {
 		golden = filepath.Join("testdata", golden)
 		if *update {
@@ -313,7 +317,7 @@ func checkWidth(t *testing.T, text string) {
 }
 
 func TestVersion(t *testing.T) {
-	for _, line := range []string{"-version", "--version", "-version ./d", "./d -version", "-id x -version", "-version serve"} {
+	for _, line := range []string{"version", "-version", "--version", "-version ./d", "./d -version", "-id x -version", "-version serve"} {
 		got := invoke(nil, strings.Fields(line)...)
 		words := strings.Fields(got.stdout)
 		if got.code != 0 || got.cfg != nil || len(words) != 4 || words[0] != "keyval" ||

@@ -46,6 +46,9 @@ Flags for rotate:
 Flags for init and issue:
   -days N                  how long the certificate is valid (default: 3650 for a CA,
                            otherwise 365)
+
+Common flags:
+  -o FORMAT                output format: table or json
   -h, -help                print this text
 
 Existing files are never overwritten. Pass ca.crt and a node's two files to the node with -raft-ca,
@@ -64,11 +67,24 @@ const (
 // certCommand is keyval cert.
 func (p program) certCommand() *cli.Command {
 	days := func(n int) cli.Flag { return &cli.StringFlag{Name: "days", Value: strconv.Itoa(n)} }
+	var out output
+	format := out.setting()
+	action := func(run func(*cli.Context, *output) error) cli.ActionFunc {
+		return func(c *cli.Context) error {
+			if _, err := cmdline.OneArg(c, "directory"); err != nil {
+				return err
+			}
+			if err := format.Resolve(p.Getenv); err != nil {
+				return err
+			}
+			return run(c, &out)
+		}
+	}
 	return p.Group("cert", "create certificates for Raft and HTTPS", certHelp, []*cli.Command{
 		{
 			Name:   "init",
-			Flags:  []cli.Flag{days(authorityDays)},
-			Action: p.certInit,
+			Flags:  []cli.Flag{days(authorityDays), format.Flag()},
+			Action: action(p.certInit),
 		},
 		{
 			Name: "issue",
@@ -77,18 +93,19 @@ func (p program) certCommand() *cli.Command {
 				&cli.StringSliceFlag{Name: "client"},
 				&cli.StringFlag{Name: "out"},
 				days(nodeDays),
+				format.Flag(),
 			},
-			Action: p.certIssue,
+			Action: action(p.certIssue),
 		},
 		{
 			Name:   "rotate",
-			Flags:  []cli.Flag{&cli.StringFlag{Name: "endpoints"}},
-			Action: p.certRotate,
+			Flags:  []cli.Flag{&cli.StringFlag{Name: "endpoints"}, format.Flag()},
+			Action: action(p.certRotate),
 		},
 	})
 }
 
-func (p program) certInit(c *cli.Context) error {
+func (p program) certInit(c *cli.Context, o *output) error {
 	dir, valid, err := certArgs(c)
 	if err != nil {
 		return err
@@ -97,11 +114,11 @@ func (p program) certInit(c *cli.Context) error {
 	if err != nil {
 		return certError(err)
 	}
-	_, err = fmt.Fprintf(p.Stdout, "created the certificate authority %s; issue a certificate for each node with keyval cert issue -host HOST %s\n", file, dir)
-	return err
+	text := fmt.Sprintf("created the certificate authority %s; issue a certificate for each node with keyval cert issue -host HOST %s", file, dir)
+	return o.print(p.Stdout, text, map[string]any{"ca": file})
 }
 
-func (p program) certIssue(c *cli.Context) error {
+func (p program) certIssue(c *cli.Context, o *output) error {
 	dir, valid, err := certArgs(c)
 	if err != nil {
 		return err
@@ -123,14 +140,17 @@ func (p program) certIssue(c *cli.Context) error {
 	if c.IsSet("out") {
 		out = c.String("out")
 	}
+	issued := func(base, to string, until time.Time) error {
+		text := fmt.Sprintf("%s.crt and %s.key: issued for %s, valid until %s", base, base, to, until.Format(time.DateOnly))
+		return o.print(p.Stdout, text, map[string]any{"cert": base + ".crt", "key": base + ".key", "expires": until})
+	}
 	for _, hosts := range nodes {
 		base := filepath.Join(out, fileName(hosts[0]))
 		until, err := authority.Issue(base+".crt", base+".key", valid, hosts...)
 		if err != nil {
 			return certError(err)
 		}
-		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key: issued for the node at %s, valid until %s\n",
-			base, base, strings.Join(hosts, ", "), until.Format(time.DateOnly)); err != nil {
+		if err := issued(base, "the node at "+strings.Join(hosts, ", "), until); err != nil {
 			return err
 		}
 	}
@@ -140,7 +160,7 @@ func (p program) certIssue(c *cli.Context) error {
 		if err != nil {
 			return certError(err)
 		}
-		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key: issued for the client %s, valid until %s\n", base, base, name, until.Format(time.DateOnly)); err != nil {
+		if err := issued(base, "the client "+name, until); err != nil {
 			return err
 		}
 	}
@@ -149,9 +169,6 @@ func (p program) certIssue(c *cli.Context) error {
 
 // certArgs returns the CA's directory and the certificate's lifetime.
 func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
-	if _, err := cmdline.OneArg(c, "directory"); err != nil {
-		return "", 0, err
-	}
 	if dir = c.Args().First(); dir == "" {
 		return "", 0, cmdline.Usagef("no directory: use keyval cert %s [flags] DIR", c.Command.Name)
 	}
@@ -196,10 +213,7 @@ const rotateTimeout = time.Minute
 
 // certRotate authenticates as the node whose data directory it is given. Anyone who can read that
 // directory already has the CA's key.
-func (p program) certRotate(c *cli.Context) error {
-	if _, err := cmdline.OneArg(c, "data directory"); err != nil {
-		return err
-	}
+func (p program) certRotate(c *cli.Context, o *output) error {
 	dir := c.Args().First()
 	if dir == "" {
 		return cmdline.Usagef("no data directory: use keyval cert rotate [flags] DIR with a member's data directory")
@@ -224,9 +238,9 @@ func (p program) certRotate(c *cli.Context) error {
 		addr := strings.TrimPrefix(url, "http://")
 		err = peers.Call(c.Context, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
-			_, err = fmt.Fprintln(p.Stdout, "replaced the certificate authority: log in again with keyval login, and create new join tokens\n"+
-				"passwords and other tokens stay valid: if a copy of the first node's data directory was exposed, also revoke the token in root.token")
-			return err
+			const text = "replaced the certificate authority: log in again with keyval login, and create new join tokens\n" +
+				"passwords and other tokens stay valid: if a copy of the first node's data directory was exposed, also revoke the token in root.token"
+			return o.print(p.Stdout, text, map[string]any{"message": text})
 		}
 		if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
 			return fmt.Errorf("the certificate authority was not replaced: %s", refused.Reason())

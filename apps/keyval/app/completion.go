@@ -19,7 +19,7 @@ import (
 )
 
 const completionHelp = `keyval completion prints a shell script that completes commands, flags, and the keys of the
-cluster in -endpoints or KEYVAL_ENDPOINTS.
+cluster that the command would act on.
 
 Usage:
   keyval completion SHELL    SHELL is bash, zsh or fish
@@ -199,7 +199,7 @@ func (cp *completion) consume(word string) {
 		}
 		return
 	}
-	i := slices.IndexFunc(cp.commands, func(c *cli.Command) bool { return c.Name == word })
+	i := slices.IndexFunc(cp.commands, func(c *cli.Command) bool { return c.HasName(word) })
 	if i < 0 || cp.arguments > 0 {
 		cp.arguments++
 		return
@@ -228,22 +228,23 @@ func (cp *completion) note(f *cmdline.Setting, value string) {
 // Name and Arg are set.
 func (cp *completion) flag(word string) *cmdline.Setting {
 	name := strings.TrimLeft(word, "-")
-	for _, f := range cp.flags {
-		if f.Names()[0] != name {
-			continue
-		}
-		if g, ok := f.(*cli.GenericFlag); ok {
-			if s, ok := g.Value.(*cmdline.Setting); ok {
-				return s
-			}
-		}
-		s := &cmdline.Setting{Name: name}
-		if _, isSwitch := f.(*cli.BoolFlag); !isSwitch {
-			s.Arg = "VALUE"
-		}
-		return s
+	f := findFlag(cp.flags, name)
+	if f == nil { // it may belong to a command that follows
+		f = commandFlag(cp.commands, name)
 	}
-	return nil
+	if f == nil {
+		return nil
+	}
+	if g, ok := f.(*cli.GenericFlag); ok {
+		if s, ok := g.Value.(*cmdline.Setting); ok {
+			return s
+		}
+	}
+	s := &cmdline.Setting{Name: name}
+	if takesValue(f) {
+		s.Arg = "VALUE"
+	}
+	return s
 }
 
 // next returns the placeholder of the next argument, such as KEY.

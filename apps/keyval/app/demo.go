@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 )
 
-const demoHead = `keyval demo shows Raft at work. It runs a whole cluster in this process and serves a web page that
+const demoHead = `keyval demo shows how Raft works. It runs a whole cluster in this process and serves a web page that
 shows the leader, each node's log, and the messages between nodes. On the page you can write keys,
 stop nodes, cut links, slow down disks, step through past events, and take a guided tour. Nothing is
 written to disk.
@@ -48,7 +48,7 @@ func (p program) demoCommand() *cli.Command {
 		},
 	}
 	return p.plain(plainCommand{
-		name: "demo", summary: "show Raft at work in a browser", head: demoHead, settings: settings,
+		name: "demo", summary: "run an interactive Raft demo in a browser", head: demoHead, settings: settings,
 		argHint: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
 		run: func(ctx context.Context) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {

@@ -26,10 +26,11 @@ Nodes:
 
 const helpTail = `
 Other:
-  keyval demo                watch a cluster at work in a browser
+  keyval demo                run an interactive Raft demo in a browser
   keyval completion SHELL    print a completion script for bash, zsh or fish
   keyval help [COMMAND]      print this text, or the help for COMMAND
-  keyval -version            print the version
+  keyval help client         describe connection flags, tokens and exit codes
+  keyval version             print the version; so does keyval -version
 
 Examples:
   # Start a node with HTTP on localhost:11000, and a second one that joins it.
@@ -41,14 +42,21 @@ Examples:
   keyval put greeting hello
   keyval get greeting -endpoints :11001
 
-Flags take one dash or two, and go before or after the arguments; -- ends them. Commands connect to localhost:11000, or to the
-nodes in -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds unless it has a unit, as in 500ms.
+Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login, otherwise on
+localhost:11000; keyval whoami shows which. Flags take one dash or two, and go before or after the command and its
+arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms.
 `
 
 // help returns the output of keyval -h.
 func help() string {
 	return cmdline.Wrap(helpHead + clientcmd.Summary() + helpTail + clientcmd.ExitCodesHelp)
 }
+
+// clientTopic is the argument of keyval help that prints clientHelp.
+const clientTopic = "client"
+
+// clientHelp describes what the commands that connect to a cluster have in common.
+func clientHelp() string { return cmdline.Wrap(clientcmd.ConnectionHelp()) }
 
 // manualName is the hidden command that generates the manual page for packages.
 const manualName = "__manual"
@@ -58,7 +66,7 @@ func (p program) manualCommand() *cli.Command {
 	return &cli.Command{
 		Name: manualName, Hidden: true, HideHelp: true,
 		Action: func(c *cli.Context) error {
-			page := manual.Page{Version: buildVersion(), Overview: p.helpOf(c.Context)}
+			page := manual.Page{Version: buildVersion(), Overview: p.helpOf(c.Context), Common: clientHelp()}
 			for _, name := range commandNames(c.App.Commands) {
 				page.Commands = append(page.Commands, manual.Command{Name: "keyval " + name, Help: p.helpOf(c.Context, name)})
 			}

@@ -2,18 +2,23 @@ package app
 
 import (
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // issued creates a CA and a certificate for host, and returns their files.
@@ -101,5 +106,69 @@ func TestCommandsOverHTTPS(t *testing.T) {
 	put := invoke(nil, "put", "-endpoints", "https://"+node, "user1", "robin")
 	if put.code != cmdline.ExitUsage {
 		t.Errorf("a write that was never sent: got %+v, want exit code 2", put)
+	}
+}
+
+// A token from the environment goes only to a verified node or to this machine, and is never printed.
+func TestTokenFromEnvironment(t *testing.T) {
+	const secret = "s3cret"
+	files, other := issued(t, time.Hour, "127.0.0.1"), issued(t, time.Hour, "127.0.0.1")
+	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	authority := func(f certs.Files) *x509.Certificate {
+		text, err := os.ReadFile(f.CA)
+		if err != nil {
+			t.Fatal(err)
+		}
+		block, _ := pem.Decode(text)
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cert
+	}
+	pair.Certificate = append(pair.Certificate, authority(files).Raw)
+	var requests atomic.Int32
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		w.Header().Set(api.HeaderNode, "node0")
+		if r.Header.Get("Authorization") != "Bearer "+secret {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+	secure := httptest.NewUnstartedServer(handler)
+	secure.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
+	secure.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	secure.StartTLS()
+	t.Cleanup(secure.Close)
+	node, plain := secure.Listener.Addr().String(), probed(t, false, handler)
+	pin := pinned.Fingerprint(authority(files)) + "."
+	for _, c := range []struct {
+		name, token, flags string
+		sent               bool
+		want               string // in the error; empty for success
+	}{
+		{"with a fingerprint", pin + secret + "\n", "-endpoints " + node, true, ""},
+		{"with a CA", secret, "-ca " + files.CA + " -endpoints " + node, true, ""},
+		{"on this machine", secret, "-endpoints http://" + plain, true, ""},
+		{"revoked", pin + secret + "2", "-endpoints " + node, true, "the token in KEYVAL_TOKEN has expired, was revoked"},
+		{"an unverified node", secret, "-endpoints " + node, false, "with -ca"},
+		{"another cluster", pinned.Fingerprint(authority(other)) + "." + secret, "-endpoints " + node, false, "not from the CA that KEYVAL_TOKEN names"},
+		{"a node without TLS", secret, "-endpoints " + plain, false, "the token was not sent"},
+		{"a fingerprint without TLS", pin + secret, "-endpoints http://" + plain, false, "would expose the token"},
+		{"malformed", secret + "." + secret, "-endpoints " + node, false, "KEYVAL_TOKEN: the part before the dot"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			requests.Store(0)
+			got := invoke(map[string]string{cmdline.TokenVariable: c.token}, strings.Fields("get k "+c.flags)...)
+			if (got.code == 0) != (c.want == "") || !strings.Contains(got.stderr, c.want) || strings.Contains(got.stderr, secret) {
+				t.Errorf("got %+v, want the error %q, without the token", got, c.want)
+			}
+			if sent := requests.Load() > 0; sent != c.sent {
+				t.Errorf("a request was sent: got %t, want %t", sent, c.sent)
+			}
+		})
 	}
 }

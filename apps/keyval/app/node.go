@@ -87,28 +87,45 @@ func nodeArgs(c *cli.Context) ([]string, error) {
 	case dir == "":
 		return nil, cmdline.Usagef("the data directory is an empty string: specify a directory")
 	case c.Command.Name == "serve": // its argument can only be a directory
-	case !isDir(dir, cmdline.IsAlias(dir), c.NArg() > 1):
-		return nil, unknownCommand(c.App, dir, err == nil && c.NumFlags() > 0)
+	case isDir(dir, cmdline.IsAlias(dir), c.NArg() > 1):
+	case !hasNodeFlag(c) || len(args) > 1 || resemblesCommand(c.App, dir):
+		return nil, unknownCommand(c.App, dir, err == nil && (hasNodeFlag(c) || c.NumFlags() == 0 && suggestCommand(c.App, dir) == ""))
 	}
 	return args, err
 }
 
-// unknownCommand returns the error for a word that is neither a command nor a data directory. It
-// mentions directories only if there is one of that name, or if the word resembles no command and
-// the rest of the command line is a node's flags.
-func unknownCommand(app *cli.App, word string, nodeFlags bool) error {
-	commands := []string{"-version"}
+// hasNodeFlag reports whether a flag was given that shows the intent to run a node. Client commands
+// share the others.
+func hasNodeFlag(c *cli.Context) bool {
+	return slices.ContainsFunc(c.LocalFlagNames(), func(name string) bool { return name != "consistency" && name != "metrics-addr" })
+}
+
+// resemblesCommand reports whether word is more likely a mistyped command than a new data directory.
+func resemblesCommand(app *cli.App, word string) bool {
+	isSubcommand := func(group *cli.Command) bool { return findCommand(group.Subcommands, word) != nil }
+	return suggestCommand(app, word) != "" || cmdline.IsAlias(word) || slices.ContainsFunc(app.Commands, isSubcommand)
+}
+
+// suggestCommand returns " (did you mean X?)" for the command that word is or misspells, or "".
+func suggestCommand(app *cli.App, word string) string {
+	var commands []string
 	for _, cmd := range app.Commands {
-		if !cmd.Hidden {
+		if !cmd.Hidden || cmd.Name == word {
 			commands = append(commands, cmd.Name)
 		}
 	}
-	meant := cmdline.SuggestCommand(word, commands)
+	return cmdline.SuggestCommand(word, commands)
+}
+
+// unknownCommand returns the error for a word that is neither a command nor a data directory.
+// mayBeDir reports whether the rest of the command line would suit a node.
+func unknownCommand(app *cli.App, word string, mayBeDir bool) error {
+	meant := suggestCommand(app, word)
 	if info, err := os.Stat(word); err == nil && info.IsDir() {
 		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
 	}
-	if nodeFlags && meant == "" {
-		return cmdline.Usagef("unknown command %q; to start a node in a new data directory, use ./%s", word, word)
+	if mayBeDir {
+		return cmdline.Usagef("unknown command %q%s; see keyval -h, or use ./%s to start a node in a new data directory", word, meant, word)
 	}
 	return cmdline.Usagef("unknown command %q%s; see keyval -h", word, meant)
 }
@@ -141,12 +158,9 @@ func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
 		if cmd.Name == etcdName && p.isEtcd {
 			continue
 		}
-		if slices.Contains(firstCommands, cmd.Name) {
-			continue
-		}
 		run := cmd.Action
 		cmd.Action = func(c *cli.Context) error {
-			if c.NArg() > 0 || c.NumFlags() > 0 || !datadir.IsDataDir(cmd.Name) {
+			if c.NArg() > 0 || c.NumFlags() > 0 || !yieldsToDir(cmd.Name) {
 				return run(c)
 			}
 			if cfg, err := flags.Config(p.Getenv); err == nil { // otherwise serveNode reports the error

@@ -69,5 +69,8 @@ func TestNewCommandsYieldToDataDirectories(t *testing.T) {
 		if got := invoke(nil, "-id", "node0", cmd.Name); got.cfg == nil || got.cfg.Dir != cmd.Name {
 			t.Errorf("keyval %s served nothing: %s", cmd.Name, got.stderr)
 		}
+		if got := invoke(nil, "-consistency", "stale", cmd.Name); got.cfg == nil || got.cfg.Dir != cmd.Name {
+			t.Errorf("keyval %s served nothing after a flag that commands also have: %s", cmd.Name, got.stderr)
+		}
 	}
 }

@@ -39,12 +39,21 @@ type probe struct {
 // readyCommand is keyval ready.
 func (p program) readyCommand() *cli.Command {
 	var ask probe
+	var addrs []string
+	var out output
+	haddr := &cmdline.Setting{
+		Name: "haddr", Arg: "HOST:PORT",
+		Usage: "the node's HTTP address, as passed to the node", Default: "localhost:11000",
+		Parse: cmdline.Text(&ask.addr, address.Check),
+	}
 	settings := []*cmdline.Setting{
+		haddr,
 		{
-			Name: "haddr", Arg: "HOST:PORT",
-			Usage: "the node's HTTP address, as passed to the node", Default: "localhost:11000",
-			Parse: cmdline.Text(&ask.addr, address.Check),
+			// KEYVAL_ENDPOINTS would make a container's probe depend on the other nodes.
+			Name: "endpoints", Arg: "ADDR,...", NoEnv: true, Usage: "check these nodes instead, one after the other; all must be ready",
+			Parse: probeAddrs(&addrs),
 		},
+		out.setting(),
 		{Name: "live", NoEnv: true, Usage: "check only liveness; a node that is waiting for its cluster is live", Parse: cmdline.Bool(&ask.live)},
 		{
 			Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to wait for an answer", Default: "5s",
@@ -58,14 +67,36 @@ func (p program) readyCommand() *cli.Command {
 	return p.plain(plainCommand{
 		name: "ready", summary: "check whether the local node is ready", head: readyHead, settings: settings,
 		argHint: func(string) string { return "use -haddr to specify the node" },
-		run: func(ctx context.Context) error {
-			state, err := ask.run(ctx)
-			if err == nil {
-				p.PrintLine("%s", state)
+		run: func(ctx context.Context) (err error) {
+			if addrs == nil {
+				addrs = []string{ask.addr}
+			} else if haddr.Given() {
+				return cmdline.Usagef("-haddr and -endpoints are mutually exclusive")
 			}
-			return err
+			var state string
+			for _, ask.addr = range addrs {
+				if state, err = ask.run(ctx); err != nil {
+					return err
+				}
+			}
+			_ = out.print(p.Stdout, state, map[string]any{"state": state}) // the exit code is the result
+			return nil
 		},
 	})
+}
+
+// probeAddrs returns a parser for a list of addresses. It drops their schemes, since a probe tries both.
+func probeAddrs(to *[]string) func(string) error {
+	return func(list string) error {
+		for e := range strings.SplitSeq(list, ",") {
+			url, err := address.URL(strings.TrimPrefix(strings.TrimSuffix(strings.TrimSpace(e), "/"), "https://"))
+			if err != nil {
+				return err
+			}
+			*to = append(*to, strings.TrimPrefix(url, "http://"))
+		}
+		return nil
+	}
 }
 
 // probeInterval is the pause between checks with -wait.

@@ -81,7 +81,9 @@ func TestReady(t *testing.T) {
 		{"the wait ends a check that hangs", "-wait 50ms -timeout 1h", mute, 1, "gave up after 50ms: the node at " + mute + " did not answer\n"},
 		{"another program", "", wall, 1, "GET /readyz returned 404"},
 		{"no address", "", "localhost", 2, "KEYVAL_HADDR"},
-		{"a flag of others", "-endpoints :1", node, 2, "unknown flag -endpoints"},
+		{"endpoints", "-o json -endpoints http://" + node, plain, 0, `{"state":"ready"}`},
+		{"one of the endpoints has no leader", "-endpoints " + node + ",https://" + secure, node, 1, secure + " is not ready"},
+		{"both flags", "-endpoints " + node + " -haddr " + node, "", 2, "mutually exclusive"},
 		{"an argument", node, node, 2, "ready takes no arguments"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

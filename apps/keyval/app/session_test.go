@@ -19,12 +19,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // TestClientCommands replays sessions with a node. The files list each command, its output, and its
 // exit code if that is not 0.
 func TestClientCommands(t *testing.T) {
-	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt"} {
+	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt", "spellings.txt"} {
 		t.Run(name, func(t *testing.T) { replaySession(t, filepath.Join("testdata", name)) })
 	}
 }
@@ -112,10 +113,25 @@ func replay(t *testing.T, node server.Config, line string) string {
 	}
 	text := strings.NewReplacer(node.HTTPAddr, "localhost:11000", node.RaftAddr, "localhost:12000", buildVersion(), "VERSION").Replace(out.String())
 	text = timestamp.ReplaceAllString(text, "TIME")
+	if id := clusterID(t, node); id != "" {
+		text = strings.ReplaceAll(text, id, "CLUSTER1")
+	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
 	return text
+}
+
+func clusterID(t *testing.T, node server.Config) string {
+	t.Helper()
+	resp, err := http.Head("http://" + node.HTTPAddr + "/status")
+	if err == nil {
+		err = resp.Body.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.Header.Get(api.HeaderCluster)
 }
 
 // shellWords splits a line like a shell that supports only single quotes.

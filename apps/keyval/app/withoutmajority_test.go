@@ -1,9 +1,11 @@
 package app
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,36 +14,61 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Without a leader, the error for a read suggests a stale read.
-func TestReadsWithoutMajority(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", api.ProblemType)
-		w.WriteHeader(http.StatusServiceUnavailable)
-		_, _ = w.Write([]byte(`{"status":503,"code":"no_leader","detail":"no leader is known"}`))
+// leaderless runs a node without a leader. enforced reports whether it requires authentication, and
+// caughtUp whether it serves stale reads.
+func leaderless(t *testing.T, enforced, caughtUp bool) (addr string) {
+	t.Helper()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderNode, "node0")
+		switch {
+		case r.URL.Path == "/login":
+			_ = json.NewEncoder(w).Encode(api.Self{Enforced: enforced})
+		case caughtUp && r.URL.Path == "/keys" && r.URL.Query().Get("consistency") == "stale":
+			_ = json.NewEncoder(w).Encode(api.Keys{Count: new(uint64(0))})
+		default:
+			w.Header().Set("Content-Type", api.ProblemType)
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = w.Write([]byte(`{"status":503,"code":"no_leader","detail":"no leader is known"}`))
+		}
 	}))
 	t.Cleanup(node.Close)
+	return node.Listener.Addr().String()
+}
+
+// Without a leader, the error has the live node's reason. It suggests a stale read only if one would work.
+func TestReadsWithoutMajority(t *testing.T) {
+	open, secured, restarted := leaderless(t, false, true), leaderless(t, true, true), leaderless(t, false, false)
 	const names = "use -consistency stale "
 	for _, tt := range []struct {
-		line  string
-		named bool
+		node, line string
+		named      bool
 	}{
-		{"get k", true},
-		{"get -o json k", true},
-		{"list", true},
-		{"list -count", true},
-		{"export", true},
-		{"get -consistency stale k", false},
-		{"get -max-stale 5 k", false},
-		{"put k v", false},
-		{"members", false},
+		{open, "get k", true},
+		{open, "get -o json k", true},
+		{open, "list", true},
+		{open, "list -count", true},
+		{open, "export", true},
+		{open, "backup", true},
+		{open, "backup -stale", false},
+		{open, "get -consistency stale k", false},
+		{open, "get -max-stale 5 k", false},
+		{open, "get -min-revision 5 k", false},
+		{open, "put k v", false},
+		{open, "members", false},
+		{secured, "get k", false},
+		{secured, "backup", false},
+		{restarted, "get k", false},
 	} {
 		t.Run(tt.line, func(t *testing.T) {
 			t.Parallel()
-			command, rest, _ := strings.Cut(tt.line, " ")
+			args := strings.Fields(tt.line)
+			if args[0] == "backup" {
+				args = append(args, filepath.Join(t.TempDir(), "backup"))
+			}
 			var got invocation
 			// On a busy machine, the timeout may expire before the first answer.
 			for timeout := 100 * time.Millisecond; timeout < time.Minute && !strings.Contains(got.stderr, "no leader is known"); timeout *= 2 {
-				got = invoke(nil, strings.Fields(fmt.Sprint(command, " -timeout ", timeout, " -endpoints ", node.Listener.Addr(), " ", rest))...)
+				got = invoke(nil, append([]string{fmt.Sprint("-timeout=", timeout), "-endpoints=" + tt.node}, args...)...)
 			}
 			if got.code != cmdline.ExitFailure || !strings.Contains(got.stderr, "no leader is known") ||
 				strings.Contains(got.stderr, names) != tt.named || strings.Count(got.stderr, "\n") != 1 {

@@ -81,7 +81,7 @@ func (s *session) confirm(ctx context.Context, warning string, yes bool) error {
 	if yes || !s.questions.OnTerminal() {
 		return nil
 	}
-	answer, err := s.questions.Text(ctx, "Continue with "+strings.Join(s.endpoints, ", ")+" (yes/no)")
+	answer, err := s.questions.Text(ctx, "Continue with "+s.describeCluster(s.anyStatus(ctx).ClusterID)+" (yes/no)")
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -247,6 +247,7 @@ func (s *session) logInAgain(ctx context.Context, name, password string) error {
 		return nil
 	}
 	again := *l
+	s.login = nil
 	again.Token = ""
 	c, err := s.connectAs(again)
 	if err != nil {
@@ -319,8 +320,8 @@ func (s *session) done(err error, words ...any) error {
 const grantAbout = `ACCESS is read, write or readwrite. Without END, the permission covers the single key KEY. With END,
 it covers all keys from KEY up to, but not including, END.
 
-  keyval role grant-permission -prefix app readwrite app/
-  keyval role grant-permission -right backup night
+  keyval role grant-permission app readwrite -prefix app/
+  keyval role grant-permission nightly -right backup
 `
 
 // roleCommands are keyval role add, delete, list, get, grant-permission and revoke-permission.
@@ -396,7 +397,7 @@ func (f *grantFlags) settings() []*cmdline.Setting {
 		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
 		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
 		{
-			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "an administrative right instead of keys: " + strings.Join(rights, ", "), Words: rights,
+			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", "), Words: rights,
 			Parse: cmdline.OneOf(&f.right, rights...),
 		},
 	}
@@ -450,7 +451,7 @@ func (f *grantFlags) permission(access string, args []string) (p api.Permission,
 func describeGrant(g api.Grant, withAccess bool) string {
 	switch {
 	case g.Permission == nil && withAccess:
-		return "use the " + g.Right + " right"
+		return "use the " + g.Right + " permission"
 	case g.Permission == nil:
 		return g.Right
 	case withAccess:

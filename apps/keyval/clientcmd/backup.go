@@ -15,12 +15,14 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
 const backupAbout = `The backup holds keys, leases, settings, users and roles at a single revision; clients can keep
 writing meanwhile. FILE appears only when it is complete, and only you can read it. Use - to write to
-standard output. The default name contains the current time. Restore it with keyval restore FILE.
+standard output. The default name contains the current time. An existing FILE is overwritten, with a note on
+standard error. Restore it with keyval restore FILE.
 
 A backup includes the hashes of passwords and tokens. Use -passphrase-file or -recipient to
 encrypt it in the age format.
@@ -33,21 +35,28 @@ const fileTime = "20060102-150405"
 func backupCommands() []*command {
 	var to ageOptions
 	var stale bool
+	var level string
+	levels := []string{node.ReadLinearizable.String(), node.ReadStale.String()}
 	var from ageOptions
 	return []*command{
 		{
 			name: "backup", args: "[FILE]", summary: "write a backup of the cluster to a file",
 			about: backupAbout,
-			settings: append([]*cmdline.Setting{{
-				Name: "stale", NoEnv: true, Usage: "back up a node's local state, even if it is cut off from the cluster", Parse: cmdline.Bool(&stale),
-			}}, to.encryptSettings()...),
+			settings: append([]*cmdline.Setting{
+				{
+					Name: "consistency", Arg: "LEVEL", NoEnv: true, Default: levels[0], Words: levels,
+					Usage: "linearizable, or stale to back up a node's local state; " + staleLimit,
+					Parse: cmdline.OneOf(&level, levels...),
+				},
+				{Name: "stale", NoEnv: true, Usage: "same as -consistency stale", Parse: cmdline.Bool(&stale)},
+			}, to.encryptSettings()...),
 			run: func(ctx context.Context, s *session) error {
 				file := "keyval-" + time.Now().Format(fileTime) + ".backup"
 				if len(s.args) > 0 {
 					file = s.args[0]
 				}
 				var options []client.ReadOption
-				if stale {
+				if stale || level == node.ReadStale.String() {
 					options = append(options, client.Stale(0))
 				}
 				return s.makeBackup(ctx, file, &to, options)
@@ -85,7 +94,7 @@ func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, o
 	if err := s.writeFile(ctx, file, write); err != nil {
 		return err
 	}
-	return s.line("wrote", file+":", keyCount(d.Keys), "at revision", d.Revision)
+	return s.result(fields{"file": file, "cluster_id": d.ClusterID, "keys": d.Keys, "revision": d.Revision}, "wrote", file+":", keyCount(d.Keys), "at revision", d.Revision)
 }
 
 // encryptedBackup writes a backup, which is encrypted if e says so.

@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // A command is a subcommand that connects to a running cluster. Each is listed in groups;
@@ -27,12 +29,14 @@ type command struct {
 	// can be repeated. COMMAND begins the command line of another program, which is taken literally.
 	// If args contains "[--]", a "--" argument is kept.
 	args               string
-	summary            string // a few words, for the program's help
-	about              string // the details, for the command's own help
-	formats            []format
+	summary            string   // a few words, for the program's help
+	about              string   // the details, for the command's own help
+	formats            []format // the first is the default; nil for table and json
 	settings           []*cmdline.Setting
-	allowMixedClusters bool // the endpoints may belong to different clusters
-	skipLogin          bool // the command does not use a saved login
+	flagAliases        map[string]string // a second name for some of the settings
+	checksMembers      bool              // a successful run also retries the members that the login lacks
+	allowMixedClusters bool              // the endpoints may belong to different clusters
+	skipLogin          bool              // the command does not use a saved login
 	run                func(ctx context.Context, s *session) error
 	// runsCommand reports whether these arguments make keyval run another program. If so, keyval
 	// starts a front process where it can: see childprocess.Relay.
@@ -63,6 +67,8 @@ type session struct {
 	questions    *cmdline.Questions
 	loginFile    string // empty for the default file
 	logins       []client.Login
+	login        *client.Login            // the saved login in use; nil if there is none, or the command has ended it
+	token        *pinned.Token            // from the environment; nil if there is none
 	shown        map[string]*client.Login // the last result of loginByCertificate, keyed by endpoints
 	cancel       context.CancelCauseFunc  // cancels the command when no node is reachable
 	args         []string
@@ -89,7 +95,10 @@ func (p program) command(cmd *command) *cli.Command {
 		plugs: p.plugs, stdout: bufio.NewWriter(p.Stdout), stderr: p.Stderr, onTerminal: cmdline.IsTerminal(p.Stdout),
 		childStdin: p.Stdin, childStdout: p.Stdout, version: p.Version,
 	}
-	cmd.settings = append(cmd.settings, s.settings(cmd.formats)...)
+	if cmd.formats == nil {
+		cmd.formats = []format{formatTable, formatJSON}
+	}
+	cmd.settings = slices.Concat(cmd.settings, []*cmdline.Setting{formatSetting(&s.format, cmd.formats)}, s.connectionSettings())
 	c := &cli.Command{
 		Name: cmd.name, Usage: cmd.summary, ArgsUsage: cmd.args, HideHelp: true,
 		Action: func(c *cli.Context) error { return p.run(c, cmd, s) },
@@ -99,17 +108,21 @@ func (p program) command(cmd *command) *cli.Command {
 		},
 	}
 	for _, f := range cmd.settings {
-		c.Flags = append(c.Flags, f.Flag())
+		option := &cli.GenericFlag{Name: f.Name, Value: f}
+		if alias := cmd.flagAliases[f.Name]; alias != "" {
+			option.Aliases = []string{alias}
+		}
+		c.Flags = append(c.Flags, option)
 	}
 	return c
 }
 
-// settings returns the flags common to all commands.
-func (s *session) settings(formats []format) []*cmdline.Setting {
+// connectionSettings returns the flags that say how to reach the cluster.
+func (s *session) connectionSettings() []*cmdline.Setting {
 	all := []*cmdline.Setting{
 		{
 			Name: "endpoints", Arg: "ADDR,...",
-			Usage: "HTTP addresses of some or all nodes of the cluster", Default: defaultEndpoint,
+			Usage: "HTTP addresses of some or all nodes of the cluster", Default: defaultEndpoint, Shown: "those of your latest login, or " + defaultEndpoint,
 			Parse: endpoints(&s.endpoints),
 		},
 		{
@@ -119,15 +132,11 @@ func (s *session) settings(formats []format) []*cmdline.Setting {
 		},
 	}
 	all = append(all, s.tls.Settings()...)
-	all = append(all, &cmdline.Setting{
+	return append(all, &cmdline.Setting{
 		Name: "login", Arg: "FILE", Shown: "in your configuration directory",
-		Usage: "file of logins saved by keyval login; without -endpoints, the latest login selects the cluster",
+		Usage: "file of logins saved by keyval login",
 		Parse: cmdline.Text(&s.loginFile, cmdline.CheckFile),
 	})
-	if len(formats) > 0 {
-		all = slices.Insert(all, 0, formatSetting(&s.format, formats))
-	}
-	return all
 }
 
 func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
@@ -157,6 +166,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 			return cmdline.Usagef("%s", cause(err))
 		}
 	}
+	if !to.fromEnv {
+		s.login = to.login
+	}
 	if s.Client, err = s.connect(to); err != nil {
 		return cmdline.Usagef("%s", cause(err))
 	}
@@ -172,9 +184,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	if errors.Is(err, client.ErrUnauthorized) {
 		err = unauthorized(cmd, to, err)
 	}
-	err = suggestStale(cmd, err, failure(ctx, err))
-	if flushed := s.stdout.Flush(); err == nil {
-		return flushed
+	err = s.suggestStale(ctx, cmd, err, failure(ctx, err))
+	if err = cmp.Or(err, s.stdout.Flush()); err == nil {
+		s.refreshLogin(ctx, cmd.checksMembers)
 	}
 	return err
 }
@@ -201,6 +213,14 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 	}
 	if err := s.useTLS(cmd); err != nil {
 		return err
+	}
+	if text := p.Getenv(cmdline.TokenVariable); text != "" && !cmd.flag("-login").Given() {
+		if !cmd.skipLogin && cmd.name != "logout" {
+			return s.useToken(cmd, text)
+		}
+		if cmd.name == "login" || cmd.name == "logout" {
+			s.note("warning: %s is set, so other commands ignore the saved logins", cmdline.TokenVariable)
+		}
 	}
 	return s.useLogins(c.Context, cmd)
 }
@@ -231,14 +251,14 @@ func (p program) warnMisspeltEndpoints() {
 	}
 }
 
-// misplacedFlag rejects flags before the command name, which would have no effect. They belong to a
-// node, or to a parent command such as keyval members.
+// misplacedFlag rejects the flags of a node, or of a parent command such as keyval members, which
+// would have no effect.
 func misplacedFlag(c *cli.Context, cmd *command) error {
 	for _, before := range c.Lineage()[1:] {
 		switch names := before.LocalFlagNames(); {
 		case before.Command == nil || len(names) == 0:
 		case before.Command.Name != c.App.Name:
-			return cmdline.Usagef("-%s is in the middle of the command name: put flags after keyval %s", names[0], cmd.name)
+			return cmdline.Usagef("-%s is a flag of %s, not of %s: see keyval %[3]s -h", names[0], before.Command.Name, cmd.name)
 		default:
 			return cmdline.Usagef("-%s is a node flag, not a flag of %s: see keyval %s -h", names[0], cmd.name, cmd.name)
 		}
@@ -352,13 +372,34 @@ func (p program) commands() (all []*cli.Command) {
 				grouped[group] = p.group(group)
 				all = append(all, grouped[group])
 			}
-			one.Name = name
+			if one.Name = name; slices.Contains(deleteVerbs, name) {
+				one.Aliases = without(deleteVerbs, []string{name})
+			}
 			grouped[group].Subcommands = append(grouped[group].Subcommands, one)
 		}
 	}
-	auth := *grouped["access"] // etcdctl's name for it
-	auth.Name, auth.Hidden = "auth", true
-	return append(all, &auth)
+	for _, names := range commandAliases {
+		alias := *grouped[names.command]
+		alias.Name, alias.Hidden = names.alias, true
+		all = append(all, &alias)
+	}
+	return all
+}
+
+// deleteVerbs are interchangeable as the names of subcommands.
+var deleteVerbs = []string{"delete", "del", "remove"}
+
+// commandAliases are hidden second names: etcdctl's, and the singular or plural of a noun.
+var commandAliases = []struct{ alias, command string }{
+	{"auth", "access"},
+	{"delete", "del"},
+	{"member", "members"},
+	{"setting", "settings"},
+	{"leases", "lease"},
+	{"quotas", "quota"},
+	{"users", "user"},
+	{"roles", "role"},
+	{"tokens", "token"},
 }
 
 // group returns keyval NAME, the parent of the commands whose names begin with NAME.
@@ -369,74 +410,4 @@ func (p program) group(name string) *cli.Command {
 	}
 	group.OnUsageError = p.ExplainUsage("keyval "+name+" COMMAND -h", groupHelp(name))
 	return group
-}
-
-// Summary lists the commands by group, for the program's help.
-func Summary() string {
-	var b strings.Builder
-	for _, g := range groups() {
-		b.WriteString("\n" + g.name + ":\n")
-		reported := ""
-		for _, cmd := range g.commands {
-			group, _, below := strings.Cut(cmd.name, " ")
-			switch summary := g.brief[group]; {
-			case summary == "" || !below: // includes keyval members, which also has subcommands
-				b.WriteString(cmd.helpLine())
-			case group != reported:
-				b.WriteString(cmdline.HelpLine("  keyval "+group+" COMMAND", summary, helpColumn))
-				reported = group
-			}
-		}
-	}
-	return b.String()
-}
-
-// ExitCodes is an earlier wording of [ExitCodesHelp].
-//
-// Deprecated: Use ExitCodesHelp.
-const ExitCodes = `
-Exit codes: 0 done, 1 failed, 2 wrong command line, 3 there is no such key or lease, or it is not
-as demanded, 4 a write without an answer, which may have been applied.
-`
-
-// ExitCodesHelp is the paragraph on exit codes in the help of every command that connects to a cluster.
-const ExitCodesHelp = `
-Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or condition not met,
-4 a write got no answer and may have been applied.
-`
-
-// help returns the output of keyval NAME -h.
-func (cmd *command) help() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "keyval %s: %s.\n\nUsage:\n  keyval %s [flags] %s", cmd.name, cmd.summary, cmd.name, cmd.args)
-	text := strings.TrimRight(b.String(), " ") + "\n"
-	if cmd.about != "" {
-		text += "\n" + cmd.about
-	}
-	text += "\nFlags:\n"
-	for _, s := range cmd.settings {
-		text += s.Help()
-	}
-	return text + "  -h, -help                print this text\n" + ExitCodesHelp
-}
-
-// helpColumn is the column where descriptions start.
-const helpColumn = 29
-
-// helpLine returns the command's line in the program's help.
-func (cmd *command) helpLine() string {
-	return cmdline.HelpLine("  "+strings.TrimSpace("keyval "+cmd.name+" "+cmd.args), cmd.summary, helpColumn)
-}
-
-// groupHelp lists the commands of a group, such as those of keyval lease.
-func groupHelp(group string) string {
-	text := "Usage:\n"
-	for _, g := range groups() {
-		for _, cmd := range g.commands {
-			if strings.HasPrefix(cmd.name, group+" ") {
-				text += cmd.helpLine()
-			}
-		}
-	}
-	return text + "keyval " + group + " COMMAND -h prints the help for a command.\n"
 }

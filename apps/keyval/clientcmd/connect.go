@@ -29,6 +29,7 @@ type route struct {
 	secure    *tls.Config   // nil for the defaults
 	login     *client.Login // nil if not logged in
 	withCA    bool          // secure is also restricted by -ca
+	fromEnv   bool          // the token is from the environment
 }
 
 // client returns a client that keeps retrying.
@@ -88,6 +89,27 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 	return nil
 }
 
+// useToken authenticates with the token from the environment. The saved logins are ignored, so that
+// they cannot send the token to another cluster. Errors do not contain the token.
+func (s *session) useToken(cmd *command, text string) error {
+	token, err := pinned.Parse(text)
+	if err != nil {
+		return cmdline.Usagef("%s: %w", cmdline.TokenVariable, err)
+	}
+	named := cmd.flag("-endpoints")
+	if err := named.Parse(overHTTPS(named.String())); err != nil {
+		return err
+	}
+	for _, e := range s.endpoints {
+		// Only TLS can prove that a node belongs to the cluster that a token names.
+		if host, plain := strings.CutPrefix(e, "http://"); plain && (token.Authority != "" || !address.IsLoopback(host)) {
+			return cmdline.Usagef("%s uses plain HTTP, which would expose the token: use https://, or unset %s", e, cmdline.TokenVariable)
+		}
+	}
+	s.token = &token
+	return nil
+}
+
 // preferHTTPS switches the addresses in f that have no scheme to HTTPS, if there is a saved login
 // for their cluster.
 func (s *session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
@@ -105,6 +127,12 @@ func (s *session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
 // route returns the route to a cluster. It attaches a token only if that cluster issued it.
 func (s *session) route(ctx context.Context, endpoints []string) (w route, err error) {
 	w = route{endpoints: endpoints, secure: s.tlsConfig, login: logins.Find(s.logins, endpoints)}
+	if s.token != nil && slices.Equal(endpoints, s.endpoints) {
+		w.login, w.fromEnv = &client.Login{Authority: s.token.Authority, Token: s.token.Secret}, true
+		if s.token.Authority == "" { // -ca or the system's CAs verify the nodes
+			return w, nil
+		}
+	}
 	if w.login == nil {
 		w.login = s.loginByCertificate(ctx, endpoints)
 	}
@@ -212,6 +240,7 @@ type nodeDialer struct {
 	hosts  int
 	login  bool // there is a saved login for these nodes
 	withCA bool // -ca was given
+	token  bool // the token is from the environment
 	cancel context.CancelCauseFunc
 
 	mu       sync.Mutex
@@ -250,7 +279,7 @@ func newNodeDialer(w route, cancel context.CancelCauseFunc) *nodeDialer {
 	}
 	// A login that is still in progress has no cluster ID yet.
 	loggedIn := w.login != nil && w.login.ClusterID != ""
-	return &nodeDialer{dialer: net.Dialer{Timeout: 2 * time.Second}, tls: secure, hosts: len(distinct(hosts)), login: loggedIn, withCA: w.withCA, cancel: cancel, failed: make(map[string]error)}
+	return &nodeDialer{dialer: net.Dialer{Timeout: 2 * time.Second}, tls: secure, hosts: len(distinct(hosts)), login: loggedIn, withCA: w.withCA, token: w.fromEnv, cancel: cancel, failed: make(map[string]error)}
 }
 
 func (d *nodeDialer) transport() *http.Transport {
@@ -325,16 +354,21 @@ func (d *nodeDialer) unreachable() error {
 func (d *nodeDialer) explainTLSError(addr string, err error) (words string, commandLine bool) {
 	other := errors.Is(err, pinned.ErrOtherAuthority)
 	var plain tls.RecordHeaderError
+	isPlain := errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP"
 	switch {
+	case d.token && other:
+		return "its certificate is not from the CA that " + cmdline.TokenVariable + " names, so nothing was sent: check the address, or create a new token if the cluster has rotated its CA", true
+	case d.token && isPlain:
+		return "it serves plain HTTP, so the token was not sent: unset " + cmdline.TokenVariable, true
 	case d.login && (other || !d.withCA && errors.As(err, new(x509.UnknownAuthorityError))):
 		return "its certificate is from a different CA than at login, so nothing was sent: if the cluster was recreated or has rotated its CA, log in again with keyval login; otherwise the node may be an impostor", true
 	case other:
 		return "its certificate is not from the CA with that fingerprint, so nothing was sent: it belongs to another cluster or is an impostor", true
-	case d.login && errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP":
+	case d.login && isPlain:
 		return "it serves plain HTTP, where logging in is neither needed nor possible: remove the saved login with keyval logout", true
 	}
 	words, commandLine = certs.ExplainError(err)
-	if errors.As(err, new(x509.UnknownAuthorityError)) {
+	if !d.token && errors.As(err, new(x509.UnknownAuthorityError)) {
 		words += ", or log in with keyval login https://" + addr
 	}
 	return words, commandLine
@@ -404,4 +438,13 @@ func (s *session) checkEndpoints(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// describeCluster returns the cluster's ID, if it is known, and the endpoints.
+func (s *session) describeCluster(id string) string {
+	at := strings.Join(s.endpoints, ", ")
+	if id == "" {
+		return "the cluster at " + at
+	}
+	return "cluster " + oneLine(id) + " at " + at
 }

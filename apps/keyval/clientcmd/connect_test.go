@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -58,5 +59,22 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 				t.Errorf("%s: got %v after %v", test.endpoints, err, took)
 			}
 		})
+	}
+}
+
+func TestTokenRequiresHTTPSToOtherHosts(t *testing.T) {
+	for list, want := range map[string]string{
+		"node0:11000":                        "https://node0:11000",
+		"http://localhost:11000":             "http://localhost:11000",
+		"http://node0:11000":                 "",
+		"localhost:11000,http://node0:11000": "",
+		"http://localhost.example.com:11000": "",
+	} {
+		s := new(session)
+		cmd := &command{settings: s.connectionSettings()}
+		err := errors.Join(cmd.flag("-endpoints").Set(list), s.useToken(cmd, "secret"))
+		if (err != nil) != (want == "") || err == nil && s.endpoints[0] != want {
+			t.Errorf("%s: got %v, %v, want %q", list, s.endpoints, err, want)
+		}
 	}
 }

@@ -26,7 +26,7 @@ can keep running.
 
 Findings are listed most severe first, each with a remedy. The exit code is 1 if something needs
 attention, and 0 if there are only notes or no findings. If authentication is enabled, the command
-needs the metrics right.
+requires the metrics permission.
 `
 
 // doctorCommand is keyval doctor.
@@ -34,7 +34,7 @@ func doctorCommand() *command {
 	var ignored []string
 	cmd := &command{
 		name: "doctor", args: "[DIR]", summary: "diagnose problems and suggest fixes",
-		about: doctorAbout, formats: []format{formatTable, formatJSON}, allowMixedClusters: true,
+		about: doctorAbout, formats: []format{formatTable, formatJSON}, allowMixedClusters: true, checksMembers: true,
 		settings: []*cmdline.Setting{{
 			Name: "ignore", Arg: "CODE,...", NoEnv: true, Usage: "findings to ignore, such as open-port", Parse: conditions(&ignored),
 		}},
@@ -216,7 +216,10 @@ func debugCommand() *command {
 		case s.args[0] == stdinName:
 			return s.writeBinary(write)
 		}
-		return s.done(s.writeFile(ctx, s.args[0], write), "wrote", s.args[0]+": its README.txt lists the contents")
+		if err := s.writeFile(ctx, s.args[0], write); err != nil {
+			return err
+		}
+		return s.result(fields{"file": s.args[0]}, "wrote", s.args[0]+": its README.txt lists the contents")
 	}
 	return cmd
 }
@@ -230,7 +233,10 @@ func (s *session) writeDefaultArchive(ctx context.Context, write func(io.Writer)
 		return err
 	}
 	if !inCheckout(dir) {
-		return s.done(s.writeFile(ctx, file, write), "wrote", file+": it is in", dir+", and its README.txt lists the contents")
+		if err := s.writeFile(ctx, file, write); err != nil {
+			return err
+		}
+		return s.result(fields{"file": file}, "wrote", file+": it is in", dir+", and its README.txt lists the contents")
 	}
 	// A private directory keeps other users from planting a link under the predictable name.
 	temp, err := os.MkdirTemp("", "keyval-")
@@ -242,7 +248,7 @@ func (s *session) writeDefaultArchive(ctx context.Context, write func(io.Writer)
 	if err := s.writeFile(ctx, file, write); err != nil {
 		return errors.Join(err, os.Remove(temp))
 	}
-	return s.line("wrote", file+": its README.txt lists the contents")
+	return s.result(fields{"file": file}, "wrote", file+": its README.txt lists the contents")
 }
 
 func (s *session) collect(ctx context.Context, dir string, profiled []string, chosen bool) (*doctor.Archive, error) {

@@ -36,13 +36,14 @@ func failure(ctx context.Context, err error) error {
 	case unreachableCause(ctx) != nil:
 		return unreachableCause(ctx)
 	case errors.Is(err, client.ErrUnknownOutcome):
-		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", cause(err), otherPort(err))}
+		why := strings.Replace(cause(err), "; nothing was changed", "", 1) // true only of one attempt
+		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", why, otherPort(err))}
 	case ctx.Err() != nil:
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New("interrupted")}
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(describeConflict(err))}
 	case errors.As(err, &refused) && refused.Begin != nil:
-		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("the history begins at %s: choose r%d or a later moment", describeMoment(*refused.Begin), refused.Begin.Revision)}
+		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("the history begins at %s: choose r%d or a later revision", describeMoment(*refused.Begin), refused.Begin.Revision)}
 	case errors.As(err, &refused) && slices.Contains(notMetCodes, refused.Code):
 		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(cause(err))}
 	case errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Code == "certificate_required"):
@@ -60,6 +61,8 @@ func unauthorized(cmd *command, to route, err error) error {
 	switch {
 	case cmd.skipLogin:
 		return cmdline.Usagef("%s: you are not logged in", words)
+	case to.fromEnv:
+		return cmdline.Usagef("the token in %s has expired, was revoked or belongs to another cluster: create one with keyval token add", cmdline.TokenVariable)
 	case to.login != nil:
 		return cmdline.Usagef("%s is no longer logged in: the login expired or was revoked; run keyval login %s", cmp.Or(to.login.User, "the user"), to.endpoints[0])
 	}
@@ -69,6 +72,9 @@ func unauthorized(cmd *command, to route, err error) error {
 // otherPort returns a hint about the port if the server accepted the connection but did not answer
 // in HTTP, as a node's Raft port does. A node that was killed at that moment looks the same.
 func otherPort(err error) string {
+	if errors.As(err, new(*client.Error)) { // a node has answered
+		return ""
+	}
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "malformed HTTP response") {
 		return ": is this the node's HTTP address, not its Raft address?"
 	}
@@ -94,5 +100,8 @@ func cause(err error) string {
 		text = last
 	}
 	text = strings.TrimPrefix(text, "keyval: ")
+	if refused, ok := errors.AsType[*client.Error](err); ok { // it may be wrapped
+		text = strings.Replace(text, refused.Error(), refused.Detail, 1)
+	}
 	return strings.Replace(text, context.DeadlineExceeded.Error(), "no answer in time", 1)
 }

@@ -124,7 +124,7 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 		return fmt.Errorf("the data imported at revision %d differs from etcd: %s with checksum %016x there, %s with %016x here, and %s missing",
 			revision, keyCount(was.keys), was.sum.Sum64(), keyCount(is.keys), is.sum.Sum64(), counted(missing, "lease"))
 	}
-	return i.line(fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: equal, checksum %016x",
+	return i.result(fields{"stored": was.keys, "leases": len(was.leases), "revision": revision}, fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: equal, checksum %016x",
 		keyCount(was.keys), counted(len(was.leases), "lease"), revision, was.sum.Sum64()))
 }
 
@@ -265,10 +265,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(to.stored))
 	}
 	show.End()
-	if leased > 0 {
-		return i.line("stored", keyCount(to.stored)+" and skipped", keyCount(leased), "with a lease")
-	}
-	return i.line("stored", keyCount(to.stored))
+	return i.imported(to.stored, leased, false)
 }
 
 // counted formats n with the singular or plural of noun.
@@ -353,9 +350,10 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 		return err
 	}
 	if show.End(); i.merge {
-		return i.line(fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(added), change, unchanged+others))
+		c := keyChanges{added, change, 0, unchanged + others}
+		return i.result(c.fields(), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(added), change, c.same))
 	}
-	return i.line(dryRunSummary(added, change, others, unchanged))
+	return i.printDryRun(keyChanges{added, change, others, unchanged})
 }
 
 // listed iterates over the cluster's keys.

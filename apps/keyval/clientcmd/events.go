@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/moment"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -19,21 +19,22 @@ import (
 // eventsCommand is keyval events.
 func eventsCommand() *command {
 	var q api.TimelineQuery
-	since, until := momentFlag{timeOnly: true}, momentFlag{timeOnly: true}
-	since.setting("since", "start of the period").Shown = "an hour before its end"
-	until.setting("until", "end of the period").Shown = "now"
+	var since, until momentFlag
+	since.setting("since", "start of the period; also -from").Shown = "an hour before its end"
+	until.setting("until", "end of the period; also -to").Shown = "now"
 	return &command{
 		name: "events", summary: "show outages, elections and other events",
-		about: "Prints what the members have recorded, oldest first: outages, events and a summary of the figures.\n" +
-			"It needs no leader, and names the members that do not answer. Times are in the local time zone.\n" +
-			"A MOMENT is written like " + moment.Examples + ".\n",
-		formats: []format{formatTable, formatJSON},
+		about: "Prints what the members have recorded, oldest first: outages, events and a summary of the metrics.\n" +
+			"It needs no leader, and names the members that do not answer. Times are in the local time zone.\n\n" + momentAbout,
+		flagAliases: map[string]string{"since": "from", "until": "to"},
+		formats:     []format{formatTable, formatJSON},
 		settings: []*cmdline.Setting{
 			since.Setting, until.Setting,
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "show only the newest N events", Default: "1000", Parse: cmdline.Count(&q.Limit, 1, 10_000)},
 		},
 		run: func(ctx context.Context, s *session) error {
-			if err := checkOrder(&since, &until); err != nil {
+			s.noteBareRevisions(&since, &until)
+			if err := cmp.Or(s.resolveTime(ctx, &since), s.resolveTime(ctx, &until), checkOrder(&since, &until)); err != nil {
 				return err
 			}
 			if !until.given() && since.time.After(time.Now()) {
@@ -43,6 +44,28 @@ func eventsCommand() *command {
 			return s.events(ctx, q)
 		},
 	}
+}
+
+// resolveTime replaces the revision in a flag with its time.
+func (s *session) resolveTime(ctx context.Context, f *momentFlag) error {
+	if !f.given() || !f.time.IsZero() {
+		return nil
+	}
+	only := []client.ReadOption{client.Since(client.Revision(max(f.revision, 1) - 1)), client.Until(f.Moment), client.PageSize(1), client.Stale(0)}
+	for page, err := range s.History(ctx, client.Prefix(""), only...) {
+		if err != nil {
+			return fmt.Errorf("cannot find the time of r%d: %w; give a time instead", f.revision, failure(ctx, err))
+		}
+		if len(page.Changes) > 0 {
+			f.time = page.Changes[0].Time
+			break
+		}
+	}
+	if f.time.IsZero() {
+		return cmdline.Usagef("the history has no time for r%d: give a time instead", f.revision)
+	}
+	f.revision = 0
+	return nil
 }
 
 func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
@@ -67,7 +90,7 @@ func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
 	if err := s.table(eventRows(t)...); err != nil {
 		return err
 	}
-	if rows := figureRows(t); len(rows) > 1 {
+	if rows := metricRows(t); len(rows) > 1 {
 		if err := errors.Join(s.line(), s.table(rows...)); err != nil {
 			return err
 		}
@@ -101,8 +124,8 @@ func eventRows(t api.Timeline) [][]string {
 	return rows
 }
 
-// figureRows summarizes each member's points, and the cluster's.
-func figureRows(t api.Timeline) [][]string {
+// metricRows summarizes each member's points, and the cluster's.
+func metricRows(t api.Timeline) [][]string {
 	rows := [][]string{{"NODE", "WRITES", "REFUSED", "FAILED", "WORST P50", "WORST P99", "MAX LAG", "MAX DISK", "MAX MEMORY"}}
 	add := func(name string, points []api.Point) {
 		var sum api.Point
@@ -126,7 +149,7 @@ func figureRows(t api.Timeline) [][]string {
 			})
 		}
 	}
-	for _, m := range t.Members {
+	for _, m := range slices.SortedFunc(slices.Values(t.Members), func(a, b api.MemberTimeline) int { return compareIDs(a.ID, b.ID) }) {
 		add(m.ID, m.Points)
 	}
 	if len(rows) > 2 {
@@ -156,10 +179,10 @@ func timelineGaps(t api.Timeline) (gaps []string) {
 		gaps = append(gaps, fmt.Sprintf("older events are not shown (%d): raise -limit, or choose an earlier -until", t.OmittedEvents))
 	}
 	if slices.Contains(t.Hidden, api.HiddenMetrics) {
-		gaps = append(gaps, "figures are not shown: they require the right metrics")
+		gaps = append(gaps, "metrics are not shown: they require the metrics permission")
 	}
 	if slices.Contains(t.Hidden, api.HiddenAccess) {
-		gaps = append(gaps, "users and roles are not shown: they require the role root, and a node in contact with a leader")
+		gaps = append(gaps, "users and roles are not shown: they require the root role, and a node in contact with a leader")
 	}
 	return gaps
 }

@@ -25,13 +25,14 @@ FILE appears only when it is complete; output to a pipe or a device is streamed.
 // exportCommand is keyval export.
 func exportCommand() *command {
 	var file string
-	var format interchange.Format
+	var as interchange.Format
 	var keys rangeFlags
 	var read readFlags
 	writable := interchange.Writable()
-	return &command{
+	var cmd *command
+	cmd = &command{
 		name: "export", args: "[PREFIX]", summary: "write keys and values to a file",
-		about: exportAbout,
+		about: exportAbout, formats: []format{formatJSON},
 		settings: append(append([]*cmdline.Setting{
 			{
 				Name: "file", Arg: "FILE", NoEnv: true,
@@ -40,11 +41,14 @@ func exportCommand() *command {
 			},
 			{
 				Name: "format", Arg: "FORMAT", NoEnv: true,
-				Usage: "output format", Default: string(writable[0]), Words: cmdline.Words(writable),
-				Parse: cmdline.OneOf(&format, writable...),
+				Usage: "file format", Default: string(writable[0]), Words: cmdline.Words(writable),
+				Parse: cmdline.OneOf(&as, writable...),
 			},
 		}, keys.settings()...), read.settings()...),
 		run: func(ctx context.Context, s *session) error {
+			if cmd.flag("-o").Given() && as != interchange.FormatKeyval && as != interchange.FormatJSON {
+				return cmdline.Usagef("-o json and -format %s are mutually exclusive", as)
+			}
 			r, err := keys.keysOrAll(s, client.Prefix)
 			if err != nil {
 				return err
@@ -53,13 +57,14 @@ func exportCommand() *command {
 			if err != nil {
 				return err
 			}
-			export := func(to io.Writer) error { return s.export(ctx, to, format, r, options) }
+			export := func(to io.Writer) error { return s.export(ctx, to, as, r, options) }
 			if file == "" {
 				return export(s.stdout)
 			}
 			return s.writeFile(ctx, file, export)
 		},
 	}
+	return cmd
 }
 
 // export writes a range at a single revision, that of the first page: nodes keep a listing's

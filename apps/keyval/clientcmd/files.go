@@ -85,7 +85,7 @@ func (s *session) readAll(name string) (b []byte, err error) {
 	return b, err
 }
 
-// writeFile calls write to produce the contents of file. A regular file is replaced atomically.
+// writeFile calls write to produce the contents of file. A regular file is replaced atomically, with a note.
 // Symbolic links are followed and kept, and a pipe or a device is written to directly.
 func (s *session) writeFile(ctx context.Context, file string, write func(io.Writer) error) error {
 	info, err := os.Stat(file)
@@ -107,7 +107,11 @@ func (s *session) writeFile(ctx context.Context, file string, write func(io.Writ
 	if info != nil {
 		mode = info.Mode().Perm()
 	}
-	return replaceFile(file, target, mode, write)
+	err = replaceFile(file, target, mode, write)
+	if err == nil && info != nil && info.Size() > 0 { // mktemp creates an empty file
+		s.note("overwrote %s, which was last modified at %s", file, zonedTime(info.ModTime()))
+	}
+	return err
 }
 
 // cannotWrite returns the usage error for an output file, which may come from a flag or an argument.

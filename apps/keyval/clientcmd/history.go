@@ -42,6 +42,7 @@ func withMessage(cmd *command) *command {
 // message, and the others would make the command retry until it times out. A new cluster gets a
 // second to learn the versions of its members. It also refuses moments that this cluster would misread.
 func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) error {
+	s.noteBareRevisions(moments...)
 	return s.requireVersion(ctx, api.HistoryVersion, moments...)
 }
 
@@ -119,8 +120,8 @@ func prefixAdvice(key string) string {
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are
-included. Recent changes are all kept; of older ones, those of rarely changed keys are kept longest.
-A note on standard error says where the history begins, and from when it is complete.
+included. All recent changes are kept. Older ones are kept longest for keys that rarely change.
+A note on standard error says where the history begins, and since when it is complete.
 
 ` + momentAbout
 
@@ -138,13 +139,14 @@ func historyCommand() *command {
 	f := &historyFlags{}
 	return &command{
 		name: "history", args: "[KEY]", summary: "show who changed what, and when",
-		about:   historyAbout,
-		formats: []format{formatTable, formatJSON},
+		about:       historyAbout,
+		flagAliases: map[string]string{"since": "from", "until": "to"},
+		formats:     []format{formatTable, formatJSON},
 		settings: append([]*cmdline.Setting{
 			f.prefixFlag.setting(),
-			f.since.setting("since", "only changes after this moment"),
-			f.until.setting("until", "only changes up to this moment"),
-			{Name: "p", NoEnv: true, Usage: "show the differences between the values", Parse: cmdline.Bool(&f.patch)},
+			f.since.setting("since", "only changes after this time or revision; also -from"),
+			f.until.setting("until", "only changes up to this time or revision; also -to"),
+			{Name: "p", NoEnv: true, Usage: "show a diff of each change", Parse: cmdline.Bool(&f.patch)},
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most N changes", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
 		}, f.levelSettings()...),
 		run: func(ctx context.Context, s *session) error {
@@ -310,7 +312,7 @@ func optionalCell(text string) string {
 	return cell(text, len(text))
 }
 
-const diffAbout = `Compares KEY, the keys with a prefix, or all keys with their values at an earlier moment. Text is shown
+const diffAbout = `Compares KEY, the keys with a prefix, or all keys with their values at an earlier time. Text is shown
 as a unified diff, and binary values by their sizes.
 
 ` + momentAbout
@@ -321,13 +323,14 @@ func diffCommand() *command {
 	var read readFlags
 	var from, to momentFlag
 	return &command{
-		name: "diff", args: "[KEY]", summary: "show what is different since a moment",
-		about:   diffAbout,
-		formats: []format{formatTable, formatJSON},
+		name: "diff", args: "[KEY]", summary: "show changes since a time or revision",
+		about:       diffAbout,
+		flagAliases: map[string]string{"from": "since", "to": "until"},
+		formats:     []format{formatTable, formatJSON},
 		settings: append([]*cmdline.Setting{
 			prefix.setting(),
-			from.setting("from", "the earlier moment; required"),
-			to.setting("to", "compare with this moment in the recent history, instead of now"),
+			from.setting("from", "the earlier time or revision, which is required; also -since"),
+			to.setting("to", "compare with this time or revision in the recent history, instead of now; also -until"),
 		}, read.levelSettings()...),
 		run: func(ctx context.Context, s *session) error {
 			keys, err := prefix.keys(s)
@@ -339,7 +342,7 @@ func diffCommand() *command {
 			case err != nil:
 				return err
 			case !from.given():
-				return cmdline.Usagef("diff needs -from MOMENT, such as -from 2h or -from r123")
+				return cmdline.Usagef("diff needs -from WHEN, such as -from 2h or -from r123")
 			case to.given():
 				options = append(options, client.Until(to.Moment))
 			}
@@ -353,7 +356,7 @@ func diffCommand() *command {
 				s.note("warning: %s", missingDeletions)
 			}
 			if to.given() && errors.Is(err, client.ErrCompacted) {
-				return errors.New("-to is beyond the recent history: choose a later moment, or see the changes with keyval history -p -since MOMENT -until MOMENT")
+				return errors.New("-to is beyond the recent history: choose a later time, or see the changes with keyval history -p -since WHEN -until WHEN")
 			}
 			return err
 		},
@@ -386,7 +389,7 @@ func (s *session) printDiff(ctx context.Context, keys client.Range, since client
 	return incomplete, nil
 }
 
-const missingDeletions = "the history may lack keys that were deleted since that moment"
+const missingDeletions = "the history may lack keys that were deleted since then"
 
 // gaps collects what a listing at a moment could not tell.
 type gaps struct {
@@ -412,7 +415,7 @@ func (g *gaps) err() error {
 		if g.incomplete {
 			also = missingDeletions + ", and "
 		}
-		return fmt.Errorf("%sthe history no longer tells what these keys were at that moment: %s", also, keyNames(g.unknown, g.count))
+		return fmt.Errorf("%sthe requested versions of these keys are no longer available: %s", also, keyNames(g.unknown, g.count))
 	case g.incomplete:
 		return errors.New(missingDeletions)
 	}

@@ -119,7 +119,7 @@ func (i *importer) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(i.batch.stored))
 	}
-	return i.report("stored", i.batch.stored)
+	return i.imported(i.batch.stored, i.leased, false)
 }
 
 // check validates the whole input if it can be read twice, so that nothing is stored from an
@@ -159,12 +159,12 @@ func (i *importer) preview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(rows) > 0 {
+	if len(rows) > 0 && i.format == formatTable {
 		if err := i.table(append([][]string{{"KEY", "VALUE"}}, rows...)...); err != nil {
 			return err
 		}
 	}
-	return i.report("would store", count)
+	return i.imported(count, i.leased, true)
 }
 
 // read calls take for each key to store, and returns their count. Unless reported is set, it prints
@@ -235,11 +235,16 @@ func (s *session) note(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.stderr, "keyval: "+format+"\n", args...)
 }
 
-func (i *importer) report(done string, count uint64) error {
-	if i.leased > 0 {
-		return i.line(done, keyCount(count)+" and skipped", keyCount(i.leased), "with a lease")
+// imported prints how many keys an import stored, and how many it skipped for their leases.
+func (s *session) imported(stored, leased uint64, dryRun bool) error {
+	text := "stored " + keyCount(stored)
+	if dryRun {
+		text = "would store " + keyCount(stored)
 	}
-	return i.line(done, keyCount(count))
+	if leased > 0 {
+		text += " and skipped " + keyCount(leased) + " with a lease"
+	}
+	return s.result(fields{"stored": stored, "skipped": leased, "dry_run": dryRun}, text)
 }
 
 // progressReader updates a progress bar as a file is read.

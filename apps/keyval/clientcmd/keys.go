@@ -48,7 +48,7 @@ func getCommand() *command {
 		}
 		err = s.get(ctx, s.args[0], options)
 		if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
-			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that moment", cmdline.QuoteTruncated(s.args[0]))}
+			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that time", cmdline.QuoteTruncated(s.args[0]))}
 		}
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 			return page.Items[0], nil
 		}
 		if len(page.Unknown) > 0 || page.Incomplete {
-			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at that moment", cmdline.QuoteTruncated(key))
+			return api.KeyValue{}, fmt.Errorf("that version of the key %s is no longer available", cmdline.QuoteTruncated(key))
 		}
 	}
 	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.QuoteTruncated(key))}
@@ -114,7 +114,7 @@ func putCommand() *command {
 			},
 			{
 				Name: "lease", Arg: "ID", NoEnv: true,
-				Usage: "delete the key when this lease ends",
+				Usage: "delete the key when this lease expires or is revoked",
 				Parse: cmdline.Text(&lease, cmdline.AnyText),
 			},
 		}, cond.settings()...),
@@ -184,9 +184,9 @@ func (f *conditionFlags) settings() []*cmdline.Setting {
 			Usage: "only if the key exists", Parse: cmdline.Bool(&f.present),
 		},
 		{
-			Name: "if-revision", Arg: "N", NoEnv: true,
+			Name: "if-revision", Arg: "REV", NoEnv: true,
 			Usage: "only if the key was last written at this revision",
-			Parse: cmdline.Count(&f.revision, 1, math.MaxInt64),
+			Parse: revisionNumber(&f.revision),
 		},
 	}
 }
@@ -431,12 +431,12 @@ func (f *rangeFlags) settings() []*cmdline.Setting {
 	}
 	f.byFrom = &cmdline.Setting{
 		Name: "from", Arg: "KEY", NoEnv: true,
-		Usage: "start of the range (inclusive), in byte order",
+		Usage: "first key of the range, in byte order",
 		Parse: cmdline.Text(&f.from, cmdline.AnyText),
 	}
 	f.byTo = &cmdline.Setting{
 		Name: "to", Arg: "KEY", NoEnv: true,
-		Usage: "end of the range (exclusive)",
+		Usage: "key at which the range ends (exclusive)",
 		Parse: cmdline.Text(&f.to, cmdline.AnyText),
 	}
 	return []*cmdline.Setting{f.byPrefix, f.byFrom, f.byTo}
@@ -459,6 +459,11 @@ func (f *rangeFlags) keys() (r client.Range, named bool, err error) {
 // keysOr returns the range that the flags select or, if there is an argument instead, the result of
 // calling of with it.
 func (f *rangeFlags) keysOr(s *session, of func(string) client.Range) (r client.Range, named bool, err error) {
+	for _, bound := range []*cmdline.Setting{f.byFrom, f.byTo} {
+		if bound.Given() && looksLikeMoment(bound.String()) {
+			s.note("warning: -%s %s is a key, not a time or a revision: for those, see keyval history, list -at or watch -since", bound.Name, shellWord(bound.String()))
+		}
+	}
 	r, named, err = f.keys()
 	if err != nil || len(s.args) == 0 {
 		return r, named, err
@@ -491,23 +496,25 @@ type readFlags struct {
 
 func (f *readFlags) settings() []*cmdline.Setting {
 	return append(f.levelSettings(), &cmdline.Setting{
-		Name: "rev", Arg: "N", NoEnv: true,
-		Usage: "read the store as it was at this revision",
-		Parse: cmdline.Count(&f.revision, 1, math.MaxInt64),
+		Name: "rev", Arg: "REV", NoEnv: true,
+		Usage: "read at this revision of the recent history",
+		Parse: revisionNumber(&f.revision),
 	})
 }
 
 // pastSettings adds -at to the settings.
 func (f *readFlags) pastSettings() []*cmdline.Setting {
-	return append(f.settings(), f.at.setting("at", "read the keys as they were at this moment; it reaches further back than -rev"))
+	return append(f.settings(), f.at.setting("at", "read at this time or revision; it reaches further back than -rev"))
 }
+
+// staleLimit ends the description of stale reads.
+const staleLimit = "with authentication, that fails after 30 seconds without a leader"
 
 // levelSettings returns the flags for the consistency alone.
 func (f *readFlags) levelSettings() []*cmdline.Setting {
 	f.levelFlag = &cmdline.Setting{
 		Name: "consistency", Arg: "LEVEL", NoEnv: true,
-		Usage: "read consistency: linearizable sees every acknowledged write; strong does too, by going through the log; " +
-			"leader does too, as long as clocks run at the same rate; stale reads a node's local state, even without a majority",
+		Usage:   "linearizable, strong (through the log), leader (relies on clocks), or stale to read a node's local state; " + staleLimit,
 		Default: node.ReadLinearizable.String(), Words: cmdline.ConsistencyLevels(),
 		Parse: cmdline.Consistency(&f.level),
 	}
@@ -519,9 +526,9 @@ func (f *readFlags) levelSettings() []*cmdline.Setting {
 			Parse: cmdline.Duration(&f.maxStale, time.Millisecond, 24*time.Hour),
 		},
 		{
-			Name: "min-revision", Arg: "N", NoEnv: true,
+			Name: "min-revision", Arg: "REV", NoEnv: true,
 			Usage: "wait until the serving node has reached this revision",
-			Parse: cmdline.Count(&f.minRevision, 1, math.MaxInt64),
+			Parse: revisionNumber(&f.minRevision),
 		},
 	}
 }
@@ -564,22 +571,35 @@ func (s *session) readOptions(ctx context.Context, f *readFlags) ([]client.ReadO
 // noLeaderCodes are the error codes of reads that need a leader and find none.
 var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "read_timeout"}
 
-// suggestStale adds a hint about stale reads to the error of a read that failed for lack of a majority.
-// asked is the client's error, and reported is the error for the user.
-func suggestStale(cmd *command, asked, reported error) error {
-	level, age := cmd.flag("-consistency"), cmd.flag("-max-stale")
-	switch {
-	case level == nil, level.String() == node.ReadStale.String(), age == nil, age.Given(): // bench has no -max-stale
-		return reported
-	case !errors.Is(asked, client.ErrUnavailable), unreachableExit(reported) != nil: // no node answers at all
+// suggestStale adds a hint about stale reads to the error of a read that failed for lack of a quorum,
+// if such a read would work. asked is the client's error, and reported is the error for the user.
+func (s *session) suggestStale(ctx context.Context, cmd *command, asked, reported error) error {
+	if level := cmd.flag("-consistency"); level == nil || level.String() == node.ReadStale.String() || cmd.name == "bench" {
 		return reported
 	}
+	for _, name := range []string{"-stale", "-max-stale", "-min-revision"} {
+		if f := cmd.flag(name); f != nil && f.Given() {
+			return reported
+		}
+	}
 	var refused *client.Error
-	if errors.As(asked, &refused) && !slices.Contains(noLeaderCodes, refused.Code) {
+	if !errors.Is(asked, client.ErrUnavailable) || errors.As(asked, &refused) && !slices.Contains(noLeaderCodes, refused.Code) || !s.servesStaleReads(ctx) {
 		return reported
 	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
 	errors.As(reported, &exit)
 	exit.Err = fmt.Errorf("%w; use -consistency stale to read a node's local state without contacting the others", reported)
 	return exit
+}
+
+// servesStaleReads reports whether a node serves stale reads, and will keep doing so without a leader.
+// With authentication it soon stops, and after a restart it first has to catch up.
+func (s *session) servesStaleReads(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if self, err := s.Self(ctx); err != nil || self.Enforced {
+		return false
+	}
+	_, _, err := s.Count(ctx, client.Key("\x00"), client.Stale(0))
+	return err == nil
 }

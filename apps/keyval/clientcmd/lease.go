@@ -16,7 +16,7 @@ func leaseCommands() []*command {
 		{
 			name: "lease grant", args: "TTL", summary: "grant a lease and print its ID",
 			about: `TTL is a duration such as 30s or 10m, or a number of seconds. Keys stored with -lease ID are deleted
-when the lease ends: when it is not renewed within TTL, or with keyval lease revoke.
+when the lease expires, because it was not renewed within TTL, or is revoked with keyval lease revoke.
 `,
 			formats: []format{formatRaw, formatJSON}, run: grantLease,
 		},

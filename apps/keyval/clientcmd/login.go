@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +21,7 @@ import (
 )
 
 const loginAbout = `Prompts for a user name and password, and saves a token instead of them. Later commands connect to
-this cluster as this user. Without a terminal, the name and password are read from standard input,
+this cluster as this user, and keep the list of its members current. Without a terminal, the name and password are read from standard input,
 one per line.
 
 Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
@@ -60,7 +59,7 @@ func loginCommand() *command {
 				Parse: fingerprint(&f.fingerprint),
 			},
 			{
-				Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the login lasts", Shown: "30 days",
+				Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the login is valid", Shown: "30 days",
 				Parse: cmdline.Duration(&f.ttl, time.Second, 10*365*24*time.Hour),
 			},
 			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the default first", Parse: cmdline.Bool(&f.list)},
@@ -221,18 +220,7 @@ func (s *session) discover(ctx context.Context, l *client.Login) (enforced bool,
 		return false, err
 	}
 	l.ClusterID = members.ClusterID
-	var others []string
-	for _, m := range members.Members {
-		if u := memberURL(members, m); strings.HasPrefix(u, "https://") && !slices.Contains(l.Endpoints, u) {
-			others = append(others, u)
-		}
-	}
-	answers, errs := askAll(ctx, c, others)
-	for i, other := range others {
-		if errs[i] == nil && answers[i].ClusterID == l.ClusterID {
-			l.Endpoints = append(l.Endpoints, other)
-		}
-	}
+	*l = withMembers(ctx, c, *l, members, true)
 	return self.Enforced, nil
 }
 
@@ -265,14 +253,14 @@ func (s *session) listLogins() error {
 	if err != nil {
 		return cmdline.Usagef("%s", cause(err))
 	}
-	rows := [][]string{{"USER", "ENDS", "ENDPOINTS"}}
+	rows := [][]string{{"USER", "EXPIRES", "ENDPOINTS", "CLUSTER"}}
 	for _, l := range all {
 		if s.format == formatJSON {
 			if err := s.json(newLoginView(l)); err != nil {
 				return err
 			}
 		}
-		rows = append(rows, []string{cmp.Or(l.User, "-"), date(l.Ends), strings.Join(l.Endpoints, ",")})
+		rows = append(rows, []string{cmp.Or(l.User, "-"), date(l.Ends), strings.Join(l.Endpoints, ","), optionalCell(l.ClusterID)})
 	}
 	if s.format == formatJSON {
 		return nil
@@ -300,6 +288,7 @@ func logoutCommand() *command {
 			if l == nil {
 				return cmdline.Usagef("not logged in to that cluster: see keyval login -list")
 			}
+			s.login = nil
 			ended := s.end(ctx, *l)
 			if err := logins.Remove(s.loginFile, *l); err != nil {
 				return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.Join(errors.New(cause(err)), ended)}
@@ -340,22 +329,40 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 // whoamiCommand is keyval whoami.
 func whoamiCommand() *command {
 	return &command{
-		name: "whoami", summary: "show the current user", formats: []format{formatTable, formatJSON, formatRaw},
-		run: func(ctx context.Context, s *session) error {
-			self, err := s.Self(ctx)
-			switch {
-			case err != nil:
-				return err
-			case s.format == formatJSON:
-				return s.json(self)
-			case self.Name == "" && !self.Enforced:
-				return s.line("not logged in: authentication is disabled")
-			case s.format == formatRaw:
-				return s.line(self.Name)
-			}
-			return s.table([]string{"USER", "ROLES"}, []string{self.Name, names(self.Roles)})
-		},
+		name: "whoami", summary: "show the current user and cluster", formats: []format{formatTable, formatJSON, formatRaw},
+		run: func(ctx context.Context, s *session) error { return s.whoami(ctx) },
 	}
+}
+
+func (s *session) whoami(ctx context.Context) error {
+	const anonymous = "not logged in: authentication is disabled"
+	self, err := s.Self(ctx)
+	if err != nil {
+		return err
+	}
+	open := self.Name == "" && !self.Enforced
+	switch {
+	case s.format == formatRaw && open:
+		return s.line(anonymous)
+	case s.format == formatRaw:
+		return s.line(self.Name)
+	}
+	id := s.anyStatus(ctx).ClusterID
+	switch {
+	case s.format == formatJSON:
+		return s.json(struct {
+			api.Self
+			ClusterID string   `json:"cluster_id"`
+			Endpoints []string `json:"endpoints"`
+		}{self, id, s.endpoints})
+	case open:
+		s.note("connected to %s", s.describeCluster(id))
+		return s.line(anonymous)
+	}
+	return s.table(
+		[]string{"USER", "ROLES", "CLUSTER", "ENDPOINTS"},
+		[]string{self.Name, names(self.Roles), optionalCell(id), strings.Join(s.endpoints, ",")},
+	)
 }
 
 // trust decides how to verify the nodes before l is sent to them. The sources of trust are, in

@@ -1,8 +1,13 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -24,8 +29,8 @@ func membersCommand() *command {
 	var force bool
 	return &command{
 		name: "members", summary: "list the members of the cluster",
-		about:   membersAbout,
-		formats: []format{formatTable, formatJSON},
+		about:         membersAbout,
+		checksMembers: true,
 		settings: []*cmdline.Setting{
 			{Name: "remove", Arg: "NODE", NoEnv: true, Usage: "same as keyval members remove NODE", Parse: cmdline.Text(&remove, cmdline.CheckID)},
 			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkSuccessor)},
@@ -42,11 +47,7 @@ func membersCommand() *command {
 			case force:
 				return cmdline.Usagef("-force needs -remove NODE")
 			}
-			c, err := s.Members(ctx)
-			if err != nil {
-				return err
-			}
-			return s.members(ctx, c)
+			return listMembers(ctx, s)
 		},
 	}
 }
@@ -57,7 +58,36 @@ type memberState struct {
 	State string `json:"state"`
 }
 
-func (s *session) members(ctx context.Context, c api.Cluster) error {
+// sortedMembers returns the members in the order of the web page.
+func sortedMembers(all []api.Member) []api.Member {
+	return slices.SortedFunc(slices.Values(all), func(a, b api.Member) int { return compareIDs(a.ID, b.ID) })
+}
+
+var idPart = regexp.MustCompile(`\d+|.`)
+
+// compareIDs orders node IDs as the web page does: punctuation before numbers before letters, numbers
+// by value, and by case only if nothing else differs.
+func compareIDs(a, b string) int {
+	rank := func(part string) string {
+		if i := strings.Index("_-:.", part); i >= 0 {
+			return fmt.Sprint("0", i)
+		}
+		if part[0] >= '0' && part[0] <= '9' {
+			part = strings.TrimLeft(part, "0")
+			return fmt.Sprintf("1%03d%s", len(part), part)
+		}
+		return "2" + strings.ToLower(part)
+	}
+	order := slices.CompareFunc(idPart.FindAllString(a, -1), idPart.FindAllString(b, -1), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	return cmp.Or(order, cmp.Compare(b, a)) // lower case first
+}
+
+func listMembers(ctx context.Context, s *session) error {
+	c, err := s.Members(ctx)
+	if err != nil {
+		return err
+	}
+	c.Members = sortedMembers(c.Members)
 	var asked []string
 	for _, m := range c.Members {
 		asked = append(asked, memberURL(c, m))
@@ -86,7 +116,7 @@ func (s *session) members(ctx context.Context, c api.Cluster) error {
 		}
 		rows = append(rows, []string{m.ID, roleOf(m.Member), m.State, m.HTTPAddr, m.RaftAddr, m.LogStore, contact})
 	}
-	err := s.table(rows...)
+	err = s.table(rows...)
 	for _, w := range c.Warnings {
 		err = errors.Join(err, s.line(w))
 	}
@@ -105,11 +135,12 @@ func roleOf(m api.Member) string {
 	return role
 }
 
-// memberCommands are keyval members COMMAND NODE, which change a member.
+// memberCommands are keyval members list, and the commands that change a member.
 func memberCommands() []*command {
 	var force bool
 	formats := []format{formatTable, formatJSON}
 	return []*command{
+		{name: "members list", summary: "list the members of the cluster", about: membersAbout, checksMembers: true, run: listMembers},
 		{
 			name: "members lead", args: "[NODE]", summary: "transfer leadership to NODE, or to any other member", formats: formats,
 			about: "No write is lost, and clients that retry see no failures. Leadership cannot be\ntransferred to a drained member.\n",

@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const momentAbout = `A MOMENT is a revision, such as r123, or a time in the local zone, such as
+const momentAbout = `WHEN is a revision, such as r123, or a time in the local zone, such as
 ` + moment.Examples + `.
 `
 
@@ -24,7 +24,7 @@ const momentAbout = `A MOMENT is a revision, such as r123, or a time in the loca
 type momentFlag struct {
 	client.Moment
 	*cmdline.Setting
-	timeOnly bool // it refuses revisions
+	strict bool // it refuses a bare number, because a wrong guess would change keys
 
 	time     time.Time // zero for a revision
 	revision uint64
@@ -33,7 +33,7 @@ type momentFlag struct {
 var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
 
 func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
-	f.Setting = &cmdline.Setting{Name: name, Arg: "MOMENT", NoEnv: true, Usage: usage, Parse: func(text string) error {
+	f.Setting = &cmdline.Setting{Name: name, Arg: "WHEN", NoEnv: true, Usage: usage, Parse: func(text string) error {
 		return f.parse(text, time.Now(), os.Getenv("TZ"))
 	}}
 	return f.Setting
@@ -43,9 +43,6 @@ func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
 // out the text, which the caller prints.
 func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {
 	if revisionPattern.MatchString(text) {
-		if f.timeOnly {
-			return errors.New("must be a time, not a revision: keyval history shows the time of each revision")
-		}
 		err = cmdline.Count(&f.revision, 0, math.MaxInt64)(text[1:])
 		f.Moment = client.Revision(f.revision)
 		return err
@@ -55,16 +52,56 @@ func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {
 		f.Moment = client.Time(f.time)
 		return checkZone(bare, now, tz)
 	}
-	if ambiguous, is := errors.AsType[*moment.AmbiguousError](err); is && !f.timeOnly && revisionPattern.MatchString("r"+text) {
-		ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
+	if revisionPattern.MatchString("r" + text) { // a bare number that is not a Unix time
+		ambiguous, is := errors.AsType[*moment.AmbiguousError](err)
+		isDate := is && strings.Contains(ambiguous.Choices[0], "-") // such as 20261223
+		if !f.strict && !isDate {
+			return f.parse("r"+text, now, tz)
+		}
+		if is {
+			ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
+		}
 	}
 	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(bare)+" is "))
 }
 
-// checkNumber refuses a bare number that has as many digits as the cluster's revision. In a cluster that
+// isBareNumber reports whether the flag was given as only digits.
+func (f *momentFlag) isBareNumber() bool {
+	return f.given() && revisionPattern.MatchString("r"+f.String())
+}
+
+// noteBareRevisions says how bare numbers were read, since elsewhere they can mean seconds.
+func (s *session) noteBareRevisions(moments ...*momentFlag) {
+	for _, f := range moments {
+		if f.isBareNumber() && f.time.IsZero() {
+			s.note("reading %s as the revision r%d; a duration needs a unit, as in 15m", f.String(), f.revision)
+		}
+	}
+}
+
+// revisionNumber returns a parser for a revision, written as 123 or as r123.
+func revisionNumber(to *uint64) func(string) error {
+	return func(text string) error {
+		if revisionPattern.MatchString(text) {
+			text = text[1:]
+		}
+		if cmdline.Count(to, 1, math.MaxInt64)(text) != nil {
+			return errors.New("must be a revision from 1, such as r123 or 123")
+		}
+		return nil
+	}
+}
+
+// looksLikeMoment reports whether text is a time, or a revision such as r123.
+func looksLikeMoment(text string) bool {
+	_, err := moment.Parse(strings.TrimPrefix(text, approximately), time.Now())
+	return err == nil || revisionPattern.MatchString(text)
+}
+
+// checkNumber refuses a Unix time that has as many digits as the cluster's revision. In a cluster that
 // was rebuilt from a backup, revisions look like Unix times in microseconds.
 func (f *momentFlag) checkNumber(revision uint64) error {
-	if !f.given() || !revisionPattern.MatchString("r"+f.String()) || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
+	if !f.isBareNumber() || f.time.IsZero() || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
 		return nil
 	}
 	return cmdline.Usagef("-%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Name, f.String())

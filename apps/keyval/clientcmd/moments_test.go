@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,7 @@ func TestMomentFlag(t *testing.T) {
 	now := time.Date(2026, 12, 23, 10, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		text, tz string
-		timeOnly bool
+		strict   bool
 		want     string // part of the time or of the error
 	}{
 		{"03:12", "", false, "03:12:00"},
@@ -21,13 +22,15 @@ func TestMomentFlag(t *testing.T) {
 		{"03:12 UTC", "JST-9", false, "03:12:00"},
 		{"15m", "JST-9", false, "09:45:00"},
 		{"~2026-12-23T03:12:00+00:00", "", false, "03:12:00"},
-		{"5", "", false, "write r5 or 5s"},
-		{"5", "", true, "write 5s"},
-		{"r5", "", true, "not a revision"},
+		{"5", "", false, "r5."},
+		{"5", "", true, "write r5 or 5s"},
+		{"r5", "", true, "r5."},
+		{"123456789012", "", false, "r123456789012."},
+		{"20261223", "", false, "write r20261223 or 2026-12-23"},
 	} {
-		f := momentFlag{timeOnly: c.timeOnly}
+		f := momentFlag{strict: c.strict}
 		err := f.parse(c.text, now, c.tz)
-		got := f.time.String()
+		got := fmt.Sprintf("%v r%d.", f.time, f.revision)
 		if err != nil {
 			got = err.Error()
 		}

@@ -35,10 +35,24 @@ func formatSetting(to *format, formats []format) *cmdline.Setting {
 // json prints one document on a line.
 func (s *session) json(v any) error { return safejson.NewEncoder(s.stdout).Encode(v) }
 
-// line prints words on one line, without quoting.
+// line prints words on one line, without quoting. As JSON, they are the message of a document.
 func (s *session) line(words ...any) error {
+	if s.format == formatJSON {
+		return s.json(map[string]string{"message": strings.TrimSuffix(fmt.Sprintln(words...), "\n")})
+	}
 	_, err := fmt.Fprintln(s.stdout, words...)
 	return err
+}
+
+// fields are the members of a JSON document that has no counterpart in the HTTP API.
+type fields map[string]any
+
+// result prints the outcome of a command: as JSON the fields, and otherwise the words.
+func (s *session) result(f fields, words ...any) error {
+	if s.format == formatJSON {
+		return s.json(f)
+	}
+	return s.line(words...)
 }
 
 // table prints rows in columns.

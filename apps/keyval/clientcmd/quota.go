@@ -22,7 +22,7 @@ func usageCommand() *command {
 Rates cover the last minute, and ~ marks those that come from a sample. It needs no leader.
 `,
 		formats:  []format{formatTable, formatJSON},
-		settings: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: positive(&limit)}},
+		settings: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: cmdline.Count(&limit, 1, math.MaxInt64)}},
 		run: func(ctx context.Context, s *session) error {
 			r, err := s.Usage(ctx, append(s.args, "")[0], int(min(limit, math.MaxInt32)))
 			if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "not_found" {
@@ -38,15 +38,6 @@ Rates cover the last minute, and ~ marks those that come from a sample. It needs
 			}
 			return s.table(usageRows(r)...)
 		},
-	}
-}
-
-func positive(to *uint64) func(string) error {
-	return func(text string) (err error) {
-		if *to, err = strconv.ParseUint(text, 10, 60); err != nil || *to == 0 {
-			return errors.New("must be a whole number above 0")
-		}
-		return nil
 	}
 }
 
@@ -96,7 +87,7 @@ func quotaCommands() []*command {
 write must fit all of them. Deletions always work, and updates get a small allowance.
 `,
 			formats:  formats,
-			settings: []*cmdline.Setting{{Name: "keys", Arg: "N", NoEnv: true, Usage: "the maximum number of keys", Parse: positive(&limits.MaxKeys)}},
+			settings: []*cmdline.Setting{{Name: "keys", Arg: "N", NoEnv: true, Usage: "the maximum number of keys", Parse: cmdline.Count(&limits.MaxKeys, 1, 1<<60-1)}},
 			run:      func(ctx context.Context, s *session) error { return s.setQuota(ctx, limits) },
 		},
 		{
@@ -111,7 +102,12 @@ write must fit all of them. Deletions always work, and updates get a small allow
 		},
 		{
 			name: "quota remove", args: "PREFIX", summary: "remove the quota of a prefix",
-			run: func(ctx context.Context, s *session) error { return s.RemoveQuota(ctx, s.args[0]) },
+			run: func(ctx context.Context, s *session) error {
+				if err := s.RemoveQuota(ctx, s.args[0]); err != nil || s.format != formatJSON {
+					return err
+				}
+				return s.line("removed the quota of", s.args[0])
+			},
 		},
 	}
 	for _, cmd := range all {
@@ -149,7 +145,7 @@ func (s *session) setQuota(ctx context.Context, limits api.QuotaLimits) error {
 		s.note("warning: the prefix already exceeds this quota: its keys stay, but new ones are refused")
 	}
 	if strings.HasSuffix(q.Prefix, "*") {
-		s.note("warning: * is no wildcard, so this quota covers only keys that have one there")
+		s.note("warning: * is not a wildcard: this quota covers only keys with a literal *")
 	}
 	return s.showQuotas(q)
 }

@@ -26,13 +26,13 @@ const restoreAbout = `Atomically replaces the cluster's keys, history, leases an
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
 To create a new cluster from a backup, start a node with an empty directory and restore into it.
 
-At a terminal, it shows what would change and asks. It then saves the present state to a new file in
+At a terminal, it shows what would change and asks. It then saves the current state to a new file in
 the current directory, and prints the command that returns to it. With standard input or error
 redirected, it does neither, but takes -save. The saved file is encrypted like FILE.
 
 Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
 above any that the old one can have reached. Watchers are told that they have missed events, and
-sessions end.
+sessions expire.
 `
 
 // restorer is one run of keyval restore.
@@ -57,8 +57,8 @@ func restoreCommand() *command {
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&r.dryRun)},
 			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&r.access)},
 			yesSetting(&r.yes),
-			{Name: "save", Arg: "FILE", NoEnv: true, Usage: "first save the present state to this new file", Parse: cmdline.Text(&r.saveTo, cmdline.CheckFile)},
-			{Name: "no-save", NoEnv: true, Usage: "do not save the present state at a terminal", Parse: cmdline.Bool(&r.noSave)},
+			{Name: "save", Arg: "FILE", NoEnv: true, Usage: "first save the current state to this new file", Parse: cmdline.Text(&r.saveTo, cmdline.CheckFile)},
+			{Name: "no-save", NoEnv: true, Usage: "do not save the current state at a terminal", Parse: cmdline.Bool(&r.noSave)},
 		}, r.from.decryptSettings()...),
 		run: r.run,
 	}
@@ -88,7 +88,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
-		return s.line(dryRunSummary(c.added, c.changed, c.deleted, c.same))
+		return s.printDryRun(c)
 	}
 	if s.questions.OnTerminal() && !r.yes {
 		if err := r.ask(ctx); err != nil {
@@ -99,7 +99,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		if err := r.save(ctx); errors.Is(err, client.ErrForbidden) {
 			return fmt.Errorf("%s; nothing was changed", cause(err))
 		} else if err != nil {
-			return fmt.Errorf("cannot save the present state: %w; nothing was changed: name a new file with -save, or use -no-save", err)
+			return fmt.Errorf("cannot save the current state: %w; nothing was changed: name a new file with -save, or use -no-save", err)
 		}
 	}
 	return r.restore(ctx)
@@ -149,7 +149,7 @@ func (r *restorer) ask(ctx context.Context) error {
 		return err
 	}
 	var members []string
-	for _, m := range target.Members {
+	for _, m := range sortedMembers(target.Members) {
 		members = append(members, m.ID)
 	}
 	origin, warning := "this cluster", "a restore replaces all keys, their history, the leases and the settings"
@@ -157,7 +157,7 @@ func (r *restorer) ask(ctx context.Context) error {
 		origin = "ANOTHER cluster, " + clusterName(r.backup.ClusterID, r.backup.Members)
 	}
 	if r.access {
-		warning += ", and all users, roles and tokens, which may end your login"
+		warning += ", and all users, roles and tokens, which may log you out"
 	}
 	change, err := r.preview(ctx)
 	if err != nil {
@@ -220,9 +220,13 @@ func (r *restorer) compare(ctx context.Context) (c keyChanges, err error) {
 	return c, nil
 }
 
-// dryRunSummary describes how a restore or an import would change the cluster's keys.
-func dryRunSummary(added, changed, deleted, same uint64) string {
-	return fmt.Sprintf("would add %s, change %d, delete %d and keep %d; nothing was changed", keyCount(added), changed, deleted, same)
+func (c keyChanges) fields() fields {
+	return fields{"added": c.added, "changed": c.changed, "deleted": c.deleted, "kept": c.same, "dry_run": true}
+}
+
+// printDryRun prints how a restore or an import would change the cluster's keys.
+func (s *session) printDryRun(c keyChanges) error {
+	return s.result(c.fields(), fmt.Sprintf("would add %s, change %d, delete %d and keep %d; nothing was changed", keyCount(c.added), c.changed, c.deleted, c.same))
 }
 
 // save writes a backup of the present state to a new private file, and tells how to return to it.
@@ -280,7 +284,8 @@ func (r *restorer) restore(ctx context.Context) error {
 	if r.access {
 		users = "restored the backup's users"
 	}
-	if err := r.line(fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !r.access || d.Users == 0 {
+	done := fields{"keys": d.Keys, "backup_revision": d.Revision, "revision": revision, "access": r.access}
+	if err := r.result(done, fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !r.access || d.Users == 0 {
 		return err
 	}
 	r.note("only the backup's logins and tokens are valid now, and token files from another cluster do not work here: if yours is refused, log in with a password from the backup. " +

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -39,10 +38,10 @@ func (f *targetFlags) target(s *session, name string) (client.Range, error) {
 	return f.keys(s)
 }
 
-const revertAbout = `Gives keys the values that they had at an earlier moment, brings back those that were deleted since,
-and deletes those that were created since, all at one new revision. Keys with a lease are skipped.
+const revertAbout = `Reverts keys to their values at an earlier time, at one new revision. Keys that were deleted since
+are recreated, and keys that were created since are deleted. Keys with a lease are skipped.
 
--dry-run shows the differences, and prints a command that applies exactly those. If a key has changed
+-dry-run shows a diff, and prints a command that applies exactly that diff. If a key has changed
 in the meantime, that command changes nothing, lists the keys and exits with 3.
 
 ` + momentAbout
@@ -50,23 +49,21 @@ in the meantime, that command changes nothing, lists the keys and exits with 3.
 // revertCommand is keyval revert.
 func revertCommand() *command {
 	var f targetFlags
-	var to momentFlag
+	to := momentFlag{strict: true}
 	var o client.RevertOptions
 	cmd := &command{
-		name: "revert", args: "[KEY]", summary: "give keys their values of an earlier moment",
+		name: "revert", args: "[KEY]", summary: "revert keys to an earlier time or revision",
 		about:   revertAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: append(f.settings(), []*cmdline.Setting{
-			to.setting("to", "the moment to go back to; required"),
+			to.setting("to", "the time or revision to revert to; required"),
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
 			{
 				Name: "expect", Arg: "REV", NoEnv: true,
 				Usage: "only if none of the keys has changed after this revision",
-				Parse: func(text string) error {
-					return cmdline.Count(&o.ExpectedRevision, 1, math.MaxInt64)(strings.TrimPrefix(strings.ToLower(text), "r"))
-				},
+				Parse: revisionNumber(&o.ExpectedRevision),
 			},
-			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer known, instead of failing", Parse: cmdline.Bool(&o.Partial)},
+			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer available, instead of failing", Parse: cmdline.Bool(&o.Partial)},
 		}...),
 	}
 	cmd.run = func(ctx context.Context, s *session) error {
@@ -75,7 +72,7 @@ func revertCommand() *command {
 			return err
 		}
 		if !to.given() {
-			return cmdline.Usagef("revert needs -to MOMENT, such as -to 2h or -to r123")
+			return cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123")
 		}
 		if err := s.requireHistory(ctx, &to); err != nil {
 			return err
@@ -96,7 +93,7 @@ func revertCommand() *command {
 				then = to.Moment
 			}
 			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
-			_, err = s.printDiff(ctx, keys, then, examined, undoing)
+			_, err = s.printDiff(ctx, keys, then, examined, describeRevert)
 		}
 		if err != nil {
 			return revertFailure(err)
@@ -121,8 +118,8 @@ func (s *session) meantDirectory(ctx context.Context) bool {
 	return true
 }
 
-// undoing describes what a revert does to a key.
-func undoing(d *api.Difference) string {
+// describeRevert describes what a revert does to a key.
+func describeRevert(d *api.Difference) string {
 	switch {
 	case d.Before != nil && d.Before.Lease != "", d.After != nil && d.After.Lease != "":
 		return "skipping " + cell(d.Key, len(d.Key)) + ": it has or had a lease\n"
@@ -232,14 +229,14 @@ func revertFailure(err error) error {
 	case refused.Code != "history_incomplete":
 		return err
 	case refused.Count == 0:
-		return errors.New("nothing was reverted, because " + missingDeletions + "; choose a later one, or use -partial to revert the known keys")
+		return errors.New("nothing was reverted, because " + missingDeletions + "; choose a later time, or use -partial to revert the known keys")
 	}
-	return fmt.Errorf("nothing was reverted, because the history lacks the earlier values of %s: %s; choose a later moment, or use -partial to skip those", count, keys)
+	return fmt.Errorf("nothing was reverted, because the history lacks the earlier values of %s: %s; choose a later time, or use -partial to skip those", count, keys)
 }
 
 const purgeAbout = `Removes all earlier versions of keys from the history on every node, for example a leaked secret. The
-current value stays, so change or delete the key first. A purge cannot be undone, and needs the right
-settings. Watchers that have not yet seen the last purged change must list their keys again.
+current value stays, so change or delete the key first. A purge cannot be undone, and requires the
+settings permission. Watchers that have not yet seen the last purged change must list their keys again.
 
 Each member then removes them from its log and snapshots. The command waits up to 10 seconds for that,
 and names the members that have not finished. Existing backups and exports still hold the old versions.
@@ -250,7 +247,7 @@ func purgeCommand() *command {
 	var f targetFlags
 	var yes bool
 	return &command{
-		name: "purge", args: "[KEY]", summary: "remove earlier versions of keys for good",
+		name: "purge", args: "[KEY]", summary: "permanently remove earlier versions of keys",
 		about:   purgeAbout,
 		formats: []format{formatTable, formatJSON}, settings: append(f.settings(), yesSetting(&yes)),
 		run: func(ctx context.Context, s *session) error {

@@ -35,7 +35,6 @@ func secureCommand() *command {
 	var off, prepare, yes bool
 	return &command{
 		name: "secure", summary: "enable TLS and authentication on a running cluster", about: secureAbout,
-		formats: []format{formatTable},
 		settings: []*cmdline.Setting{
 			{Name: "off", NoEnv: true, Usage: "disable TLS and authentication again", Parse: cmdline.Bool(&off)},
 			{Name: "prepare", NoEnv: true, Usage: "stop when nodes accept both plain text and TLS, so that you can move clients over", Parse: cmdline.Bool(&prepare)},
@@ -180,7 +179,7 @@ func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Lo
 func authorityIn(text string) (fingerprint string, err error) {
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
-		return "", errors.New("the cluster has no certificate authority yet: run keyval secure again in a moment")
+		return "", errors.New("the cluster has no certificate authority yet: run keyval secure again in a few seconds")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -217,6 +216,7 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	if _, err := s.advanceTo(ctx, c, api.EncryptionOff); err != nil {
 		return err
 	}
+	s.login = nil
 	if l := logins.Find(s.logins, s.endpoints); l != nil {
 		if err := logins.Remove(s.loginFile, *l); err != nil {
 			return err

@@ -22,8 +22,7 @@ const settingsAbout = `Settings apply to all members. Sizes and durations can ha
 
   keyval settings max_value_bytes=4MiB remove_silent_after_seconds=12h
 
-keyval settings NAME shows one setting. The forms keyval settings get NAME and keyval settings set
-NAME=VALUE work too.
+keyval settings NAME shows one setting. The forms keyval settings list, get NAME and set NAME=VALUE work too.
 `
 
 // settingsCommand is keyval settings.
@@ -60,11 +59,11 @@ func settingsCommand() *command {
 }
 
 // parseSettingsArgs returns the settings to show and the arguments that change settings. The first
-// argument may be "get" or "set".
+// argument may be "list", "get" or "set".
 func parseSettingsArgs(args []string) (shown, changes []string, err error) {
 	all := settingNames()
 	switch {
-	case len(args) == 0, len(args) == 1 && args[0] == "get":
+	case len(args) == 0, len(args) == 1 && (args[0] == "get" || args[0] == "list"):
 		return all, nil, nil
 	case len(args) == 1 && args[0] == "set":
 		return nil, nil, cmdline.Usagef("nothing to set: use keyval settings set NAME=VALUE")

@@ -23,7 +23,7 @@ func statusCommand() *command {
 		name: "status", summary: "show the status of nodes",
 		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer,\n" +
 			"or if two nodes have different states at the same log index.\n",
-		formats: []format{formatTable, formatJSON}, allowMixedClusters: true,
+		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, checksMembers: true,
 		settings: []*cmdline.Setting{{
 			Name: "all", NoEnv: true,
 			Usage: "query all members of the cluster at their advertised HTTP addresses",
@@ -37,6 +37,7 @@ func statusCommand() *command {
 			if err != nil {
 				return err
 			}
+			members.Members = sortedMembers(members.Members)
 			var asked []string
 			for _, m := range members.Members {
 				asked = append(asked, memberURL(members, m))
@@ -177,13 +178,13 @@ func (s *session) statusJSON(answers []api.Status, errs []error, members []api.M
 }
 
 func (s *session) statusTable(answers []api.Status, errs []error, members []api.Member) error {
-	rows := [][]string{{"NODE", "ADDRESS", "STATE", "LEADER", "TERM", "REVISION", "KEYS", "LOG STORE", "VERSION"}}
+	rows := [][]string{{"NODE", "ADDRESS", "STATE", "LEADER", "TERM", "REVISION", "KEYS", "LOG STORE", "VERSION", "CLUSTER"}}
 	for i, a := range answers {
 		switch {
 		case errs[i] == nil:
 			rows = append(rows, statusRow(a))
 		case members != nil:
-			rows = append(rows, []string{members[i].ID, members[i].HTTPAddr, noAnswer, "-", "-", "-", "-", "-", "-"})
+			rows = append(rows, []string{members[i].ID, members[i].HTTPAddr, noAnswer, "-", "-", "-", "-", "-", "-", "-"})
 		}
 	}
 	if len(rows) > 1 {
@@ -227,5 +228,5 @@ func statusRow(a api.Status) []string {
 	for _, n := range []uint64{a.Term, a.Revision, a.Keys} {
 		row = append(row, strconv.FormatUint(n, 10))
 	}
-	return append(row, a.LogStore, a.Version)
+	return append(row, a.LogStore, a.Version, optionalCell(a.ClusterID))
 }

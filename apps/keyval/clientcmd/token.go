@@ -28,12 +28,15 @@ func tokenCommands() []*command {
 		joinTokenCommand(),
 		{
 			name: "token new", summary: "print a new token for nodes that bootstrap a cluster together",
-			about: "Does not need a cluster. Pass the same token file to each node, with -secure,\n" +
+			about: "Unlike keyval token join, it does not need a cluster. Pass the same token file to each node, with -secure,\n" +
 				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
-			allowMixedClusters: true, skipLogin: true,
+			formats: []format{formatRaw, formatJSON}, allowMixedClusters: true, skipLogin: true,
 			run: func(_ context.Context, s *session) error {
 				t, err := authority.NewToken()
-				return s.done(err, t)
+				if err != nil {
+					return err
+				}
+				return s.result(fields{"secret": t.String()}, t)
 			},
 		},
 	}
@@ -132,7 +135,7 @@ func listTokensCommand() *command {
 			if err != nil {
 				return err
 			}
-			rows := [][]string{{"TOKEN", "USER", "KIND", "NAME", "CREATED", "ENDS", "USED"}}
+			rows := [][]string{{"TOKEN", "USER", "KIND", "NAME", "CREATED", "EXPIRES", "USED"}}
 			for _, t := range tokens {
 				rows = append(rows, []string{
 					t.ID, cmp.Or(t.User, "-"), t.Kind, cmp.Or(t.Name, "-"), date(&t.Created), date(t.Ends), date(t.Used),

@@ -31,6 +31,7 @@ func txnCommand() *command {
 	return &command{
 		name: "txn", args: "[FILE]", summary: "compare and change several keys atomically",
 		about:    txnAbout,
+		formats:  []format{formatJSON},
 		settings: []*cmdline.Setting{encodingSetting(&encoding)},
 		run: func(ctx context.Context, s *session) error {
 			request, err := s.readTxn(encoding)

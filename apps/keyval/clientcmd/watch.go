@@ -20,23 +20,20 @@ is available, the command reports that on standard error and waits, forever or u
 
 If the cluster is replaced or restored, the command reports that too, prints the current keys, and
 continues with their changes.
-`
+
+` + momentAbout
 
 // watchCommand is keyval watch.
 func watchCommand() *command {
 	var keys rangeFlags
-	var since string
+	var since watchStart
 	var limit uint64
 	return &command{
 		name: "watch", args: "[KEY]", summary: "print changes as they happen",
 		about:   watchAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: append(keys.settings(), []*cmdline.Setting{
-			{
-				Name: "since", Arg: "ID", NoEnv: true,
-				Usage: "start after this event or revision, which must still be in the cluster's history", Shown: "now",
-				Parse: cmdline.Text(&since, checkEventID),
-			},
+			since.setting(),
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "exit after N changes", Parse: cmdline.Count(&limit, 1, math.MaxInt64)},
 		}...),
 		run: func(ctx context.Context, s *session) error {
@@ -44,18 +41,56 @@ func watchCommand() *command {
 			if err != nil {
 				return err
 			}
-			return s.watch(ctx, r, since, limit)
+			id, err := since.resolve(ctx, s, r)
+			if err != nil {
+				return err
+			}
+			return s.watch(ctx, r, id, limit)
 		},
 	}
 }
 
-var eventID = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
+// watchStart is the flag -since of keyval watch: an event ID, a revision or a time.
+type watchStart struct {
+	id string
+	at momentFlag
+}
 
-func checkEventID(s string) error {
-	if !eventID.MatchString(s) {
-		return errors.New("expected a revision or an event ID, such as 12 or 12.1")
+var eventID = regexp.MustCompile(`^[rR]?([0-9]+(?:\.[0-9]+)?)$`)
+
+func (w *watchStart) setting() *cmdline.Setting {
+	f := w.at.setting("since", "start after this event ID, revision or time, which must be in the recent history; a bare number is a revision")
+	parseTime := f.Parse
+	f.Shown, f.Parse = "now", func(text string) error {
+		if m := eventID.FindStringSubmatch(text); m != nil {
+			w.id = m[1]
+			return nil
+		}
+		return parseTime(text)
 	}
-	return nil
+	return f
+}
+
+// resolve returns the ID after which to start, or "" for now.
+func (w *watchStart) resolve(ctx context.Context, s *session, keys client.Range) (string, error) {
+	if w.at.time.IsZero() {
+		return w.id, nil
+	}
+	if err := s.requireHistory(ctx, &w.at); err != nil {
+		return "", err
+	}
+	var revision uint64
+	for page, err := range s.Diff(ctx, keys, w.at.Moment, client.PageSize(1), client.Linearizable()) {
+		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrBeforeHistory) && refused.Begin != nil && refused.Begin.Revision == 0 {
+			break // the cluster is newer than that time
+		}
+		if err != nil {
+			return "", err
+		}
+		revision = page.From
+		break
+	}
+	return strconv.FormatUint(revision, 10), nil
 }
 
 // watch prints changes until ctx is canceled, which is not an error, or until it has printed limit
@@ -91,7 +126,10 @@ func (s *session) reportInterruption(why error) {
 		_, _ = fmt.Fprintln(s.stderr, "keyval: the watch has resumed; no events were missed")
 		return
 	}
-	_, _ = fmt.Fprintf(s.stderr, "keyval: the watch was interrupted, waiting for a node: %s\n", cause(address.PlainError(why)))
+	if !errors.As(why, new(*client.Error)) {
+		why = address.PlainError(why)
+	}
+	s.note("the watch was interrupted, waiting for a node: %s", cause(why))
 }
 
 // watcher prints the changes in a range.

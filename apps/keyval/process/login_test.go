@@ -99,6 +99,28 @@ func TestLoginIsValidAtEveryMember(t *testing.T) {
 	}
 }
 
+// A login learns of the members that join after it.
+func TestLoginOutlivesFirstNode(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, fast...)
+	first := o.nodes[0]
+	o.logIn(first)
+	for range 2 {
+		o.node().start("-join", first.haddr, "-join-token-file", o.join)
+	}
+	o.members(o.nodes...)
+	timeout := "-timeout=" + patience.String()
+	await(t, "the login to have all members", func() error {
+		o.does(0, "revision", "put", timeout, "k", "v")
+		if got := runIn(t, o.dir, "login", "-list").stdout; strings.Count(got, "https://") != len(o.nodes) {
+			return errors.New(got)
+		}
+		return nil
+	})
+	kill9(first)
+	o.does(0, "v", "get", timeout, "k")
+}
+
 // A cluster that was recreated at the same address is a different cluster, and is not sent the token.
 func TestLoginIsNotSentToRecreatedCluster(t *testing.T) {
 	t.Parallel()

@@ -1,0 +1,79 @@
+package app
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+)
+
+// eachCommand calls visit for the commands that do more than group others.
+func eachCommand(path []string, commands []*cli.Command, visit func(path []string, cmd *cli.Command)) {
+	for _, cmd := range commands {
+		path := append(slices.Clone(path), cmd.Name)
+		if len(cmd.Flags) > 0 {
+			visit(path, cmd)
+		}
+		eachCommand(path, cmd.Subcommands, visit)
+	}
+}
+
+func TestClientCommandsAreConsistent(t *testing.T) {
+	app := newProgram(Builtin(), nil, nil).app()
+	nonstandard := regexp.MustCompile(`(?i)\b(moments?|figures|brings? back|undo|differences?|whoever|nobody|(the|metrics) right)\b`)
+	commands := append(clientcmd.Commands(cmdline.Process{}, Builtin()), app.Command("ready"))
+	eachCommand(nil, commands, func(path []string, cmd *cli.Command) {
+		name := strings.Join(path, " ")
+		flags := []string{"-o", "json", "--endpoints", "get"} // the value is also a command
+		want := slices.Concat(path, flags, []string{"x"})
+		for at := range len(path) + 1 {
+			if got := commandFirst(app, slices.Concat(path[:at], flags, path[at:], []string{"x"})); !slices.Equal(got, want) {
+				t.Errorf("%s with flags after %d words: got %q, want %q", name, at, got, want)
+			}
+		}
+		for _, f := range cmd.Flags {
+			s := f.(*cli.GenericFlag).Value.(*cmdline.Setting)
+			valid := map[string][]string{"REV": {"r9", "9"}, "WHEN": {"r9", "2026-12-23T03:10:05+01:00", "~2026-12-23T03:10:05+01:00", "2h"}}[s.Arg]
+			switch {
+			case s.Name == "o":
+				valid = []string{"json"}
+			case valid == nil && strings.Contains(s.Name, "rev"):
+				t.Errorf("%s -%s takes %s, want REV", name, s.Name, s.Arg)
+			}
+			for _, text := range valid {
+				if err := s.Parse(text); err != nil {
+					t.Errorf("%s -%s %s: %v", name, s.Name, text, err)
+				}
+			}
+		}
+		help := invoke(nil, append(path, "-h")...).stdout
+		if word := nonstandard.FindString(help); word != "" || strings.Contains(help, "[KEYVAL_CA]") {
+			t.Errorf("the help of %s has the term %q, or repeats the connection flags:\n%s", name, word, help)
+		}
+	})
+}
+
+func TestBackupReportsOverwriting(t *testing.T) {
+	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "backup")
+	if err := os.WriteFile(file, nil, 0o600); err != nil { // as mktemp does
+		t.Fatal(err)
+	}
+	for _, want := range []string{"", "keyval: overwrote " + file} {
+		got := invoke(nil, "-endpoints", node.HTTPAddr, "backup", "-o", "json", "-consistency", "stale", file)
+		var result struct{ File string }
+		if err := json.Unmarshal([]byte(got.stdout), &result); err != nil || got.code != 0 || result.File != file {
+			t.Errorf("got %+v, %v, want the file's name as JSON", got, err)
+		}
+		if !strings.HasPrefix(got.stderr, want) || (want == "") != (got.stderr == "") {
+			t.Errorf("got standard error %q, want %q", got.stderr, want)
+		}
+	}
+}
