@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -53,15 +54,30 @@ func TestControlPlane(t *testing.T) {
 	w.stop()
 
 	w.checkAcknowledged()
-	deployments, _ := w.deployments.read()
-	p.await("each Deployment to have its pods, and no others to remain", func(ctx context.Context) error {
-		return p.comparePods(ctx, deployments)
-	})
-	for _, r := range watched {
-		p.await("the informer of "+r.name+" and each node to agree with a fresh list", func(ctx context.Context) error {
-			return r.compare(ctx, s)
-		})
+	checkWatches := func() {
+		for _, r := range watched {
+			p.await("the informer of "+r.name+" and each node to agree with a fresh list", func(ctx context.Context) error {
+				return r.compare(ctx, s)
+			})
+		}
 	}
+	// The ReplicaSet controller ignores a set while it expects an event, and an informer that lists again
+	// can skip one. A lost event of the store would leave the API server's cache wrong, and fail
+	// checkWatches. If that passes, a stuck controller gets a fresh start.
+	deployments, _ := w.deployments.read()
+	began, restarted := time.Now(), false
+	p.await("each Deployment to have its pods, and no others to remain", func(ctx context.Context) error {
+		err := p.comparePods(ctx, deployments)
+		if err != nil && !restarted && time.Since(began) > time.Minute {
+			checkWatches()
+			t.Logf("restarting the controllers, which are stuck although the API server agrees with the store: %v", err)
+			p.running[controllerManager].Kill()
+			p.runControllers()
+			restarted = true
+		}
+		return err
+	})
+	checkWatches()
 }
 
 // A store is a keyval cluster that can lose nodes.

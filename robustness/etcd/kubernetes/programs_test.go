@@ -44,7 +44,7 @@ func kubernetesPrograms(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"kubeadm", "kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+	for _, name := range []string{"kubeadm", "kubectl", "kube-apiserver", controllerManager, "kube-scheduler"} {
 		if _, err := exec.LookPath(filepath.Join(bin, name)); err != nil {
 			skipUnlessCI(t, name+" is missing: make tools-kubernetes installs it into bin/tools, with micromamba")
 		}
@@ -95,14 +95,24 @@ func startControlPlane(t *testing.T, bin string, endpoints []string) *controlPla
 	)
 	p.connect(addr, token, certificate)
 
-	// Without leader election, since a program exits if a busy machine delays the renewal of its lease.
-	common := []string{
-		"--kubeconfig=" + p.write("kubeconfig", fmt.Appendf(nil, kubeconfig, addr, token)),
-		"--secure-port=0", "--leader-elect=false",
-	}
-	p.run("kube-scheduler", common...)
-	p.run("kube-controller-manager", append(common, "--controllers=deployment,replicaset,garbagecollector,serviceaccount")...)
+	p.write("kubeconfig", fmt.Appendf(nil, kubeconfig, addr, token))
+	p.runClient("kube-scheduler")
+	p.runControllers()
 	return p
+}
+
+const controllerManager = "kube-controller-manager"
+
+func (p *controlPlane) runControllers() {
+	p.t.Helper()
+	p.runClient(controllerManager, "--controllers=deployment,replicaset,garbagecollector,serviceaccount")
+}
+
+// runClient starts a client of the API server. It has no leader election, since it would exit if a busy
+// machine delayed the renewal of its lease.
+func (p *controlPlane) runClient(name string, args ...string) {
+	p.t.Helper()
+	p.run(name, append(args, "--kubeconfig="+filepath.Join(p.dir, "kubeconfig"), "--secure-port=0", "--leader-elect=false")...)
 }
 
 // connect creates the client and waits until the API server is ready.
