@@ -392,11 +392,11 @@ func TestForwardedTransactionsAreGroupedByPrefix(t *testing.T) {
 		<-arrived
 		return streams.Load()
 	}
-	before := send("flood/1", 200<<10)
-	if got := send("other/1", 1); got != before {
+	before := send("flood/1", 100<<10)
+	if got := send("other/1", 100<<10); got != before {
 		t.Errorf("got %d connections after a write to another prefix, want %d", got, before)
 	}
-	if got := send("flood/2", 1); got == before {
+	if got := send("flood/2", 100<<10); got == before {
 		t.Error("a write to the flooding prefix did not open another connection")
 	}
 }

@@ -17,12 +17,12 @@ type lane int
 
 const (
 	mainLane lane = iota
-	bulkLane      // opened only when a group of keys floods the link
+	bulkLane      // for large writes, and for a group of keys that floods the link
 )
 
 const (
-	// A group overflows into the bulk lane while it has more than bulkFrom bytes in flight. Each
-	// operation counts operationBytes more than its size.
+	// A group has at most bulkFrom bytes in the main lane, and is not shed before it has that much in
+	// flight. Each operation counts operationBytes more than its size.
 	bulkFrom       = 128 << 10
 	operationBytes = 256
 
@@ -37,9 +37,9 @@ var groupSeed = maphash.MakeSeed()
 
 type groupKey struct{}
 
-// WithGroup returns the context for forwarding a write to a group of keys (see [fsm.GroupOf]). A group
-// with much in flight gets a second stream, so that other operations do not wait behind it. If that is
-// overloaded, [Link.Do] returns [node.ErrBusy], and has sent nothing.
+// WithGroup returns the context for forwarding a write to a group of keys (see [fsm.GroupOf]). Large
+// writes and those of a group with much in flight use a second stream, so that other operations do not
+// wait behind them. If that is overloaded, [Link.Do] refuses such a group with [node.ErrBusy].
 func WithGroup(ctx context.Context, group string) context.Context {
 	return context.WithValue(ctx, groupKey{}, group)
 }
@@ -56,11 +56,12 @@ func (g *groupLoads) add(hash uint64, bytes int64) int64 {
 func (l *Link) doInGroup(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
 	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Body))
 	defer l.loads.add(hash, -size)
-	if l.loads.add(hash, size) <= bulkFrom || group == fsm.NodeLeaseGroup {
+	before := l.loads.add(hash, size)
+	if before+size <= bulkFrom || group == fsm.NodeLeaseGroup {
 		return l.do(ctx, leader, o, mainLane)
 	}
 	began := time.Now()
-	if !l.bulk.admit(size, began) {
+	if !l.bulk.admit(size, began, before > bulkFrom) {
 		return nil, node.ErrBusy
 	}
 	result, err := l.do(ctx, leader, o, bulkLane)
@@ -78,8 +79,9 @@ type bulkQueue struct {
 	since    time.Time // when the current half began
 }
 
-// admit counts an operation, unless the queue was too old, and is longer than what was recently answered.
-func (q *bulkQueue) admit(size int64, now time.Time) bool {
+// admit counts an operation. It refuses a sheddable one if the queue was too old, and is longer than what
+// was recently answered.
+func (q *bulkQueue) admit(size int64, now time.Time, sheddable bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if now.Sub(q.since) >= maxBulkWait/2 {
@@ -91,7 +93,7 @@ func (q *bulkQueue) admit(size int64, now time.Time) bool {
 	if now.Sub(q.head) > maxBulkWait {
 		q.slow = now
 	}
-	if now.Sub(q.slow) < slowFor && q.bytes > q.answered[0]+q.answered[1] {
+	if sheddable && now.Sub(q.slow) < slowFor && q.bytes > q.answered[0]+q.answered[1] {
 		q.slow = now
 		return false
 	}

@@ -312,8 +312,8 @@ func TestReconnect(t *testing.T) {
 	}
 }
 
-// A group with much in flight overflows into a second stream.
-func TestFloodGetsItsOwnStream(t *testing.T) {
+// A small write does not wait for a large one.
+func TestLargeWriteGetsItsOwnStream(t *testing.T) {
 	l := newLeader(t)
 	n := newFake(l.addr)
 	link := New(n, "cluster", nil)
@@ -327,8 +327,8 @@ func TestFloodGetsItsOwnStream(t *testing.T) {
 		<-l.got
 	}
 	// This leader reads nothing more from a stream until it has answered.
-	send("flood/", 2*bulkFrom)
-	send("flood/", 2*bulkFrom)
+	send("large/", 2*bulkFrom)
+	send("small/", 1)
 	if streams := len(l.headers); streams != 2 {
 		t.Errorf("got %d streams, want 2", streams)
 	}
@@ -342,7 +342,7 @@ func TestBulkQueueSheds(t *testing.T) {
 	for range 10_000 { // of a millisecond each, in which five operations arrive and one is answered
 		now = now.Add(time.Millisecond)
 		for range 5 {
-			if q.admit(1, now) {
+			if q.admit(1, now, true) {
 				sent = append(sent, now)
 			}
 		}
@@ -355,8 +355,11 @@ func TestBulkQueueSheds(t *testing.T) {
 	if wait := now.Sub(sent[0]); wait > maxBulkWait+maxBulkWait/4 {
 		t.Errorf("operations wait for %v", wait)
 	}
+	if !q.admit(1<<30, now, false) || !q.admit(1, now, false) {
+		t.Error("a group with little in flight was refused")
+	}
 	q = bulkQueue{}
-	if !q.admit(1<<30, now) || !q.admit(1<<30, now.Add(maxBulkWait/2)) {
+	if !q.admit(1<<30, now, true) || !q.admit(1<<30, now.Add(maxBulkWait/2), true) {
 		t.Error("a burst was refused")
 	}
 }
