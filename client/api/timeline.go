@@ -17,7 +17,8 @@ type TimelineQuery struct {
 	// Points is the most steps that the period is divided into, up to 2000 and by default 360:
 	// points. A period that begins within a step has one more.
 	Points int
-	// Limit is the most events, up to 10000 and by default 1000: limit. The newest are kept.
+	// Limit is the most events, up to 10000 and by default 1000: limit. The newest are kept, but a
+	// kind with more than 100 events loses its oldest first.
 	Limit int
 	// Local asks for one node's records as the input of merging: local. They have no outages, no
 	// combined points and no limit, and include some events around the period.
@@ -120,8 +121,11 @@ type Point struct {
 	// Seconds is how much of the step was measured. Divide a count by it to get a rate.
 	Seconds float64 `json:"seconds"`
 
-	// Writes counts the commands that the member committed as the leader.
+	// Writes counts the puts, deletes, transactions and reverts that the member committed as the leader.
 	Writes uint64 `json:"writes"`
+	// Incomplete marks a point of the cluster that lacks the records of a member that led during the
+	// step. There may have been more writes than it counts.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Refused counts the writes that the member turned away because the cluster could not take
 	// them: no leader, overload, a rate limit, a full quota. They were not applied.
 	// Failed counts those that ended with an unknown outcome or an internal error. Both count

@@ -84,7 +84,7 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if o := all.Outages[0]; !slices.Contains(o.Nodes, dead.id) || o.Since.Before(began) || o.Until.Before(killed) || o.Refused+o.Failed != lost {
 		t.Errorf("got %+v, want an outage of %s around %v with %d lost writes", o, dead.id, killed, lost)
 	}
-	wantText(t, table, "the leader "+dead.id+" stopped answering", next.id+" became the leader", "the records of "+dead.id+" are missing")
+	wantText(t, table, "the leader "+dead.id+" became unreachable", next.id+" became the leader", "the records of "+dead.id+" are missing")
 
 	second := others(c.nodes, dead, next)[0]
 	kill9(second)
@@ -93,7 +93,7 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if n := len(all.Outages); n == 0 || !all.Outages[n-1].Until.IsZero() {
 		t.Fatalf("no lasting outage without a quorum:\n%s", table)
 	}
-	wantText(t, table, "There is no leader: ", second.id+" stopped answering "+next.id, "writes: there was no leader")
+	wantText(t, table, "There is no leader: ", second.id+" became unreachable from "+next.id, "writes: there was no leader")
 
 	c.startAll(dead, second)
 	c.leader().put("back", "again")

@@ -116,8 +116,8 @@ func memberChanges(was, is *pb.Member) (what []string) {
 
 var encryptionSteps = map[pb.Encryption]string{
 	pb.Encryption_ENCRYPTION_UNSPECIFIED: "the cluster no longer encrypts its traffic",
-	pb.Encryption_ENCRYPTION_ACCEPTED:    "the members accept TLS, and call each other in plain text",
-	pb.Encryption_ENCRYPTION_SENT:        "the members call each other with TLS, and accept plain text",
+	pb.Encryption_ENCRYPTION_ACCEPTED:    "the members accept TLS, and connect to each other in plain text",
+	pb.Encryption_ENCRYPTION_SENT:        "the members connect to each other with TLS, and accept plain text",
 	pb.Encryption_ENCRYPTION_REQUIRED:    "the cluster requires TLS",
 }
 
@@ -192,9 +192,9 @@ func (c *changes) users(before, after *access.Rules) {
 		case is == nil:
 			what = []string{"was deleted"}
 		case was == nil:
-			what = append([]string{"was added"}, gainsAndLosses("the role ", nil, is.Roles())...)
+			what = append([]string{"was added"}, gainsAndLosses("role", nil, is.Roles())...)
 		default:
-			if what = gainsAndLosses("the role ", was.Roles(), is.Roles()); was.Password() != is.Password() {
+			if what = gainsAndLosses("role", was.Roles(), is.Roles()); was.Password() != is.Password() {
 				what = append(what, "has a new password")
 			}
 		}
@@ -213,7 +213,7 @@ func (c *changes) roles(before, after *access.Rules) {
 	}
 	samePermission := func(a, b *pb.Permission) bool { return proto.Equal(a, b) }
 	differing(before.Roles(), after.Roles(), (*pb.Role).GetName, func(name string, was, is *pb.Role) {
-		what := gainsAndLosses("the right ", rights(was), rights(is))
+		what := gainsAndLosses("permission", rights(was), rights(is))
 		switch {
 		case is == nil:
 			what = []string{"was deleted"}
@@ -231,12 +231,12 @@ func (c *changes) roles(before, after *access.Rules) {
 func gainsAndLosses(noun string, was, is []string) (what []string) {
 	for _, name := range is {
 		if !slices.Contains(was, name) {
-			what = append(what, "gained "+noun+name)
+			what = append(what, "gained the "+name+" "+noun)
 		}
 	}
 	for _, name := range was {
 		if !slices.Contains(is, name) {
-			what = append(what, "lost "+noun+name)
+			what = append(what, "lost the "+name+" "+noun)
 		}
 	}
 	return what

@@ -23,8 +23,8 @@ const (
 	// eventsName has a line for each event: a checksum, a space and JSON. An event that changes is
 	// appended again.
 	eventsName = "events"
-	// figuresName is a ring of slots, each a sample and its checksum.
-	figuresName = "figures"
+	// samplesName is a ring of slots, each a sample and its checksum.
+	samplesName = "figures"
 
 	// maxLines is the length at which the events are rewritten without those that were replaced
 	// or evicted.
@@ -82,7 +82,7 @@ func appendLine(b, text []byte) []byte {
 
 // readSamples returns the intact samples, oldest first.
 func (f *files) readSamples() (samples []sample) {
-	for slot := range slices.Chunk(f.read(figuresName), slotBytes) {
+	for slot := range slices.Chunk(f.read(samplesName), slotBytes) {
 		var s sample
 		n, err := binary.Decode(slot, binary.LittleEndian, &s)
 		if err == nil && len(slot) == slotBytes && binary.LittleEndian.Uint32(slot[n:]) == crc32.ChecksumIEEE(slot[:n]) {
@@ -122,7 +122,7 @@ func (f *files) writeSamples(samples []sample) error {
 	if len(samples) == 0 {
 		return nil
 	}
-	return f.update(figuresName, 0, func(file *os.File) error {
+	return f.update(samplesName, 0, func(file *os.File) error {
 		for i := range samples {
 			b, err := binary.Append(nil, binary.LittleEndian, &samples[i])
 			if err != nil {

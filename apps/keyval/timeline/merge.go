@@ -41,8 +41,10 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	byTime := func(a, b api.TimelineEvent) int { return a.At.Compare(b.At) }
 	slices.SortStableFunc(seen, byTime)
 	dateCrashes(seen)
+	excuseStops(seen)
 	slices.SortStableFunc(seen, byTime)
-	for _, o := range outages(seen, t.Members) {
+	gaps := outages(seen, t.Members)
+	for _, o := range gaps {
 		if overlaps(o.Since, cmp.Or(o.Until, q.Until), q) {
 			t.Outages = append(t.Outages, o)
 		}
@@ -52,7 +54,8 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 			t.Events = append(t.Events, e)
 		}
 	}
-	mergeFigures(&t)
+	mergePoints(&t)
+	markIncomplete(&t, leaderships(seen), gaps)
 	return t
 }
 
@@ -70,6 +73,28 @@ func dateCrashes(seen []api.TimelineEvent) {
 			if e.Node == crash.Node && (e.Kind == api.KindMemberSilent || e.Kind == api.KindLeaderLost && e.Until.IsZero()) {
 				seen[i].At = e.At
 				break
+			}
+		}
+	}
+}
+
+// excuseStops turns the silence of a member that was stopped on request into a note. The member
+// records the stop last of all, so the others may miss it earlier; the stop then moves to that time.
+func excuseStops(seen []api.TimelineEvent) {
+	for i, stop := range seen {
+		if stop.Kind != api.KindNodeStopped || stop.Severity != note {
+			continue
+		}
+		missed := stop.At
+		for j := i - 1; j >= 0 && stop.At.Sub(seen[j].At) <= slack; j-- {
+			if e := &seen[j]; e.Node == stop.Node && e.Kind == api.KindMemberSilent {
+				e.Severity, missed = note, e.At.Add(-time.Nanosecond)
+			}
+		}
+		seen[i].At = missed
+		for j := i + 1; j < len(seen) && (seen[j].Node != stop.Node || seen[j].Kind != api.KindNodeStarted); j++ {
+			if e := &seen[j]; e.Node == stop.Node && e.Kind == api.KindMemberSilent {
+				e.Severity = note
 			}
 		}
 	}
@@ -119,36 +144,38 @@ var reasons = map[string]string{
 	"bad_gateway":            "the server at the leader's address is not keyval",
 	"busy":                   "the leader was overloaded",
 	"too_many_requests":      "clients exceeded the rate limit",
-	"quota_exceeded":         "the quota was used up",
+	"quota_exceeded":         "the quota was exceeded",
 	"prefix_quota_exceeded":  "a prefix was full",
 	"shutting_down":          "a node was stopping",
 	"not_caught_up":          "it had not caught up since its start",
 	"too_stale":              "it was out of contact with the leader",
-	"outcome_unknown":        "no answer came in time, so the outcome is unknown",
+	"outcome_unknown":        "the request timed out, so the outcome is unknown",
 	"internal":               "an internal error; its log has the details",
 }
 
-// describe sets the message of an event whose text depends on its count or on who saw it.
+// describe sets the message of an event whose text follows from its other fields.
 func describe(e *api.TimelineEvent) {
 	switch why := cmp.Or(reasons[e.Reason], e.Reason); e.Kind {
 	case api.KindLeaderLost:
 		e.Message = list(e.SeenBy) + " lost contact with the leader " + e.Node
 		if slices.Contains(e.SeenBy, e.Node) {
-			e.Message = e.Node + " lost its majority and stopped leading"
+			e.Message = e.Node + " lost its quorum and stepped down"
 		}
 		if !e.Until.IsZero() {
 			e.Message += " for " + durationText(e.Until.Sub(e.At))
 		}
 	case api.KindMemberSilent:
-		e.Message = e.Node + " stopped answering " + list(e.SeenBy)
+		e.Message = e.Node + " became unreachable from " + list(e.SeenBy)
 	case api.KindMemberBack:
-		e.Message = e.Node + " answers " + list(e.SeenBy) + " again"
+		e.Message = e.Node + " is reachable again from " + list(e.SeenBy)
+	case api.KindNodeCrashed:
+		e.Message = e.Node + " crashed or was killed, or its machine or disk failed"
 	case api.KindWritesRefused:
-		e.Message = fmt.Sprintf("%s refused %s: %s", e.Node, writes(e.Count), why)
+		e.Message = fmt.Sprintf("%s rejected %s: %s", e.Node, writes(e.Count), why)
 	case api.KindWritesFailed:
 		e.Message = fmt.Sprintf("%s failed on %s: %s", writes(e.Count), e.Node, why)
 	case api.KindSyncSlow:
-		e.Message = fmt.Sprintf("%s needed a second or more for %s to its log", e.Node, writes(e.Count))
+		e.Message = fmt.Sprintf("%s took a second or more for %s to its log", e.Node, writes(e.Count))
 	}
 }
 
@@ -159,19 +186,26 @@ func writes(n uint64) string {
 	return fmt.Sprintf("%d writes", n)
 }
 
-// durationText rounds d to what matters at its length.
+// durationText rounds d to what matters at its length. The web page writes durations the same way.
 func durationText(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return d.Round(time.Millisecond).String()
-	case d < 10*time.Second:
-		return d.Round(100 * time.Millisecond).String()
+	if tenths := d.Round(100 * time.Millisecond); tenths < 10*time.Second {
+		return fmt.Sprintf("%.1f s", tenths.Seconds())
 	}
-	return d.Round(time.Second).String()
+	n, large, small := int64(d.Round(time.Second)/time.Second), "min", "s"
+	if n >= 3600 {
+		n, large, small = (n+30)/60, "h", "min"
+	}
+	switch {
+	case n < 60:
+		return fmt.Sprintf("%d %s", n, small)
+	case n%60 == 0:
+		return fmt.Sprintf("%d %s", n/60, large)
+	}
+	return fmt.Sprintf("%d %s %d %s", n/60, large, n%60, small)
 }
 
-// mergeFigures derives the cluster's points and their total from the members' points.
-func mergeFigures(t *api.Timeline) {
+// mergePoints derives the cluster's points and their total from the members' points.
+func mergePoints(t *api.Timeline) {
 	byStart := pointSet{}
 	for _, m := range t.Members {
 		for i, p := range m.Points {
@@ -193,4 +227,34 @@ func mergeFigures(t *api.Timeline) {
 	}
 	t.Total = &whole.sorted()[0]
 	t.Total.Latencies = nil
+}
+
+// markIncomplete marks the cluster's points that lack the point of a member that led. Only the leader
+// counts writes, so such a point does not show that there were none.
+func markIncomplete(t *api.Timeline, terms []*leadership, gaps []api.Outage) {
+	type recorded struct {
+		member string
+		step   int64
+	}
+	has := map[recorded]bool{}
+	for _, m := range t.Members {
+		for _, p := range m.Points {
+			has[recorded{m.ID, p.At.Unix()}] = true
+		}
+	}
+	step := time.Duration(t.StepSeconds) * time.Second
+	for i, l := range terms {
+		until := t.Until
+		if i+1 < len(terms) {
+			until = terms[i+1].since
+		}
+		if j := slices.IndexFunc(gaps, func(o api.Outage) bool { return !o.Since.Before(l.since) }); j >= 0 {
+			until = earlier(until, gaps[j].Since)
+		}
+		for j := range t.Points {
+			if p := &t.Points[j]; p.At.Before(until) && p.At.Add(step).After(l.since) && !has[recorded{l.leader, p.At.Unix()}] {
+				p.Incomplete, t.Total.Incomplete = true, true
+			}
+		}
+	}
 }

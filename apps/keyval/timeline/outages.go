@@ -174,20 +174,24 @@ func blame(l *leadership, away map[string]api.TimelineEvent) (nodes, why []strin
 	slices.Sort(nodes)
 	names := map[string][]string{} // by what they did
 	for _, id := range nodes {
-		did := cmp.Or(absenceTexts[away[id].Kind], "stopped answering")
+		did := cmp.Or(absenceTexts[away[id].Kind], "became unreachable")
 		if id == l.leader {
 			id = "the leader " + id
 		}
 		names[did] = append(names[did], id)
 	}
 	for _, did := range slices.Sorted(maps.Keys(names)) {
-		why = append(why, list(names[did])+" "+did)
+		phrase := list(names[did]) + " " + did
+		if did == absenceTexts[api.KindNodeCrashed] && len(names[did]) > 1 {
+			phrase = list(names[did]) + " crashed or were killed"
+		}
+		why = append(why, phrase)
 	}
 	return nodes, why
 }
 
 var absenceTexts = map[string]string{
-	api.KindNodePaused: "froze", api.KindNodeCrashed: "ended without a clean stop",
+	api.KindNodePaused: "froze", api.KindNodeCrashed: "crashed or was killed",
 	api.KindNodeStopped: "stopped", api.KindSyncFailed: "could not write to disk",
 }
 
@@ -226,13 +230,17 @@ func outageText(o api.Outage, why []string) string {
 	if o.Leader != "" {
 		text += ". Then " + o.Leader + " was elected"
 	}
+	rejected := writes(o.Refused) + " were rejected"
+	if o.Refused == 1 {
+		rejected = "1 write was rejected"
+	}
 	switch {
 	case o.Refused > 0 && o.Failed > 0:
-		return fmt.Sprintf("%s. Clients had %s refused, and %d more ended with an unknown outcome.", text, writes(o.Refused), o.Failed)
+		return fmt.Sprintf("%s. %s, and %d more failed with an unknown outcome.", text, rejected, o.Failed)
 	case o.Refused > 0:
-		return fmt.Sprintf("%s. Clients had %s refused.", text, writes(o.Refused))
+		return fmt.Sprintf("%s. %s.", text, rejected)
 	case o.Failed > 0:
-		return fmt.Sprintf("%s. Clients had %s end with an unknown outcome.", text, writes(o.Failed))
+		return fmt.Sprintf("%s. %s failed with an unknown outcome.", text, writes(o.Failed))
 	}
-	return text + ". No running member recorded a refused or failed write."
+	return text + ". No running member recorded a rejected or failed write."
 }

@@ -58,22 +58,22 @@ func TestOutages(t *testing.T) {
 		want              []string
 	}{
 		"a killed leader": {killed, "a", "bc", []string{
-			"10-12 [a] There was no leader for 2s: the leader a stopped answering. Then b was elected. Clients had 7 writes refused, and 1 more ended with an unknown outcome.",
+			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable. Then b was elected. 7 writes were rejected, and 1 more failed with an unknown outcome.",
 		}},
 		"and its own account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "", "abc", []string{
-			"10-12 [a] There was no leader for 2s: the leader a ended without a clean stop.",
+			"10-12 [a] There was no leader for 2.0 s: the leader a crashed or was killed.",
 		}},
 		"a lost quorum": {quorum, "bc", "", []string{
-			"10- [b c] There is no leader: b and c stopped answering. Clients had 40 writes refused.",
+			"10- [b c] There is no leader: b and c became unreachable. 40 writes were rejected.",
 		}},
 		"and its return": {quorum + "; 29 a back b; 30 ab found a 2", "c", "ab", []string{
-			"10-30 [b c] There was no leader for 20s: b and c stopped answering. Then a was elected.",
+			"10-30 [b c] There was no leader for 20 s: b and c became unreachable. Then a was elected.",
 		}},
 		"a leader that is cut off": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 10 bc silent a; 12 bc found c 2", "", "bc", []string{
-			"10-12 [a] There was no leader for 2s: the leader a stopped answering.",
+			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
 		}},
 		"all lose power": {"10 abc node_crashed; 50 abc node_started; 52 abc found c 2", "", "abc", []string{
-			"10-52 [a b c] There was no leader for 42s: the leader a, b and c ended without a clean stop. Then c was elected. No running",
+			"10-52 [a b c] There was no leader for 42 s: the leader a, b and c crashed or were killed. Then c was elected. No running",
 		}},
 		"and the leader stays down, long after a follower's glitch": {
 			"3 b lost a 1; 5 b found a 1; 10 bc node_crashed; 50 bc node_started; 52 bc found c 2", "a", "bc",
@@ -100,19 +100,53 @@ func TestOutages(t *testing.T) {
 func TestEventsAppearOnce(t *testing.T) {
 	const script = "6 a node_crashed; 10 b lost a 1; 10.1 c lost a 1; 10.2 bc silent a; 12 b found b 2; 12.1 c found b 2; 60 a node_started; 61 a found b 2; 61 b back a; 70 b silent a"
 	got := play(t, script, "", "abc", always)
-	wantMessages(t, got.Events, "a became the leader in term 1", "node_crashed", "b and c lost contact with the leader a", "a stopped answering b and c",
-		"b became the leader in term 2", "node_started", "a answers b again", "a stopped answering b")
+	wantMessages(t, got.Events, "a became the leader in term 1", "a crashed", "b and c lost contact with the leader a", "a became unreachable from b and c",
+		"b became the leader in term 2", "node_started", "a is reachable again from b", "a became unreachable from b")
 	if crash, election := got.Events[1].At, got.Events[4].At; !crash.Equal(second(10)) || !election.Equal(second(12)) {
 		t.Errorf("got the crash at %v and the election at %v, want the seconds 10 and 12", crash, election)
 	}
 	// A member that learns of an old election does not move it into the period.
 	got = play(t, script, "", "abc", api.TimelineQuery{Since: second(50), Until: second(65)})
-	if wantMessages(t, got.Events, "node_started", "a answers b again"); len(got.Outages) > 0 {
+	if wantMessages(t, got.Events, "node_started", "a is reachable again from b"); len(got.Outages) > 0 {
 		t.Errorf("got the outages %+v from before the period", got.Outages)
 	}
 	// An outage that spans the period is reported in full.
 	got = play(t, script, "", "abc", api.TimelineQuery{Since: second(11), Until: second(11.5)})
 	if len(got.Outages) != 1 || !got.Outages[0].Until.Equal(second(12)) {
 		t.Errorf("got the outages %+v, want one until second 12", got.Outages)
+	}
+}
+
+func TestStopOnRequestIsNoWarning(t *testing.T) {
+	const script = "9.9 a silent b; 10 b node_stopped; 20 b node_started; 21 a back b; 30 a silent b"
+	got := play(t, script, "", "abc", api.TimelineQuery{Since: second(1), Until: second(60)}).Events
+	wantMessages(t, got, "node_stopped", "b became unreachable", "node_started", "b is reachable again", "b became unreachable")
+	if len(got) == 5 && (got[1].Severity != note || got[4].Severity != warning) {
+		t.Errorf("got the severities %s after the stop and %s later, want a note and a warning", got[1].Severity, got[4].Severity)
+	}
+}
+
+func TestPointsWithoutLeaderRecordsAreIncomplete(t *testing.T) {
+	b := load("b", "")
+	b.Observe(node.Event{Kind: node.LeaderFound, Member: "a", Term: 1, At: second(0)})
+	b.Observe(node.Event{Kind: node.LeaderLost, Member: "a", Term: 1, At: second(15)})
+	b.Observe(node.Event{Kind: node.LeaderFound, Member: "b", Term: 2, At: second(35)})
+	for at := 0.0; at <= 50; at += 5 {
+		b.sampleAt(second(at), Reading{})
+	}
+	var got []bool
+	for _, p := range Merge(always, []api.Timeline{Missing("a", "timed out"), b.Local(always)}).Points {
+		got = append(got, p.Incomplete)
+	}
+	if want := []bool{true, true, false, false, false}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v: incomplete while a led", got, want)
+	}
+}
+
+func TestDurationText(t *testing.T) {
+	for seconds, want := range map[float64]string{0.35: "0.4 s", 9.96: "10 s", 59.6: "1 min", 114: "1 min 54 s", 3599.7: "1 h", 7290: "2 h 2 min"} {
+		if got := durationText(time.Duration(seconds * 1e9)); got != want {
+			t.Errorf("%v seconds: got %q, want %q", seconds, got, want)
+		}
 	}
 }

@@ -37,7 +37,7 @@ const (
 // reasonReplaced marks the loss of a leader that was in contact until the end.
 const reasonReplaced = "replaced"
 
-// Recorder keeps one node's events and figures. Its methods are safe for concurrent use, and only
+// Recorder keeps one node's events and metrics. Its methods are safe for concurrent use, and only
 // Load and Close wait for the disk. The zero value records in memory.
 type Recorder struct {
 	sampling sync.Mutex // taken before mu
@@ -94,7 +94,6 @@ func (r *Recorder) Load(nodeID, dir string, log *slog.Logger) {
 	if start.ID != "" {
 		r.add(api.TimelineEvent{ // unless the run has an end
 			ID: endOf(start.ID), At: r.lastAlive(start.At), Kind: api.KindNodeCrashed, Severity: critical, Node: start.Node,
-			Message: start.Node + " ended without a clean stop: it was killed or crashed, or its machine or disk failed",
 		})
 	}
 }
@@ -320,7 +319,7 @@ func (r *Recorder) LostWrite(reason string, refused bool) {
 }
 
 // tally counts an occurrence that has just ended. Only the first of a series wakes the goroutine
-// that saves, because an overloaded node refuses thousands of writes a second.
+// that saves, because an overloaded node refuses thousands of writes per second.
 func (r *Recorder) tally(key tallyKey, took time.Duration) {
 	now := time.Now().UTC()
 	if e := r.tallies[key]; e != nil && !now.Before(e.Until) && now.Sub(e.Until) < tallyGap+took && now.Sub(e.At) < tallySpan {

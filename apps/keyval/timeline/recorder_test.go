@@ -91,7 +91,7 @@ func TestRecordsSurviveRestarts(t *testing.T) {
 		start(dir).Close(errors.New("disk\nfull"))
 
 		got := load("a", dir).Local(always)
-		wantMessages(t, got.Events, "a started", "a refused 3 writes: the leader was overloaded", "a ended without a clean stop",
+		wantMessages(t, got.Events, "a started", "a rejected 3 writes: the leader was overloaded", "a crashed or was killed",
 			"a started", "a stopped", "a started", "a stopped with an error: disk; full")
 		if at := got.Events[2].At; !at.Equal(lastAlive) {
 			t.Errorf("the crash is at %v, want %v", at, lastAlive)
@@ -113,7 +113,7 @@ func TestDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 		}
 		r.Close(nil)
 		whole := r.Local(always)
-		for _, name := range []string{eventsName, figuresName} {
+		for _, name := range []string{eventsName, samplesName} {
 			path := filepath.Join(dir, name)
 			intact, err := os.ReadFile(path)
 			must(t, err)
@@ -123,7 +123,7 @@ func TestDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 				for _, damaged := range [][]byte{intact[:at], flipped} {
 					must(t, os.WriteFile(path, damaged, 0o600))
 					got := load("a", dir).Local(always)
-					events := slices.DeleteFunc(messages(got.Events), func(m string) bool { return strings.Contains(m, "clean stop") })
+					events := slices.DeleteFunc(messages(got.Events), func(m string) bool { return strings.Contains(m, "crashed") })
 					lost := len(whole.Events) - len(events) + len(whole.Members[0].Points) - len(got.Members[0].Points)
 					if len(damaged) == len(intact) && (lost < 1 || lost > 2) || slices.ContainsFunc(events, func(m string) bool { return !slices.Contains(messages(whole.Events), m) }) {
 						t.Fatalf("%s, byte %d: lost %d records, and has %q", name, at, lost, events)
@@ -134,7 +134,7 @@ func TestDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 		}
 		start(dir).Close(nil) // must not append to half a line
 		got := load("a", dir).Local(always).Events
-		wantMessages(t, got[len(got)-3:], "a ended without a clean stop", "a started", "a stopped")
+		wantMessages(t, got[len(got)-3:], "a crashed or was killed", "a started", "a stopped")
 	})
 }
 
@@ -177,13 +177,13 @@ func TestRecordsAreBounded(t *testing.T) {
 		if len(got.Events) != maxEvents || r.files.lines > maxLines {
 			t.Errorf("got %d events in %d lines, want %d in at most %d", len(got.Events), r.files.lines, maxEvents, maxLines)
 		}
-		wantMessages(t, got.Events[maxEvents-2:], fmt.Sprint("a sent a backup of revision ", n-1), "a ended without a clean stop")
+		wantMessages(t, got.Events[maxEvents-2:], fmt.Sprint("a sent a backup of revision ", n-1), "a crashed or was killed")
 		points := got.Members[0].Points
 		if len(points) != maxSamples || points[0].Revision != n-maxSamples || points[maxSamples-1].Revision != n-1 {
 			t.Errorf("got %d points from revision %d, want the last %d", len(points), points[0].Revision, maxSamples)
 		}
-		if info, err := os.Stat(filepath.Join(dir, figuresName)); err != nil || info.Size() != int64(maxSamples*slotBytes) {
-			t.Errorf("the figures: %v, %v; want %d slots", info, err, maxSamples)
+		if info, err := os.Stat(filepath.Join(dir, samplesName)); err != nil || info.Size() != int64(maxSamples*slotBytes) {
+			t.Errorf("the samples: %v, %v; want %d slots", info, err, maxSamples)
 		}
 	})
 }
@@ -195,7 +195,7 @@ func TestPausesClockStepsAndSlowSyncs(t *testing.T) {
 	r.noteGap(now, 5*time.Second, 5*time.Second-time.Hour)
 	r.Synced(999 * time.Millisecond)
 	r.Synced(10 * time.Second)
-	wantMessages(t, r.Local(always).Events, "a did not run for up to 21s", "a needed a second or more for 1 write to its log", "the clock of a jumped back by 1h0m0s")
+	wantMessages(t, r.Local(always).Events, "a was paused for up to 21 s", "a took a second or more for 1 write to its log", "the clock of a jumped back by 1 h")
 }
 
 func TestMetricsOfMembersAreCombined(t *testing.T) {
@@ -220,7 +220,7 @@ func TestMetricsOfMembersAreCombined(t *testing.T) {
 		}
 		wantMessages(t, got.Events, "12 writes failed on b")
 		if Restrict(&got, []string{api.HiddenMetrics}, 10); got.Total != nil || len(got.Points)+len(got.Members[0].Points) > 0 {
-			t.Errorf("got %+v, want no figures", got)
+			t.Errorf("got %+v, want no metrics", got)
 		}
 	})
 }
@@ -261,7 +261,7 @@ func TestChanges(t *testing.T) {
 	}
 	got := Merge(always, []api.Timeline{a.Local(always), b.Local(always)})
 	wantMessages(t, got.Events, "a joined the cluster", "a became a voter and was drained",
-		"the user anna was added and gained the role root", "the role web was added and gained the right metrics", "the user anna has a new password",
+		"the user anna was added and gained the root role", "the role web was added and gained the metrics permission", "the user anna has a new password",
 		"authentication was enabled", "the setting max_sessions changed from 10000 to 5", "the role web was deleted")
 	if e := got.Events[6]; e.User != "anna" || e.At.Unix() != 1007 || !slices.Equal(e.SeenBy, []string{"a", "b"}) {
 		t.Errorf("got %+v, want anna's change at the time of its entry, seen by both", e)

@@ -35,7 +35,7 @@ type Reading struct {
 	FreeBytes                                    *uint64 // nil if unknown
 }
 
-// sample holds the figures of sampleSeconds. It is also a slot's layout in the file.
+// sample holds the metrics of sampleSeconds. It is also a slot's layout in the file.
 type sample struct {
 	Number uint64 // counts all samples of a data directory, from 1
 	Start  int64  // Unix seconds
@@ -60,7 +60,7 @@ type ring struct {
 	refused, failed uint32 // since then
 }
 
-// Sample adds the difference between a reading and the last one to the figures. It must be called
+// Sample adds the difference between a reading and the last one to the samples. It must be called
 // every five seconds, and may be called more often. Read must not call the Recorder.
 func (r *Recorder) Sample(read func() Reading) {
 	r.sampling.Lock() // keeps readings in order, without blocking events
@@ -87,7 +87,7 @@ func (r *Recorder) noteGap(now time.Time, elapsed, byWall time.Duration) {
 	if elapsed > pauseGap {
 		r.add(api.TimelineEvent{
 			At: now.Add(-elapsed), Until: now.UTC(), Kind: api.KindNodePaused, Severity: warning, Node: r.node,
-			Message: fmt.Sprintf("%s did not run for up to %s: it was frozen, starved of CPU or blocked on its disk", r.node, durationText(elapsed)),
+			Message: fmt.Sprintf("%s was paused for up to %s: it was frozen, starved of CPU or blocked on its disk", r.node, durationText(elapsed)),
 		})
 	}
 	if step := byWall - elapsed; step.Abs() >= clockJump {
