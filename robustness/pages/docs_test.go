@@ -99,7 +99,7 @@ func TestPicturesOfPage(t *testing.T) {
 	cluster.emulate(1100, "light")
 	cluster.size(1100, 700)
 	cluster.sees("check the machine and the log of node2")
-	cluster.until("two are well, and what led to that is over", "document.querySelectorAll('.badge.state.good').length === 2 && document.querySelectorAll('.findings li').length === 2")
+	cluster.until("two are well, and what led to that is over", "document.querySelectorAll('.badge.state.good').length === 2 && !document.querySelector('.findings')")
 	save(t, do(cluster, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "cluster.png"))
 }
 

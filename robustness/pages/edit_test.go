@@ -156,7 +156,7 @@ func TestLargeVersions(t *testing.T) {
 	p := open(t, page(c, 0, "keys/?key=large"))
 	p.sees("5 versions")
 	p.sees("more lines differ")
-	if got := p.eval("document.querySelectorAll('.difference > *').length").(float64); got > 2100 {
-		t.Errorf("the difference has %v elements, want about 2,000 at most", got)
+	if got := p.eval("document.querySelectorAll('.diff > *').length").(float64); got > 2100 {
+		t.Errorf("the diff has %v elements, want about 2,000 at most", got)
 	}
 }

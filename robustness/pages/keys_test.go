@@ -68,6 +68,7 @@ func TestEdit(t *testing.T) {
 	node := c.Endpoints()[0]
 	p := open(t, page(c, 0, "keys"))
 	p.sees("There are no keys yet.")
+	p.lacks("Select a key")
 	p.click("New key")
 	p.enter("dialog input", "motd")
 	p.enter("dialog textarea", "mine\nsecond line")
@@ -106,9 +107,9 @@ func TestEdit(t *testing.T) {
 	p.eval("document.querySelector('.deleted a').click()")
 	p.until("its history ends with the deletion", "document.querySelector('.versions li')?.innerText.startsWith('deleted')")
 	p.picture("deleted key")
-	p.click("Restore revision 3")
+	p.click("Revert to revision 3")
 	p.until("there is a question", "document.querySelector('dialog')")
-	p.click("Restore")
+	p.click("Revert")
 	p.until("the value is back", "document.querySelector('.content')?.innerText === 'my change' && document.querySelector('#versions').innerText === '4 versions'")
 }
 
@@ -214,7 +215,7 @@ func TestVersions(t *testing.T) {
 	p.sees("5 versions")
 	const from = "document.querySelector('[data-key=from]')"
 	p.eval("(() => { const s = document.querySelector('select'); s.focus(); s.value = '2'; s.dispatchEvent(new Event('change')) })()")
-	p.sees("Restore revision 2")
+	p.sees("Revert to revision 2")
 	p.until("the choice keeps the focus", "document.activeElement === "+from+" && "+from+".value === '2'")
 	ask(t, "PUT", node+"/key/port", "value 6")
 	p.sees("6 versions")

@@ -133,9 +133,9 @@ func checkLimitedUser(p *tab, asRoot func(args ...string) string) {
 		{"keys/web%2F?key=web%2Fport", "8080", "port", nil},
 		{"keys/?find=o", "4 matches in 4 keys", "app/own/a app/own/b/c motd web/port", []string{"New key"}},
 		{"keys/secret", "You do not have permission to read keys with this prefix.", "", nil},
-		{"timeline?prefix=motd", "need the right metrics", "", nil},
+		{"timeline?prefix=motd", "require the metrics permission", "", nil},
 		{"timeline?prefix=web%2F", "by root", "", nil},
-		{"timeline?prefix=app%2Fown%2F", "app/own/b/c", "", []string{"Undo", "Bring back all"}},
+		{"timeline?prefix=app%2Fown%2F", "app/own/b/c", "", []string{"Revert", "Revert all"}},
 		{"timeline?prefix=secret", "You do not have permission to read keys with this prefix.", "", nil},
 		{"leases", "There are no leases.", "", nil},
 		{"watch", "Live", "", nil},
@@ -143,7 +143,7 @@ func checkLimitedUser(p *tab, asRoot func(args ...string) string) {
 		p.eval("location.hash = " + quote("#/"+c.address))
 		p.sees(c.shows)
 		p.until(c.address+" lists "+c.entries, "[...document.querySelectorAll('.entries a')].map((a) => a.innerText).join(' ') === "+quote(c.entries))
-		for _, name := range []string{"New key", "Edit", "Delete", "Undo", "Bring back all"} {
+		for _, name := range []string{"New key", "Edit", "Delete", "Revert", "Revert all"} {
 			if got, want := p.hasButton(name), slices.Contains(c.buttons, name); got != want {
 				p.Errorf("%s offers %s: got %v, want %v", c.address, name, got, want)
 			}

@@ -99,6 +99,14 @@ func (p *tab) sees(text string) {
 	p.until("the page shows "+text, "document.body.innerText.includes("+quote(text)+")")
 }
 
+// lacks fails the test if the page shows a text.
+func (p *tab) lacks(text string) {
+	p.Helper()
+	if shown := p.eval("document.body.innerText").(string); strings.Contains(shown, text) {
+		p.Errorf("the page shows %q:\n%s", text, shown)
+	}
+}
+
 // button selects the frontmost button or link with a text.
 func button(text string) string {
 	return "[...(document.querySelector('dialog') ?? document).querySelectorAll('button, a')].find((b) => b.innerText === " + quote(text) + ")"

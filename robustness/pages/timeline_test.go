@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 )
@@ -74,6 +75,8 @@ func TestIncident(t *testing.T) {
 	p.sees(fmt.Sprintf("The records of node%d are missing", leader))
 	p.sees("raise <i>pool</i> size")
 	p.picture("timeline without a quorum")
+	p.until("the writes of the dead leader are unknown", "/no data/.test(document.querySelector('.tracks').innerText)")
+	p.lacks("no writes")
 	for _, i := range []int{leader, other} {
 		if err := c.Restart(t.Context(), i); err != nil {
 			t.Fatal(err)
@@ -83,15 +86,21 @@ func TestIncident(t *testing.T) {
 	do(p, chromedp.Reload())
 	const incident = "(document.querySelector('.incident')?.innerText ?? '')"
 	p.until("the incident tells what happened, to which member, and what clients noticed", fmt.Sprintf(
-		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%d/, /\d+ writes? refused/].every((r) => r.test(%s))`, leader, incident))
+		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%d/, /\d+ writes? w\w+ rejected/].every((r) => r.test(%s))`, leader, incident))
 	p.click("What changed?")
 	p.sees("Clear selection")
-	p.until("the setting comes first, with its difference", `/^config.db.pool[^]*raise <i>pool<.i> size[^]*- 40\n[^]*\+ 400/.test(`+firstChange+")")
+	p.until("the charts zoom in", "/range=\\d+[sm]&end=/.test(location.hash) && !location.hash.includes('range=15m')")
+	p.until("the setting comes first, with its diff", `/^config.db.pool[^]*raise <i>pool<.i> size[^]*- 40\n[^]*\+ 400/.test(`+firstChange+")")
 	p.until("the busy keys take one line", "document.querySelectorAll('[data-key=busy] > li').length === 1")
 	p.checkAccess("an incident")
 	p.picture("incident")
+	p.emulate(390, "light")
+	p.click("What changed?")
+	p.until("a phone shows the change", "document.querySelector('.changes .diff').getBoundingClientRect().bottom < innerHeight")
+	p.picture("incident on a phone")
+	p.emulate(1280, "light")
 
-	p.click("Bring back")
+	p.click("Revert")
 	p.sees("This writes 1 key.")
 	p.checkAccess("a dry run")
 	if got := value(t, node, "config/db/pool"); got != "400" {
@@ -100,9 +109,75 @@ func TestIncident(t *testing.T) {
 	p.enter("dialog [name=message]", "too many connections")
 	p.confirm()
 	p.sees("Reverted 1 key")
+	p.until("the change is marked", "[...document.querySelectorAll('.change .badge')].some((b) => b.innerText === 'Reverted') || (document.querySelector('.groups > li > [aria-expanded=false]')?.click(), false)")
 	p.click("config/db/pool")
 	p.until("the old value is back", "document.querySelector('.content')?.innerText === '40'")
 	p.sees("too many connections")
+}
+
+// The first visit fits the charts to the uptime, explains them, and offers a next step.
+func TestFirstVisit(t *testing.T) {
+	c := start(t, 1)
+	p := open(t, page(c, 0, "timeline"))
+	p.emulate(1280, "light")
+	call(p, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"})
+	for _, text := range []string{"Times in UTC+05:30", "keyval put greeting hello", "Planned stop", "node0 became the leader"} {
+		p.sees(text)
+	}
+	p.lacks("Latency")
+	p.until("the axis fits the uptime", `/\d\d:\d\d:\d\d/.test(document.querySelector('.axis').textContent)`)
+	p.checkAccess("the first visit")
+	p.picture("first visit")
+
+	ask(t, "PUT", c.Endpoints()[0]+"/key/greeting", "hello")
+	p.sees("Latency")
+	p.lacks("keyval put")
+	box := p.eval("document.querySelector('.brush').getBoundingClientRect().toJSON()").(map[string]any)
+	call(p, input.DispatchMouseEvent, input.DispatchMouseEventParams{Type: "mouseMoved", X: box["right"].(float64) - 20, Y: box["y"].(float64) + 10})
+	p.until("the values are next to the pointer", `/Memory: .* on node0/.test(document.querySelector('.tooltip').innerText)`)
+	p.picture("tooltip")
+}
+
+// Restarting a drained member is maintenance, both while it is down and afterwards.
+func TestDrainedRestartIsNoIncident(t *testing.T) {
+	c := start(t, 3)
+	leader, err := c.Leader(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	drained := (leader + 1) % 3
+	id := fmt.Sprintf("node%d", drained)
+	ask(t, "PATCH", c.Endpoints()[leader]+"/cluster/"+id, `{"drained":true}`)
+	p := open(t, page(c, leader, "timeline?range=3m"))
+	p.emulate(1280, "light")
+	p.sees("All 3 members are healthy")
+	c.Stop(drained)
+	p.sees(id + " became unreachable")
+	p.until("the stop is drawn", "document.querySelector('.tracks .planned')")
+	p.lacks(id + " has been")
+	if err := c.Restart(t.Context(), drained); err != nil {
+		t.Fatal(err)
+	}
+	p.sees(id + " stopped")
+	p.sees(id + " is reachable again")
+	p.lacks(id + " was down")
+	p.picture("drained restart")
+}
+
+// The length of an outage decides how alarming it looks, and is written as in the node's texts.
+func TestOutageGrades(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for seconds, want := range map[float64]string{1.5: "warn: A failover took 1.5 s", 114: "bad: Writes were unavailable for 1 min 54 s"} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ recentIncidents }) => {
+			const at = (seconds) => new Date(1e12 + 1000 * seconds).toISOString()
+			const outages = [{ since: at(0), until: at(%v), nodes: ['a'], message: '' }]
+			const [{ grade, title }] = recentIncidents(undefined, { at: at(200), outages, events: [], members: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] }, [])
+			return grade + ': ' + title
+		})`, seconds))
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
 
 // A revert of a prefix changes nothing if a key has changed since the dry run.
@@ -119,7 +194,7 @@ func TestRevertPrefix(t *testing.T) {
 	ask(t, "DELETE", node+"/key/app/deleted", "")
 	p.enter(".changes input", "app/")
 	p.until("the deletion is listed", `/^app.deleted\s+deleted/.test(`+firstChange+")")
-	p.click("Bring back all")
+	p.click("Revert all")
 	p.sees("This writes 2 keys and deletes 1 key.")
 
 	ask(t, "PUT", node+"/key/app/changed", "newer")
@@ -157,13 +232,16 @@ func TestRestoreIsListed(t *testing.T) {
 func TestSelection(t *testing.T) {
 	c := start(t, 1)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/motd", "hello")
+	const quarter = `/3 min 4\d s selected/.test(document.body.innerText)`
 	p := open(t, page(c, 0, "timeline?range=nonsense&from=1&to=%ff&end=2026-99"))
 	p.sees("motd")
-	p.drag(0.25, 0.5) // of 15 minutes, since the cluster is new
-	p.sees("4 min selected")
+	p.click("15 min")
+	p.until("the period is longer", button("15 min")+".ariaPressed === 'true'")
+	p.drag(0.25, 0.5)
+	p.until("a quarter is selected", quarter)
 	p.sees("This time is before the history begins.")
 	do(p, chromedp.Reload())
-	p.sees("4 min selected")
+	p.until("the selection is kept", quarter)
 	p.drag(0.5, 0.5)
 	p.until("a click selects a moment", `/ \d+ s selected/.test(' ' + document.querySelector('.selected .muted').innerText)`)
 
@@ -209,5 +287,5 @@ func TestOlderRelease(t *testing.T) {
 	p.sees("This node runs an older release")
 	p.sees("once all members are upgraded")
 	p.eval("location.hash = '#/keys/?key=port'")
-	p.sees("Restore revision 1")
+	p.sees("Revert to revision 1")
 }

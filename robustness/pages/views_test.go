@@ -3,6 +3,7 @@
 package pages
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 )
@@ -21,8 +22,8 @@ func TestViews(t *testing.T) {
 		"timeline": {"timeline", "The history begins at"},
 		"cluster":  {"cluster", "All 3 members are healthy"},
 		"keys":     {"keys", "6 keys in total"},
-		"value":    {"keys/?key=config%2Ejson", "Restore revision 1"},
-		"leases":   {"leases", "ann at laptop"},
+		"value":    {"keys/?key=config%2Ejson", "Revert to revision 1"},
+		"leases":   {"leases", "left · _locks/deploy/"},
 		"watch":    {"watch", "Live"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,13 +57,21 @@ func TestClusterDies(t *testing.T) {
 	p := open(t, page(c, watched, "cluster"))
 	p.emulate(1280, "light")
 	p.sees("All 3 members are healthy")
-	p.until("the title shows the health", "document.title === '✓ Healthy · Cluster · keyval'")
+	var cluster struct {
+		ID string `json:"cluster_id"`
+	}
+	if err := json.Unmarshal([]byte(ask(t, "GET", c.Endpoints()[watched]+"/cluster", "")), &cluster); err != nil {
+		t.Fatal(err)
+	}
+	name := "keyval " + cluster.ID[:8]
+	p.until("the title shows the health and the cluster", "document.title === "+quote("✓ Healthy · Cluster · "+name))
+	p.sees(fmt.Sprintf("Cluster %s at node%d", cluster.ID[:8], watched))
 	p.click("Keys")
 	c.Kill(leader)
 	for _, view := range []string{"Timeline", "Keys", "Leases", "Watch"} {
 		p.click(view)
 		warning := fmt.Sprintf("node%d is not responding", leader)
-		p.until("the title warns", "document.title === "+quote("⚠ "+warning+" · "+view+" · keyval"))
+		p.until("the title warns", "document.title === "+quote("⚠ "+warning+" · "+view+" · "+name))
 		p.sees(warning)
 	}
 	p.checkAccess("the health banner")
@@ -76,6 +85,12 @@ func TestClusterDies(t *testing.T) {
 	p.picture("dead member")
 	c.Kill(other)
 	p.sees(fmt.Sprintf("node%d cannot reach any other member", watched))
+	p.until("one banner says what to do", "!document.querySelector('.findings .bad') && /What to do:.*docs.recovery.md/.test(document.querySelector('.verdict').innerText)")
+	p.until("both members have a time", `document.body.innerText.match(/Last seen\s+[\d :-]{8}/g)?.length === 2`)
+	for _, futile := range []string{"Remove", "Make leader", "Download a backup", "Try another member"} {
+		p.lacks(futile)
+	}
+	p.checkAccess("no quorum")
 	p.picture("cut off")
 	c.Kill(watched)
 	p.sees(fmt.Sprintf("node%d has not responded since", watched))

@@ -1,9 +1,9 @@
 // @ts-check
-// The keys that changed in a span of time, with their authors, messages and differences.
+// The keys that changed in a span of time, with their authors, messages and diffs.
 import { sleep } from './api.js'
 import { keyAddress } from './browse.js'
 import { escape, fromText, name, oneLine, toText } from './bytes.js'
-import { valueDifference } from './diff.js'
+import { valueDiff } from './diff.js'
 import { el, show } from './dom.js'
 import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, unrecorded, withValues } from './history.js'
 import { stamp } from './period.js'
@@ -14,10 +14,13 @@ import { count, number, time } from './text.js'
 /** @import {Bytes} from './bytes.js' */
 /** @import {Change, Group, Moment, Restore, Scan} from './history.js' */
 /** @import {Span} from './period.js' */
+/** @import {Result} from './revert.js' */
 /** @typedef {{scan?: Scan, groups: Group[], failure?: unknown, scanning?: boolean}} Found */
 
-const pageSize = 10 // groups
-const openDifferences = 3 // shown without a click
+/** Reports whether the events are below the changes, as in the style sheet. The list is then shorter. */
+export const isNarrow = () => matchMedia('(max-width: 900px)').matches
+const pageSize = () => (isNarrow() ? 4 : 10) // groups
+const openDiffs = () => (isNarrow() ? 1 : 3) // shown without a click
 const maxEarlier = 20 // changes listed for one key
 const typingDelay = 200 // ms
 const rescanAfter = 60_000 // ms; until then, only new changes are read
@@ -93,6 +96,8 @@ export function changeList(panel, timeline, signal) {
   let state
   let pages = 1
   let result = '' // of the last revert
+  /** @type {(Result & {covers: (key: Bytes) => boolean})[]} */
+  const reverts = []
   /** @type {Map<string, boolean>} what the user has expanded or collapsed */
   const expanded = new Map()
   /** @type {Map<string, Change | string>} changes with their values, or a text to show instead */
@@ -100,16 +105,22 @@ export function changeList(panel, timeline, signal) {
 
   const input = /** @type {HTMLInputElement} */ (el('input.grow', { type: 'search', placeholder: 'Key prefix', 'aria-label': 'Key prefix', autocomplete: 'off', spellcheck: 'false' }))
   input.oninput = () => location.replace(timeline.address(fromText(input.value)))
-  const reverted = (/** @type {string} */ text) => {
-    result = text
+  const reverted = (/** @type {(key: Bytes) => boolean} */ covers) => (/** @type {Result} */ done) => {
+    result = done.text
+    reverts.push({ ...done, covers })
     timeline.reload()
   }
-  const revertAll = el('button', { type: 'button', onclick: () => revertPrefix(state.prefix, state.span.from, state.found?.scan?.begin, reverted) }, 'Bring back all')
+  const isReverted = (/** @type {Change} */ { key, revision }) => {
+    const last = reverts.findLast((r) => r.covers(key))
+    return last !== undefined && last.after < revision && revision < last.before
+  }
+  const confirmAll = ({ prefix, span, found } = state) => revertPrefix(prefix, span.from, found?.scan?.begin, reverted((key) => key.startsWith(prefix)))
+  const revertAll = el('button', { type: 'button', onclick: () => confirmAll() }, 'Revert all')
   const list = el('div')
   panel.append(el('header', null, el('h2', { id: 'changes' }, 'Changed keys'), input, revertAll), list)
 
   /** @param {string} id @param {Change} change */
-  const difference = (id, change) => {
+  const diff = (id, change) => {
     if (!values.has(id)) {
       values.set(id, 'Loading…')
       void withValues(change, signal).catch(historyFailure).then((loaded) => {
@@ -120,7 +131,7 @@ export function changeList(panel, timeline, signal) {
     const loaded = values.get(id) ?? ''
     if (typeof loaded === 'string') return el('p.muted', null, loaded)
     if (loaded.approximate) return el('p.muted', null, 'The history no longer has the earlier value.')
-    return valueDifference(loaded.before?.value, loaded.after?.value, `Difference for ${name(change.key)} at revision ${change.revision}`)
+    return valueDiff(loaded.before?.value, loaded.after?.value, `Diff for ${name(change.key)} at revision ${change.revision}`)
   }
 
   /** @param {string} id @param {boolean} open @param {string} label */
@@ -128,15 +139,16 @@ export function changeList(panel, timeline, signal) {
     type: 'button', 'aria-expanded': String(open), onclick: () => { expanded.set(id, !open); values.delete(id); draw() },
   }, label)
 
-  /** @param {Change} change @param {boolean} byDefault whether its difference is shown @param {HTMLElement} [title] */
+  /** @param {Change} change @param {boolean} byDefault whether its diff is shown @param {HTMLElement} [title] */
   const changeView = (change, byDefault, title) => {
     const id = `${change.revision} ${escape(change.key)}`
     const open = expanded.get(id) ?? byDefault
-    const undoable = canWrite(change.key) && !change.approximate && !(change.before?.lease || change.after?.lease)
+    const revertible = canWrite(change.key) && !change.approximate && !(change.before?.lease || change.after?.lease)
     return el('div.change', { 'data-key': title ? 'newest' : id },
-      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Difference'),
-        undoable && el('button', { type: 'button', onclick: () => revertChange(change, reverted) }, actionOf(change) === 'created' ? 'Undo' : 'Bring back')),
-      open && difference(id, change))
+      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Diff'),
+        revertible && (isReverted(change) ? el('span.badge.good', null, 'Reverted')
+          : el('button', { type: 'button', onclick: () => revertChange(change, reverted((key) => key === change.key)) }, 'Revert'))),
+      open && diff(id, change))
   }
 
   /** @param {Group} group @param {number} i */
@@ -147,7 +159,7 @@ export function changeList(panel, timeline, signal) {
     const open = expanded.get(id) ?? false
     const title = el('a.mono', { href: keyAddress(group.name) }, name(group.name))
     return el('li', { 'data-key': id },
-      changeView(changes[0], !busy && i < openDifferences, title),
+      changeView(changes[0], !busy && i < openDiffs(), title),
       changes.length > 1 && toggle(id, open, `${cut ? 'At least ' : ''}${count(changes.length - 1, 'earlier change')}`),
       open && el('div.earlier', null, changes.slice(1, 1 + maxEarlier).map((c) => changeView(c, false)),
         changes.length > 1 + maxEarlier && el('p.muted', null, 'Select a shorter time to see the others.')))
@@ -156,7 +168,7 @@ export function changeList(panel, timeline, signal) {
   const draw = () => {
     const { prefix, found } = state
     const [quiet, busy] = [false, true].map((kind) => found?.groups.filter((g) => g.busy === kind) ?? [])
-    const limit = pages * pageSize
+    const limit = pages * pageSize()
     revertAll.hidden = !prefix || !canWriteAll(prefix) || !found?.groups.length
     show(list,
       permissionList(timeline.address),
@@ -228,5 +240,5 @@ function footer({ scan, groups, scanning }, prefix) {
   return el('footer.muted', null,
     scanning ? el('p', null, 'Reading the changes of busy keys…')
       : scan.unread.length > 0 && el('p', null, el('strong', null, 'There were too many changes to list them all.'), ' Select a shorter time, or enter a prefix.'),
-    el('p', null, beginning(scan), hint && ' To bring back several keys at once, enter their prefix.'))
+    el('p', null, beginning(scan), hint && ' To revert several keys at once, enter their prefix.'))
 }

@@ -1,18 +1,20 @@
 // @ts-check
-// Draws members, events, changed keys and figures as tracks on one time axis. Positions are percentages, so the
+// Draws members, events, changed keys and metrics as tracks on one time axis. Positions are percentages, so the
 // tracks fit any width without being drawn again.
 import { el, svg } from './dom.js'
 import { absences, outageSpans, spanOf } from './incidents.js'
 import { clamp, overlaps, second, ticks } from './period.js'
-import { count, duration, latency, number, size } from './text.js'
+import { count, duration, latency, number, size, sortedById } from './text.js'
 
 /** @import {Children} from './dom.js' */
 /** @import {Group} from './history.js' */
-/** @import {Event, Member, Point, Timeline} from './incidents.js' */
+/** @import {Absence, Event, Member, Point, Timeline} from './incidents.js' */
 /** @import {Span} from './period.js' */
 /**
- * What to draw. The readouts summarize focus. If member is not empty, the figures are only that member's.
- * @typedef {{timeline: Timeline, period: Span, focus: Span, member: string, groups: Group[], choose: (member: string) => void}} Scene
+ * What to draw. The readouts summarize focus. If member is not empty, the metrics are only that member's. Unused means
+ * that no key was ever written.
+ * @typedef {{timeline: Timeline, period: Span, focus: Span, member: string, groups: Group[], drained: string[], unused: boolean,
+ *   choose: (member: string) => void}} Scene
  * @typedef {Point & Span} Step
  */
 
@@ -99,7 +101,7 @@ const track = (className, label, plot, readout) => el('div', { class: `track ${c
  * @param {Element[]} curves
  * @param {Children} readout
  */
-const chart = (className, title, top, curves, readout) => track(`chart ${className}`, [el('span', null, title), el('span.scale', { 'aria-hidden': 'true' }, top)],
+const chart = (className, title, top, curves, readout) => track(`chart ${className}`, [el('span', null, title), el('span.scale', { 'aria-hidden': 'true' }, `0–${top}`)],
   svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' }, curves), readout)
 
 /** @param {string} className @param {string} text */
@@ -107,6 +109,12 @@ const legend = (className, text) => el('span', { class: `legend ${className}` },
 
 /** @param {number} rate */
 const perSecond = (rate) => `${rate < 10 ? Number(rate.toPrecision(2)) : number(Math.round(rate))}/s`
+
+/**
+ * Reports whether the number of writes is unknown, because the records of the leader are missing.
+ * @param {Step} step
+ */
+const isUnknown = (step) => Boolean(step.incomplete) && step.writes === 0
 
 /** @param {Scene} scene @param {Step[]} all */
 function writes({ period, focus, timeline }, all) {
@@ -116,15 +124,17 @@ function writes({ period, focus, timeline }, all) {
   // A few lost writes among thousands must stay visible.
   const share = (/** @type {Step} */ s, /** @type {number} */ n) => (n > 0 ? Math.max(rate(s, n) / top, 0.06) : 0)
   const done = (/** @type {Step} */ s) => Math.min(rate(s, s.writes) / top, 1 - share(s, s.refused) - share(s, s.failed))
+  const known = (/** @type {Step} */ s) => (isUnknown(s) ? undefined : done(s))
   const seen = within(all, focus)
+  const counted = seen.filter((s) => !isUnknown(s))
   return chart('tall', 'Writes', perSecond(top), [
     curve('area failed', period, all, (s) => (s.failed > 0 ? done(s) + share(s, s.refused) + share(s, s.failed) : undefined)),
     curve('area refused', period, all, (s) => (s.refused > 0 ? done(s) + share(s, s.refused) : undefined)),
-    curve('area written', period, all, done),
-    curve('line written', period, all, done),
+    curve('area written', period, all, known),
+    curve('line written', period, all, known),
   ], seen.length === 0 ? 'no data' : [
-    legend('written', `${perSecond(total(seen, (s) => s.writes) / Math.max(1, total(seen, (s) => s.seconds)))} written`),
-    legend('refused', `${number(total(seen, (s) => s.refused))} refused`),
+    legend('written', counted.length === 0 ? 'no data' : `${perSecond(total(counted, (s) => s.writes) / Math.max(1, total(counted, (s) => s.seconds)))} written`),
+    legend('refused', `${number(total(seen, (s) => s.refused))} rejected`),
     legend('failed', `${number(total(seen, (s) => s.failed))} failed`),
   ])
 }
@@ -132,10 +142,12 @@ function writes({ period, focus, timeline }, all) {
 /** @param {Scene} scene @param {Step[]} all */
 function latencies({ period, focus }, all) {
   const top = scaleFor(highest(all, (s) => s.p99_ms))
-  const seen = within(all, focus).filter((s) => s.p99_ms)
+  const inFocus = within(all, focus)
+  const seen = inFocus.filter((s) => s.p99_ms)
+  const none = inFocus.length === 0 || inFocus.some(isUnknown) ? 'no data' : 'no writes'
   const kinds = /** @type {const} */ ([['p99', 'p99_ms'], ['p50', 'p50_ms']])
   return chart('tall', 'Latency', latency(top), kinds.map(([kind, field]) => curve(`line ${kind}`, period, all, (s) => s[field] && s[field] / top)),
-    seen.length === 0 ? 'no writes' : kinds.map(([kind, field]) => legend(kind, `${kind} ${seen.length > 1 ? 'up to ' : ''}${latency(highest(seen, (s) => s[field]))}`)))
+    seen.length === 0 ? none : kinds.map(([kind, field]) => legend(kind, `${kind} ${seen.length > 1 ? 'up to ' : ''}${latency(highest(seen, (s) => s[field]))}`)))
 }
 
 /** @type {{title: string, field: 'lag_entries' | 'disk_bytes' | 'memory_bytes', least: number, base: number, scale: (n: number) => string, format: (n: number) => string}[]} */
@@ -177,38 +189,54 @@ function markers(kind, period, times) {
 const eventMarkers = (period, events) => /** @type {const} */ (['note', 'warning', 'critical'])
   .flatMap((severity) => markers(severity, period, events.filter((e) => e.severity === severity).map((e) => Date.parse(e.at))))
 
-/** @param {Span[]} spans @param {Span} focus @param {string} state */
-function lasted(spans, focus, state) {
+/** Explains the markers and the bands. */
+export function markerLegend() {
+  const entry = (/** @type {Element} */ sample, /** @type {string} */ text) => el('li', null, svg('svg', { viewBox: '-8 -8 16 16', 'aria-hidden': 'true' }, sample), text)
+  const marker = (/** @type {keyof shapes} */ kind) => svg('path', { class: `marker ${kind}`, d: shapes[kind] })
+  const bar = (/** @type {string} */ kind) => svg('path', { class: kind, d: 'M-8-4h16v8h-16z' })
+  return el('ul.markers', { 'aria-label': 'Legend' }, entry(marker('key'), 'Key changed'), entry(marker('note'), 'Event'), entry(marker('warning'), 'Warning'),
+    entry(marker('critical'), 'Critical'), entry(bar('absent'), 'Down, or no leader'), entry(bar('planned'), 'Planned stop'))
+}
+
+/**
+ * Says how long a state lasted. The list of incidents has the length of one that goes on.
+ * @param {(Span & {open: boolean})[]} spans
+ * @param {Span} focus
+ * @param {string} state
+ * @param {string} [className]
+ */
+function lasted(spans, focus, state, className = 'trouble') {
   const seen = spans.filter((s) => overlaps(s, focus))
-  return seen.length > 0 && el('span.trouble', null, `${state} ${duration(seen.reduce((sum, s) => sum + s.to - s.from, 0) / second)}`)
+  const length = duration(seen.reduce((sum, s) => sum + s.to - s.from, 0) / second)
+  return seen.length > 0 && el('span', { class: className }, seen.some((s) => s.open) ? state : `${state} ${length}`)
 }
 
 /**
  * @param {Scene} scene
  * @param {Member & {color: string, steps: Step[]}} member
- * @param {Span[]} absent
+ * @param {Absence[]} absent
  */
 function memberLane({ timeline, period, focus, member: chosen, choose }, { id, color, error, steps: running }, absent) {
   const text = (/** @type {string} */ title) => el('span.id', { title }, el('bdi', null, id))
   const label = timeline.hidden?.includes('figures') ? text(id)
     : el('button', { class: `plain legend ${color}`, type: 'button', 'aria-pressed': String(id === chosen), onclick: () => choose(id === chosen ? '' : id) },
-      text(`Show only the figures of ${id}`))
+      text(`Show only the metrics of ${id}`))
   return track('lane', label, [
     svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' }, curve(`line running ${color}`, period, running, () => 0.51)),
-    ...absent.map((span) => band('absent', period, span)),
+    ...absent.map((span) => band(span.planned ? 'absent planned' : 'absent', period, span)),
     ...eventMarkers(period, timeline.events.filter((e) => e.node === id)),
-  ], lasted(absent, focus, 'down') || (error ? 'no records' : ''))
+  ], lasted(absent.filter((a) => !a.planned), focus, 'down') || lasted(absent, focus, 'stopped', '') || (error ? 'no records' : ''))
 }
 
 /** @param {Scene} scene */
-function clusterLanes({ timeline, period, focus, groups }) {
+function clusterLanes({ timeline, period, focus, groups, unused }) {
   const outages = outageSpans(timeline)
   const others = timeline.events.filter((e) => !timeline.members.some((m) => m.id === e.node))
   const times = groups.filter((g) => !g.busy).flatMap((g) => g.changes.flatMap((c) => c.at ?? []))
   const changes = times.filter((at) => overlaps({ from: at, to: at }, focus)).length
   const events = timeline.events.filter((e) => overlaps(spanOf(e), focus)).length
   return [
-    track('lane', 'Keys', markers('key', period, times), changes > 0 && count(changes, 'change')),
+    !unused && track('lane', 'Keys', markers('key', period, times), changes > 0 && count(changes, 'change')),
     track('lane', 'Cluster', [...outages.map((span) => band('absent', period, span)), ...eventMarkers(period, others)],
       lasted(outages, focus, 'no leader') || (events > 0 && count(events, 'event'))),
   ]
@@ -226,19 +254,17 @@ export const backdrop = ({ timeline, period }) => [
 /** @param {Scene} scene */
 export function tracks(scene) {
   const { timeline, period } = scene
-  const members = timeline.members.toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
-    .map((m, i) => ({ ...m, color: `member${i % colors}`, steps: steps(m.points, timeline) }))
+  const members = sortedById(timeline.members).map((m, i) => ({ ...m, color: `member${i % colors}`, steps: steps(m.points, timeline) }))
   const chosen = members.find((m) => m.id === scene.member)
   const combined = chosen?.steps ?? steps(timeline.points, timeline)
-  const absent = absences(timeline)
+  const absent = absences(timeline, scene.drained)
+  const [lag, ...resources] = gauges.map((gauge) => memberChart(scene, chosen ? [chosen] : members, gauge))
   const labels = ticks(period).filter(({ at }) => Math.abs(percent(period, at) - 50) < 48)
     .map(({ at, label, minor }) => svg('text', { x: `${percent(period, at)}%`, y: 16, class: minor && 'minor' }, label))
   return [
     ...clusterLanes(scene),
     ...members.map((m) => memberLane(scene, m, absent.filter((a) => a.node === m.id))),
-    ...timeline.hidden?.includes('figures') ? [] : [
-      writes(scene, combined), latencies(scene, combined), ...gauges.map((gauge) => memberChart(scene, chosen ? [chosen] : members, gauge)),
-    ],
+    ...timeline.hidden?.includes('figures') ? [] : scene.unused ? resources : [writes(scene, combined), latencies(scene, combined), lag, ...resources],
     track('axis', '', labels, ''),
   ]
 }

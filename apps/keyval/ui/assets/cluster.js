@@ -1,43 +1,97 @@
 // @ts-check
 // The cluster view: findings, members and recent elections.
+import { call } from './api.js'
 import { el, show } from './dom.js'
+import { hasLeader } from './health.js'
+import { absences } from './incidents.js'
 import { confirmBackup } from './maintenance.js'
 import { memberCard } from './member.js'
+import { day, stamp } from './period.js'
 import { hasRight } from './permissions.js'
-import { count, duration, number, sentence, time } from './text.js'
+import { count, duration, number, sentence, sortedById, time } from './text.js'
 
 /** @import {Finding, Health, Member, Overview, Report} from './health.js' */
+/** @import {Absence} from './incidents.js' */
+
+const timelineInterval = 5000 // ms
 
 /** @param {HTMLElement} main */
 export function open(main) {
+  const closed = new AbortController()
+  /** @type {Absence[]} */
+  let absent = []
+  let readAt = 0
   show(main, el('h1.sr-only', null, 'Cluster'), el('p.muted', null, 'Loading…'))
-  return { close() {}, health: (/** @type {Health} */ health) => draw(main, health) }
+  /**
+   * Finds when the missing members were last seen. Only a leader reports that, but the timeline has it too.
+   * @param {Overview} o
+   */
+  const readAbsences = async (o) => {
+    absent = absent.filter((a) => o.members.some((m) => m.id === a.node && !m.status))
+    if (o.members.every((m) => m.status || absent.some((a) => a.node === m.id)) || Date.now() - readAt < timelineInterval) return
+    readAt = Date.now()
+    const timeline = await call(`/timeline?since=${stamp(Date.parse(o.at) - day)}&points=1`, { signal: closed.signal }).catch(() => undefined) // the cards then lack the time
+    if (timeline) absent = absences(timeline).filter((a) => a.open)
+  }
+  return {
+    close: () => closed.abort(),
+    /** @param {Health} health */
+    health(health) {
+      if (health.last && !health.failure) void readAbsences(health.last)
+      draw(main, health, absent)
+    },
+  }
 }
+
+/** The codes of the findings that all follow from members being down. */
+const availability = new Set(['no-leader', 'no-answer', 'no-majority-to-spare'])
 
 /**
  * @param {HTMLElement} main
  * @param {Health} health
+ * @param {Absence[]} absent
  */
-function draw(main, { verdict, last, before, failure }) {
+function draw(main, { verdict, last, before, failure }, absent) {
+  const all = failure ? [] : last?.findings ?? []
+  // The verdict is about the first finding. Those that repeat it only add their remedy.
+  const covered = availability.has(all[0]?.code) ? all.filter((f) => availability.has(f.code)) : []
   show(main,
     el('div.stack', { 'data-key': 'cluster' },
       el('section', { class: `verdict ${verdict.grade}` },
         el('h1', null, verdict.title),
         verdict.text && el('p', null, verdict.text),
+        remedies(covered),
         last && verdict.tryOthers && otherMembers(last),
       ),
-      last && !failure && findings(last.findings),
-      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last), leaderships(last)),
+      findings(all.filter((f) => !covered.includes(f))),
+      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), leaderships(last)),
     ),
   )
 }
 
+const runbooks = 'docs/recovery.md'
+
+/** @param {Finding[]} all about availability */
+function remedies(all) {
+  const line = (/** @type {string} */ remedy) => el('p', null, el('strong', null, 'What to do: '), `${remedy}.`)
+  const noLeader = all.find((f) => f.code === 'no-leader')
+  const down = all.filter((f) => f.code === 'no-answer')
+  if (!noLeader) return (down.length > 0 ? down : all).map((f) => line(f.remedy))
+  const { message, remedy } = noLeader
+  return [
+    el('p', null, `${sentence(message.replace(/^no leader: /, ''))}.`),
+    line(down.length === 0 || remedy.includes(runbooks) ? remedy : `${remedy}. The steps are in ${runbooks} in the manual`),
+  ]
+}
+
 /**
- * Links to the pages of the other members.
+ * Links to the pages of the other members. One that does not respond to this node may still respond to the
+ * browser, unless it refuses connections.
  * @param {Overview} o
  */
 export function otherMembers(o) {
-  const others = o.cluster.members.filter((m) => m.id !== o.node_id && m.http_addr)
+  const stopped = (/** @type {Member} */ m) => o.members.some((r) => r.id === m.id && /refused/.test(r.error ?? ''))
+  const others = sortedById(o.cluster.members).filter((m) => m.id !== o.node_id && m.http_addr && !stopped(m))
   if (others.length === 0) return null
   return el('p.row', null, 'Try another member: ', others.map((m) => el('a.button', { href: pageOf(o, m) }, m.id)))
 }
@@ -84,16 +138,16 @@ function summary(o, before) {
   ]
   return el('div.panel.row.summary', null,
     el('dl.facts.grow', null, facts.map(([name, value]) => el('div', null, el('dt', null, name), el('dd', null, value)))),
-    hasRight('backup') && el('button', { type: 'button', onclick: confirmBackup }, 'Download a backup'),
+    hasRight('backup') && hasLeader(o) && el('button', { type: 'button', onclick: confirmBackup }, 'Download a backup'),
   )
 }
 
-/** @param {Overview} o */
-function members(o) {
+/** @param {Overview} o @param {Absence[]} absent */
+function members(o, absent) {
   const newest = Math.max(0, ...o.members.map((m) => m.status?.commit_index ?? 0))
   return el('section', { 'aria-labelledby': 'members' },
     el('h2', { id: 'members' }, count(o.members.length, 'member')),
-    el('ul.members', null, o.cluster.members.toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })).map((m) => memberCard(o, m, newest))),
+    el('ul.members', null, sortedById(o.cluster.members).map((m) => memberCard(o, m, newest, absent.find((a) => a.node === m.id)?.from))),
   )
 }
 

@@ -95,11 +95,11 @@ const kinds = /** @type {Record<string, [string, string]>} */ ({ '-': ['del', 'r
  * @param {import('./bytes.js').Bytes | undefined} b
  * @param {string} [title] for screen readers
  */
-export function valueDifference(a, b, title = 'Difference') {
+export function valueDiff(a, b, title = 'Diff') {
   const [x, y] = readable(a ?? b ?? '', b ?? a ?? '')
   const whole = (/** @type {string} */ kind) => x.split('\n').map((line) => /** @type {Line} */ ([kind, line]))
   const lines = a === undefined ? whole('+') : b === undefined ? whole('-') : difference(x, y)
-  if (lines.every(([kind]) => kind === ' ')) return el('p.muted', null, 'No differences.')
+  if (lines.every(([kind]) => kind === ' ')) return el('p.muted', null, 'No changes.')
   const near = lines.map((_, i) => lines.slice(Math.max(0, i - contextLines), i + contextLines + 1).some(([kind]) => kind !== ' '))
   /** @type {HTMLElement[]} */
   const shown = []
@@ -111,6 +111,6 @@ export function valueDifference(a, b, title = 'Difference') {
     else if (i === 0 || near[i - 1]) shown.push(el('span.muted', null, '⋯\n'))
   }
   const rest = lines.slice(i).filter(([kind]) => kind !== ' ').length
-  return el('pre.difference', { tabindex: '0', role: 'region', 'aria-label': title }, shown,
+  return el('pre.diff', { tabindex: '0', role: 'region', 'aria-label': title }, shown,
     rest > 0 && el('span.muted', null, `⋯ ${count(rest, 'more line differs', 'more lines differ')}\n`))
 }

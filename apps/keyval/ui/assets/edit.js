@@ -1,7 +1,7 @@
 // @ts-check
 // Creates, edits and deletes keys. Concurrent changes are shown instead of overwritten.
 import { fromHex, fromText, name, toHex, toText } from './bytes.js'
-import { valueDifference } from './diff.js'
+import { valueDiff } from './diff.js'
 import { openDialog } from './dialog.js'
 import { announce, el } from './dom.js'
 import { syntaxError } from './json.js'
@@ -99,20 +99,20 @@ export function edit({ item, prefix = '', done }) {
  * @param {Bytes} written
  */
 function conflict(fail, title, remedy, stored, written) {
-  fail(el('strong', null, title), el('p', null, `Nothing was written. ${remedy} Differences from the current revision, ${stored.revision}:`),
-    valueDifference(stored.value, written))
+  fail(el('strong', null, title), el('p', null, `Nothing was written. ${remedy} Diff from the current revision, ${stored.revision}:`),
+    valueDiff(stored.value, written))
 }
 
 /**
- * Restores an earlier value of a key.
+ * Reverts a key to an earlier value.
  * @param {Bytes} key
  * @param {number} revision the current revision of the key; 0 if it is deleted
  * @param {Item} old
  */
-export function restore(key, revision, old) {
+export function revertTo(key, revision, old) {
   const message = messageField()
-  openDialog(`Restore revision ${old.revision}?`, () => ({
-    action: 'Restore',
+  openDialog(`Revert to revision ${old.revision}?`, () => ({
+    action: 'Revert',
     body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.'), message.field],
     submit: () => ifUnchanged(replace(key, revision, old.value, message.text())),
   }))
@@ -124,7 +124,7 @@ export function remove(item) {
   openDialog('Delete this key?', () => ({
     action: 'Delete',
     danger: true,
-    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can restore it while the history keeps it.'), message.field],
+    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can revert that while the history has its value.'), message.field],
     submit: () => ifUnchanged(replace(item.key, item.revision, null, message.text())),
   }))
 }

@@ -96,3 +96,9 @@ const grades = { ok: 'good', warning: 'warn', critical: 'bad' }
 export function verdictOf({ severity, title, detail, isolated }) {
   return { grade: grades[severity], title, text: detail, tryOthers: isolated }
 }
+
+/**
+ * Reports whether the cluster has a leader, which every maintenance action needs.
+ * @param {Overview} o
+ */
+export const hasLeader = (o) => !o.findings.some((f) => f.code === 'no-leader')

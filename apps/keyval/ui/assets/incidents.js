@@ -3,7 +3,8 @@
 import { fromText, oneLine } from './bytes.js'
 import { el } from './dom.js'
 import { between, minute, overlaps, second, spanText } from './period.js'
-import { count, duration, number, sentence, time } from './text.js'
+import { isUnrestricted } from './permissions.js'
+import { count, duration, sentence, time } from './text.js'
 
 /** @import {Span} from './period.js' */
 /**
@@ -11,14 +12,15 @@ import { count, duration, number, sentence, time } from './text.js'
  * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
  *   seen_by: string[], user?: string, count?: number}} Event
  * @typedef {{since: string, until?: string, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
- * @typedef {{at: string, seconds: number, writes: number, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
+ * @typedef {{at: string, seconds: number, writes: number, incomplete?: boolean, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
  *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
  * @typedef {{id: string, error?: string, warning?: string, begins?: string, points: Point[] | null}} Member
  * @typedef {{node_id: string, at: string, since: string, until: string, step_seconds: number, outages: Outage[], events: Event[], omitted_events?: number,
  *   points: Point[] | null, members: Member[], hidden?: string[]}} Timeline
  */
 /**
- * @typedef {Span & {open: boolean, node: string, cause: Event}} Absence a time in which a member was down; open if it has not ended
+ * @typedef {Span & {open: boolean, node: string, cause: Event, planned?: boolean}} Absence a time in which a member was down; open if it
+ *   has not ended, and planned if the member was stopped on request
  * @typedef {Span & {open: boolean, subject: string, grade: 'bad' | 'warn', title: string, text: string}} Incident
  */
 
@@ -34,9 +36,10 @@ const returns = new Set(['member_back', 'node_started', 'member_removed'])
 /**
  * Returns the times in which members were down or could not be reached.
  * @param {Timeline} timeline
+ * @param {string[]} [drained] these members are expected to stop, which their own records can confirm only once they are back
  * @returns {Absence[]}
  */
-export function absences(timeline) {
+export function absences(timeline, drained = []) {
   const { events, members, at } = timeline
   const outages = outageSpans(timeline)
   // A leader that was cut off blames all others. The outage names the members that were really away.
@@ -55,7 +58,8 @@ export function absences(timeline) {
   }
   // If a member answers, it is back, even though the record of its return is missing.
   const missing = (/** @type {string} */ id) => members.some((m) => m.id === id && m.error)
-  return all.filter((a) => !a.open || missing(a.node)).map((a) => (a.open ? { ...a, to: Date.parse(at) } : a))
+  return all.filter((a) => !a.open || missing(a.node))
+    .map((a) => ({ ...a, to: a.open ? Date.parse(at) : a.to, planned: a.cause.severity === 'note' || (a.open && drained.includes(a.node)) }))
 }
 
 /** @param {Span} span @param {number} margin */
@@ -71,32 +75,36 @@ const statement = (text) => text.replace(/[^.]$/, '$&.')
 function lostWrites(events) {
   const sum = (/** @type {string} */ kind) => events.filter((e) => e.kind === kind).reduce((n, e) => n + (e.count ?? 0), 0)
   const [refused, failed] = [sum('writes_refused'), sum('writes_failed')]
-  return [refused > 0 && `${count(refused, 'write was', 'writes were')} refused`, failed > 0 && `${count(failed, 'write')} failed`].filter(Boolean).join(', and ')
+  return [refused > 0 && `${count(refused, 'write was', 'writes were')} rejected`, failed > 0 && `${count(failed, 'write')} failed`].filter(Boolean).join(', and ')
 }
 
 /** An absence that exceeds an outage by no more than this is no incident of its own. */
 const explainedBy = 10 * second
+/** An outage up to this length is the normal replacement of a leader, which clients outlast by retrying. */
+const failover = 5 * second
 
 /**
- * Returns the outages, and the absences and lost writes that no outage explains.
+ * Returns the outages, and the unplanned absences and lost writes that no outage explains.
  * @param {Timeline} timeline
+ * @param {string[]} drained
  * @returns {Incident[]}
  */
-function incidents(timeline) {
+function incidents(timeline, drained) {
   const outages = outageSpans(timeline)
   const losses = timeline.events.filter((e) => e.kind === 'writes_refused' || e.kind === 'writes_failed')
   const during = (/** @type {Span} */ span) => losses.filter((e) => overlaps(spanOf(e), widened(span, 2 * second)))
   // The members that do not answer may have a leader of their own.
   const where = 2 * timeline.members.filter((m) => m.error).length > timeline.members.length ? ` on ${timeline.node_id}` : ''
   /** @type {Incident[]} */
-  const all = outages.map((o) => ({
-    from: o.from, to: o.to, open: o.open, subject: 'outage', grade: 'bad', text: o.message,
-    title: o.open ? `Writes have been unavailable${where} for ${lengthOf(o)}` : `Writes were unavailable for ${lengthOf(o)}`,
-  }))
-  for (const a of absences(timeline)) {
+  const all = outages.map((o) => {
+    const brief = !o.open && o.to - o.from <= failover
+    const title = o.open ? `Writes have been unavailable${where} for` : brief && timeline.members.length > 1 && (o.nodes?.length ?? 0) <= 1 ? 'A failover took' : 'Writes were unavailable for'
+    return { from: o.from, to: o.to, open: o.open, subject: 'outage', grade: brief ? 'warn' : 'bad', title: `${title} ${lengthOf(o)}`, text: o.message }
+  })
+  for (const a of absences(timeline, drained).filter((each) => !each.planned)) {
     if (outages.some((o) => o.nodes?.includes(a.node) && o.from - explainedBy <= a.from && a.to <= o.to + explainedBy)) continue
     const state = a.cause.kind === 'member_silent' ? 'unreachable' : a.cause.kind === 'node_paused' ? 'paused' : 'down'
-    const effect = outages.some((o) => overlaps(o, a)) ? '' : `The cluster kept a leader. ${statement(lostWrites(during(a)) || 'The other members refused no writes')}`
+    const effect = outages.some((o) => overlaps(o, a)) ? '' : `The cluster kept a leader. ${statement(lostWrites(during(a)) || 'The other members rejected no writes')}`
     const title = `${a.node} ${a.open ? 'has been' : 'was'} ${state} for ${lengthOf(a)}`
     all.push({ from: a.from, to: a.to, open: a.open, subject: `member ${a.node}`, grade: 'warn', title, text: `${statement(a.cause.message)} ${effect}` })
   }
@@ -111,13 +119,17 @@ function incidents(timeline) {
  * Returns the incidents of a period, and those of the last day outside it.
  * @param {Timeline | undefined} period
  * @param {Timeline | undefined} lastDay
+ * @param {string[]} drained
  */
-export function recentIncidents(period, lastDay) {
-  const [inPeriod, inDay] = [period, lastDay].map((timeline) => (timeline ? incidents(timeline) : []))
+export function recentIncidents(period, lastDay, drained) {
+  const [inPeriod, inDay] = [period, lastDay].map((timeline) => (timeline ? incidents(timeline, drained) : []))
   if (!period) return inDay
+  const same = (/** @type {Incident} */ a, /** @type {Incident} */ b) => a.subject === b.subject && overlaps(a, b)
+  // An incident that crosses an edge of the period is in both. Only the day has all its events, but the period is
+  // read more often, and has the current length of an outage.
   const outside = inDay.filter((i) => i.from < Date.parse(period.since) || i.to > Date.parse(period.until) && period.until !== period.at)
-  // An incident that crosses an edge of the period is in both, and only the day has all its events.
-  return [...outside, ...inPeriod.filter((i) => !outside.some((o) => o.subject === i.subject && overlaps(o, i)))]
+    .map((i) => (i.open && i.subject === 'outage' && inPeriod.find((p) => same(p, i))) || i)
+  return [...outside, ...inPeriod.filter((i) => !outside.some((o) => same(o, i)))]
 }
 
 /**
@@ -174,7 +186,7 @@ export function eventText({ message, user }) {
  * @param {number} limit
  * @param {() => void} showMore
  */
-export function eventList({ events, omitted_events: omitted, hidden }, span, limit, showMore) {
+export function eventList({ events, omitted_events: omitted = 0, hidden }, span, limit, showMore) {
   const all = events.filter((e) => overlaps(spanOf(e), span)).reverse()
   return [
     all.length === 0 && el('p.empty', null, 'No events in this time.'),
@@ -182,8 +194,9 @@ export function eventList({ events, omitted_events: omitted, hidden }, span, lim
       el('time.muted.number', { datetime: e.at }, time(e.at)),
       el('span', null, e.severity !== 'note' && el('span.sr-only', null, `${sentence(e.severity)}: `), eventText(e))))),
     all.length > limit && el('p.more', null, el('button', { type: 'button', onclick: showMore }, 'Show more events')),
-    (omitted || hidden?.includes('access')) && el('footer.muted', null,
-      !!omitted && el('p', null, `The oldest ${number(omitted)} events of this period are not shown. Zoom in to see them.`),
-      hidden?.includes('access') && el('p', null, 'Events about users and roles need the role root.')),
+    (omitted > 0 || hidden?.includes('access')) && el('footer.muted', null,
+      omitted > 0 && el('p', null, `${count(omitted, 'older event is', 'older events are')} not shown. Zoom in to see them.`),
+      hidden?.includes('access') && el('p', null, isUnrestricted() ? 'Events about users and roles are hidden until this node is in contact with a leader.'
+        : 'Events about users and roles require the root role.')),
   ]
 }

@@ -16,6 +16,8 @@ const queues = { Lock: '_locks/', Election: '_elections/' }
 
 /** The maximum number of lock keys and of leases to show. */
 const maxShown = 1000
+/** The number of leases that are labeled with their keys, which takes a request for each. */
+const maxLabeled = 20
 
 /** @param {HTMLElement} main */
 export function open(main) {
@@ -23,6 +25,8 @@ export function open(main) {
   const { signal } = stop
   /** @type {Map<string, Item[] | undefined>} the keys of each expanded lease; undefined while loading */
   const expanded = new Map()
+  /** @type {Map<string, Item | undefined>} the first key of each lease at the top of the list */
+  let labels = new Map()
   /** @type {{held: ReturnType<typeof holders>, leases: Lease[]} | undefined} */
   let last
   /** @type {unknown} */
@@ -32,16 +36,12 @@ export function open(main) {
     !!failure && el('p.notice.bad', null, `${last ? 'This list may be out of date' : 'Cannot load the leases'}: ${messageOf(failure)}.`),
     !last && !failure && el('p.muted', null, 'Loading…'),
     last && Object.values(queues).some((prefix) => readableIn(prefix).length > 0) && locks(last.held),
-    last && leases(last.leases, expanded, toggle),
+    last && leases(last.leases, labels, expanded, toggle),
   ))
   /** @param {string} id */
   const load = async (id) => {
-    try {
-      const lease = await call(`/leases/${id}`, { signal })
-      if (expanded.has(id)) expanded.set(id, (lease.keys ?? []).map(itemOf))
-    } catch {
-      if (expanded.has(id)) expanded.set(id, []) // the lease has just expired
-    }
+    const keys = await readKeys(id, signal)
+    if (expanded.has(id)) expanded.set(id, keys)
     if (!signal.aborted) draw()
   }
   /** @param {string} id @param {boolean} isOpen */
@@ -60,6 +60,8 @@ export function open(main) {
         last = { leases: all.leases, held: holders(queued) }
         failure = undefined
         await Promise.all(last.leases.filter((l) => expanded.has(l.id)).map((l) => load(l.id)))
+        const label = async (/** @type {Lease} */ { id }) => /** @type {const} */ ([id, labels.get(id) ?? (await readKeys(id, signal))[0]])
+        labels = new Map(await Promise.all(last.leases.slice(0, maxLabeled).map(label)))
       } catch (err) {
         failure = err
       }
@@ -72,6 +74,14 @@ export function open(main) {
   void run()
   return { close: () => stop.abort() }
 }
+
+/**
+ * Reads the keys of a lease. One that has just expired has none.
+ * @param {string} id
+ * @param {AbortSignal} signal
+ * @returns {Promise<Item[]>}
+ */
+const readKeys = (id, signal) => call(`/leases/${id}`, { signal }).then((lease) => (lease.keys ?? []).map(itemOf), () => [])
 
 /**
  * Reads the keys under a prefix that the user may read.
@@ -116,17 +126,19 @@ function locks(held) {
 
 /**
  * @param {Lease[]} all
+ * @param {Map<string, Item | undefined>} labels
  * @param {Map<string, Item[] | undefined>} expanded
  * @param {(id: string, isOpen: boolean) => void} toggle
  */
-function leases(all, expanded, toggle) {
+function leases(all, labels, expanded, toggle) {
+  const label = (/** @type {Item | undefined} */ first) => first && [' · ', el('code', null, name(first.key))]
   return el('section.panel', { 'aria-labelledby': 'leases' },
     el('header', null, el('h2', { id: 'leases' }, 'Leases'), el('span.muted', null, all.length > 0 && number(all.length))),
     all.length === 0 && el('p.empty', null, 'There are no leases. Keys attached to a lease are deleted when it expires.'),
     el('ul.leases', null, all.slice(0, maxShown).map((lease) => el('li', { 'data-key': lease.id }, el('details', {
       ontoggle: (/** @type {Event} */ e) => toggle(lease.id, /** @type {HTMLDetailsElement} */ (e.target).open),
     },
-    el('summary', null, el('strong', null, `Lease ${lease.id}`), ` · TTL ${duration(lease.ttl)}`, lease.remaining !== undefined && `, ${duration(lease.remaining)} left`),
+    el('summary', null, el('strong', null, `Lease ${lease.id}`), ` · TTL ${duration(lease.ttl)}`, lease.remaining !== undefined && `, ${duration(lease.remaining)} left`, label(labels.get(lease.id))),
     keysOf(expanded.get(lease.id)))))),
   )
 }

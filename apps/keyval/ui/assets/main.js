@@ -8,6 +8,7 @@ import { open as openKeys } from './keys.js'
 import { open as openLeases } from './leases.js'
 import { showLoginForm, showUser } from './login.js'
 import { loadUser } from './permissions.js'
+import { timeZone } from './text.js'
 import { open as openTimeline } from './timeline.js'
 import { open as openWatch } from './watch.js'
 
@@ -23,6 +24,7 @@ const views = {
   watch: { title: 'Watch', open: openWatch },
 }
 
+const shortId = 8 // characters of the cluster id, which is random
 const userInterval = 10_000 // ms between checks for changed permissions
 
 const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
@@ -55,7 +57,10 @@ function showHealth() {
   if (!view) return
   const verdict = health?.verdict
   const troubled = verdict && verdict.grade !== 'good'
-  document.title = [troubled ? `⚠ ${verdict.title}` : verdict && '✓ Healthy', views[viewName].title, 'keyval'].filter(Boolean).join(' · ')
+  const id = health?.last?.cluster.cluster_id ?? ''
+  const cluster = id.slice(0, shortId)
+  document.title = [troubled ? `⚠ ${verdict.title}` : verdict && '✓ Healthy', views[viewName].title, `keyval ${cluster}`].filter(Boolean).join(' · ')
+  show(byId('context'), id && el('span', { title: id }, 'Cluster ', el('strong', null, cluster), ` at ${health?.last?.node_id}`), el('span', null, `Times in ${timeZone()}`))
   banner.hidden = !troubled || Boolean(view.health)
   show(banner, troubled && el('p', { class: `notice row ${verdict.grade}` }, el('strong', null, verdict.title), el('a', { href: '#/cluster' }, 'Details')))
   if (health) view.health?.(health)
@@ -92,6 +97,7 @@ addEventListener(loginRequired, () => {
   banner.hidden = true
   document.title = 'Log in · keyval'
   show(byId('self'))
+  show(byId('context'))
   showLoginForm(main, start)
 })
 void start()

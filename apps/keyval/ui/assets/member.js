@@ -1,10 +1,10 @@
 // @ts-check
 // The card of one member in the cluster view.
 import { el } from './dom.js'
-import { verdictOf } from './health.js'
+import { hasLeader, verdictOf } from './health.js'
 import { confirmRemove, confirmTransfer } from './maintenance.js'
 import { hasRight } from './permissions.js'
-import { count, duration, latency, number, sentence, size } from './text.js'
+import { count, duration, latency, number, sentence, size, time } from './text.js'
 
 /** @typedef {import('./health.js').Overview} Overview */
 /** @typedef {import('./health.js').Member} Member */
@@ -14,8 +14,9 @@ import { count, duration, latency, number, sentence, size } from './text.js'
  * @param {Overview} o
  * @param {Member} member
  * @param {number} newest the cluster's highest commit index
+ * @param {number} [lastSeen] when the member became unreachable
  */
-export function memberCard(o, member, newest) {
+export function memberCard(o, member, newest, lastSeen) {
   const report = o.members.find((m) => m.id === member.id) ?? { id: member.id }
   const { grade, title: state } = verdictOf(report.health ?? { severity: 'warning', title: 'Unknown' })
   return el('li', { class: `panel member ${grade}`, 'data-key': member.id },
@@ -25,7 +26,7 @@ export function memberCard(o, member, newest) {
       el('span', { class: `badge state ${grade}` }, state),
     ),
     report.error && el('p.body', null, `${o.node_id === member.id ? 'Status unavailable' : `Not reachable from ${o.node_id}`}: ${report.error}.`),
-    el('dl.body', null, [...facts(o, member, report, newest)].map(([name, ...values]) => [el('dt', null, name), el('dd', null, values.map((v) => v && el('div', null, v)))]).flat()),
+    el('dl.body', null, [...facts(o, member, report, newest, lastSeen)].map(([name, ...values]) => [el('dt', null, name), el('dd', null, values.map((v) => v && el('div', null, v)))]).flat()),
     el('footer.row', null, actions(o, member, report)),
   )
 }
@@ -36,7 +37,7 @@ export function memberCard(o, member, newest) {
  * @param {Report} report
  */
 function actions(o, member, report) {
-  if (!hasRight('members')) return []
+  if (!hasRight('members') || !hasLeader(o)) return []
   const voters = o.cluster.members.filter((m) => m.role !== 'nonvoter' && m.id !== member.id).length
   return [
     report.status?.node.state === 'follower' && member.role !== 'nonvoter' && el('button', { type: 'button', onclick: () => confirmTransfer(member.id) }, 'Make leader'),
@@ -60,9 +61,10 @@ function roles(member, report) {
  * @param {Member} member
  * @param {Report} report
  * @param {number} newest
+ * @param {number} [lastSeen]
  * @returns {Generator<(string | false)[]>}
  */
-function* facts(o, member, report, newest) {
+function* facts(o, member, report, newest, lastSeen) {
   const lastContact = member.last_contact_ms
   const byLeader = o.cluster.members.some((m) => m.last_contact_ms !== null) // only the leader tracks contact
   const s = report.status
@@ -72,7 +74,7 @@ function* facts(o, member, report, newest) {
     yield ['Lag', lag > 0 ? `${count(lag, 'entry', 'entries')} behind` : 'none', isLeader ? `entry ${number(s.commit_index)} is committed` : lastContact !== null && `last contact with the leader ${ago(lastContact)}`]
     yield ['Log store', s.log_store, report.appends ? writes(report.appends) : false, ...shadow(s)]
   } else {
-    yield ['Last seen', lastContact !== null ? `${ago(lastContact)} by the leader` : byLeader ? 'not since the last election' : 'unknown']
+    yield ['Last seen', lastContact !== null ? `${ago(lastContact)} by the leader` : lastSeen ? time(lastSeen) : byLeader ? 'not since the last election' : 'unknown']
     yield ['Log store', member.log_store || 'unknown']
   }
   const u = s?.usage

@@ -49,6 +49,9 @@ function permissionOf(wire) {
 
 export const userName = () => user.name
 
+/** Reports whether the user is root, or authentication is disabled. */
+export const isUnrestricted = () => !user.rights
+
 /** @param {'members' | 'backup'} right */
 export const hasRight = (right) => user.rights?.includes(right) ?? true
 

@@ -1,12 +1,11 @@
 // @ts-check
-// Brings keys back to an earlier state. The dialog shows a dry run, and reverts only if the keys are still as it saw them.
+// Reverts keys to an earlier state. The dialog shows a dry run, and reverts only if the keys are still as it saw them.
 import { call, messageOf, Problem } from './api.js'
 import { escape, fromWire, name } from './bytes.js'
 import { openDialog } from './dialog.js'
-import { valueDifference } from './diff.js'
+import { valueDiff } from './diff.js'
 import { announce, el, show } from './dom.js'
 import { messageField } from './edit.js'
-import { actionOf } from './history.js'
 import { stamp } from './period.js'
 import { itemOf } from './store.js'
 import { count, number, sentence, time } from './text.js'
@@ -18,45 +17,44 @@ import { count, number, sentence, time } from './text.js'
  * @typedef {{key: Bytes, before?: Item, after?: Item, unknown: boolean}} Difference
  * @typedef {Outcome & {target: Target, differences: Difference[], incomplete?: Problem}} Plan incomplete is why the revert must be partial
  * @typedef {{to: string} | {to_revision: number}} Target
+ * @typedef {{text: string, after: number, before: number}} Result all changes between the revisions after and before were reverted
  */
 
 const shownKeys = 20
 
 /**
- * Brings a key back to its state before a change.
+ * Reverts a key to its state before a change.
  * @param {import('./history.js').Change} change
- * @param {(result: string) => void} done
+ * @param {(result: Result) => void} done
  */
 export function revertChange(change, done) {
   const when = change.at ? `the change at ${time(change.at)}` : `revision ${number(change.revision)}`
-  const action = actionOf(change) === 'created' ? 'Undo' : 'Bring back'
-  confirmRevert(`${action} ${name(change.key)}?`, `The key returns to its state before ${when}.`, action,
+  confirmRevert(`Revert ${name(change.key)}?`, `The key returns to its state before ${when}.`,
     `key=${escape(change.key)}`, { to_revision: change.revision - 1 }, done)
 }
 
 /**
- * Brings the keys with a prefix back to their state at a time, or where the history begins if that is later.
+ * Reverts the keys with a prefix to their state at a time, or where the history begins if that is later.
  * @param {Bytes} prefix
  * @param {number} at
  * @param {import('./history.js').Moment | undefined} begin
- * @param {(result: string) => void} done
+ * @param {(result: Result) => void} done
  */
 export function revertPrefix(prefix, at, begin, done) {
   const early = begin?.time && at <= Date.parse(begin.time)
   const when = early ? `${time(begin.time ?? at)}, where the history begins` : time(at)
-  confirmRevert(`Bring back all keys with the prefix ${name(prefix)}?`, `The keys return to their state at ${when}. All later changes are undone in one transaction.`,
-    'Bring back', `prefix=${escape(prefix)}`, early ? { to_revision: begin.revision } : { to: stamp(at) }, done)
+  confirmRevert(`Revert all keys with the prefix ${name(prefix)}?`, `The keys return to their state at ${when}. All later changes are reverted in one transaction.`,
+    `prefix=${escape(prefix)}`, early ? { to_revision: begin.revision } : { to: stamp(at) }, done)
 }
 
 /**
  * @param {string} title
  * @param {string} text
- * @param {string} action
  * @param {string} keys the query that selects the keys
  * @param {Target} target
- * @param {(result: string) => void} done
+ * @param {(result: Result) => void} done
  */
-function confirmRevert(title, text, action, keys, target, done) {
+function confirmRevert(title, text, keys, target, done) {
   const preview = el('div.stack.preview', null, el('p.muted', null, 'Checking what would change…'))
   const message = messageField()
   /** @type {Plan} */
@@ -78,7 +76,7 @@ function confirmRevert(title, text, action, keys, target, done) {
         const outcome = await call(`/revert?${keys}`, { method: 'POST', body, message: message.text(), timeout: 60_000 })
         const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${number(outcome.revision)}.${plan.incomplete ? ' Keys with an incomplete history were left out.' : ''}`
         announce(result)
-        done(result)
+        done({ text: result, after: plan.incomplete ? Infinity : plan.to_last || plan.to, before: outcome.revision })
         return true
       } catch (err) {
         if (!(err instanceof Problem) || err.status !== 409) throw err
@@ -90,7 +88,7 @@ function confirmRevert(title, text, action, keys, target, done) {
       }
     }
     void check()
-    return { wide: true, action, body: [el('p', null, text), preview, message.field], submit }
+    return { wide: true, action: 'Revert', body: [el('p', null, text), preview, message.field], submit }
   })
 }
 
@@ -128,7 +126,7 @@ function keyList({ keys, keyCount }) {
 /** @param {Plan} plan */
 function planView({ written, deleted, skipped, differences, incomplete }) {
   const effects = [written > 0 && `writes ${count(written, 'key')}`, deleted > 0 && `deletes ${count(deleted, 'key')}`].filter(Boolean)
-  const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 || incomplete ? 'There is nothing that can be brought back.' : 'There is nothing to bring back: the values are already the same.'
+  const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 || incomplete ? 'Nothing can be reverted.' : 'There is nothing to revert: the values are already the same.'
   const unlisted = written + deleted + skipped - differences.length
   return [
     el('p', { role: 'status' }, el('strong', null, summary), skipped > 0 && ` ${count(skipped, 'key is', 'keys are')} skipped.`),
@@ -145,5 +143,5 @@ function differenceItem({ key, before, after, unknown }) {
   const [grade, effect] = skipped ? ['warn', skipped] : !before ? ['bad', 'will be deleted'] : !after ? ['good', 'will be recreated'] : ['accent', 'will be changed']
   return el('li.change', { 'data-key': escape(key) },
     el('p.row', null, el('code', null, name(key)), el('span', { class: `badge ${grade}` }, effect)),
-    !skipped && valueDifference(after?.value, before?.value, `Difference for ${name(key)}`))
+    !skipped && valueDiff(after?.value, before?.value, `Diff for ${name(key)}`))
 }

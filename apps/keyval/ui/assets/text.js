@@ -31,14 +31,30 @@ export function latency(ms) {
   return `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`
 }
 
-/** @param {number} seconds */
+/**
+ * Writes a duration as the node does in the texts of events.
+ * @param {number} seconds
+ */
 export function duration(seconds) {
-  if (seconds < 10) return `${seconds.toFixed(1)} s`
-  if (seconds < 120) return `${Math.round(seconds)} s`
-  if (seconds < 7200) return `${Math.round(seconds / 60)} min`
-  if (seconds < 172_800) return `${Math.round(seconds / 3600)} h`
-  return `${Math.round(seconds / 86_400)} days`
+  if (seconds < 9.95) return `${(Math.round(10 * seconds) / 10).toFixed(1)} s`
+  const whole = Math.round(seconds)
+  if (whole >= 172_800) return `${Math.round(seconds / 86_400)} days`
+  const [n, large, small] = whole < 3600 ? [whole, 'min', 's'] : [Math.round(whole / 60), 'h', 'min']
+  return [n >= 60 && `${Math.floor(n / 60)} ${large}`, n % 60 > 0 && `${n % 60} ${small}`].filter(Boolean).join(' ')
 }
+
+/** Names the zone of all times on the page, such as UTC+05:30. */
+export function timeZone() {
+  const parts = new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset' }).formatToParts()
+  return (parts.find((p) => p.type === 'timeZoneName')?.value ?? '').replace('GMT', 'UTC').replace('+00:00', '')
+}
+
+/**
+ * Sorts members by id, with node2 before node10.
+ * @template {{id: string}} T
+ * @param {T[]} members
+ */
+export const sortedById = (members) => members.toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
 
 /** @param {string | number | Date} at */
 export function time(at) {

@@ -3,13 +3,14 @@
 import { messageOf, Problem } from './api.js'
 import { brush, momentLength } from './brush.js'
 import { name } from './bytes.js'
-import { changeList } from './changes.js'
-import { backdrop, band, percent, tracks } from './charts.js'
+import { changeList, isNarrow } from './changes.js'
+import { backdrop, band, markerLegend, percent, tracks } from './charts.js'
 import { otherMembers } from './cluster.js'
 import { el, show, svg } from './dom.js'
 import { eventList, eventText, incidentList, recentIncidents, spanOf } from './incidents.js'
 import { between, day, hour, minute, overlaps, parsePlace, periodOf, second, spanText, timelineAddress, validLength } from './period.js'
-import { count, duration, time } from './text.js'
+import { writableIn } from './permissions.js'
+import { count, duration, sortedById, time } from './text.js'
 import { loader, readTimeline } from './timelinedata.js'
 
 /** @import {Health} from './health.js' */
@@ -18,6 +19,8 @@ import { loader, readTimeline } from './timelinedata.js'
 
 const lengths = /** @type {const} */ ([['15 min', 15 * minute], ['1 hour', hour], ['6 hours', 6 * hour], ['1 day', day], ['1 week', 7 * day]])
 const eventsPerPage = 12
+/** The default period is the shortest of these that holds all records, so that they fill the charts of a new cluster. */
+const defaultLengths = [minute, 2 * minute, 5 * minute, 15 * minute, 30 * minute]
 
 /** @param {HTMLElement} main */
 export function open(main) {
@@ -25,18 +28,25 @@ export function open(main) {
   /** @type {State} */
   const state = { place: parsePlace('', hour), skew: 0, now: Date.now(), events: eventsPerPage }
   const period = () => periodOf(state.place, state.now)
-  const address = (/** @type {Partial<Place>} */ change) => timelineAddress({ ...state.place, ...change })
+  let recordsBegin = -Infinity
+  let fitted = true // whether the user has left the period to the page
+  const defaultLength = () => defaultLengths.find((length) => Date.now() + state.skew - length < recordsBegin) ?? hour
+  const address = (/** @type {Partial<Place>} */ change) => {
+    const next = { ...state.place, ...change }
+    return timelineAddress(fitted && !change.length && !next.selection && !next.end ? { ...next, length: undefined } : next)
+  }
   const visit = (/** @type {Partial<Place>} */ change) => { location.hash = address(change) }
 
   const [top, controls, rows, caption, events] = ['div.stack', 'header', 'div', 'div.caption', 'div'].map((tag) => el(tag))
   const [behind, inFront] = [0, 1].map(() => svg('svg', { class: 'layer', 'aria-hidden': 'true' }))
   const area = el('div.layer.brush', { tabindex: '0', role: 'slider', 'aria-label': 'Selected time', 'aria-describedby': 'keys-help', 'aria-valuemin': 0, 'aria-valuemax': 100 })
-  const plots = el('div.tracks', null, behind, rows, inFront, area)
+  const tooltip = el('div.layer.tooltip', { 'aria-hidden': 'true' })
+  const plots = el('div.tracks', null, behind, rows, inFront, tooltip, area)
   const selected = el('div.row.selected')
   const keysPanel = el('section.panel.changes', { 'aria-labelledby': 'changes' })
   const charts = el('section.panel', { 'aria-label': 'Charts' }, controls, plots, caption)
-  show(main, el('div.stack.timeline', null, top, charts, selected,
-    el('div.details', null, keysPanel, el('section.panel', { 'aria-labelledby': 'events' }, el('header', null, el('h2', { id: 'events' }, 'Events')), events))))
+  const eventsPanel = el('section.panel', { 'aria-labelledby': 'events' }, el('header', null, el('h2', { id: 'events' }, 'Events')), events)
+  show(main, el('div.stack.timeline', null, top, charts, selected, el('div.details', null, keysPanel, eventsPanel)))
 
   const drawCharts = () => {
     const { timeline, hover, place } = state
@@ -45,31 +55,39 @@ export function open(main) {
     show(caption, ...captionView(state, shown))
     if (!timeline) return
     const focus = state.draft ?? (hover ? { from: hover, to: hover } : selection ?? shown)
-    const scene = { timeline, period: shown, focus, member: place.member, groups: state.inPeriod?.groups ?? [], choose: (/** @type {string} */ member) => visit({ member }) }
+    const scene = {
+      timeline, period: shown, focus, member: place.member, groups: state.inPeriod?.groups ?? [], drained: drainedIn(state), unused: isUnused(state),
+      choose: (/** @type {string} */ member) => visit({ member }),
+    }
     show(behind, backdrop(scene))
     show(rows, tracks(scene))
     show(inFront, selection && band('selection', shown, selection), hover && svg('line', { class: 'cursor', x1: `${percent(shown, hover)}%`, x2: `${percent(shown, hover)}%`, y2: '100%' }))
+    show(tooltip, !!hover && tooltipView(state, hover, rows))
+    tooltip.style.setProperty('--at', `${percent(shown, hover ?? shown.from)}%`)
+    tooltip.classList.toggle('left', percent(shown, hover ?? shown.from) > 50)
     area.setAttribute('aria-valuenow', String(Math.max(0, Math.min(100, Math.round(percent(shown, selection?.from ?? shown.to))))))
     area.setAttribute('aria-valuetext', selection ? spanText(selection) : 'nothing selected')
   }
+  /** @param {Span} span */
+  const examine = ({ from, to }) => address(zoomedTo(between(recordsBegin < to ? Math.max(from, recordsBegin) : from, to)))
   const draw = () => {
     const { place, timeline } = state
     const span = place.selection ?? period()
-    show(top, ...summaryView(state, (selection) => address(revealing(selection, state)), () => charts.scrollIntoView()))
+    show(top, ...summaryView(state, examine, () => (isNarrow() ? selected : charts).scrollIntoView()))
     show(controls, ...controlsView(state, visit))
     drawCharts()
-    show(selected, ...selectionView(place, span, visit))
+    show(selected, ...selectionView(place, span, visit), el('button.to-events', { type: 'button', onclick: () => eventsPanel.scrollIntoView() }, 'Events'))
     keys.show(place.prefix, span, place.selection ? state.inSelection : state.inPeriod)
     show(events, ...timeline ? eventList(timeline, span, state.events, () => { state.events *= 4; draw() }) : [el('p.empty', null, state.failure ? 'Not available.' : 'Loading…')])
   }
 
   const load = loader(state, draw, closed.signal)
-  // Nothing is loaded until the node's time is known. A new cluster would leave most of an hour empty.
-  const usualLength = readTimeline(state, 'local=true&points=1&limit=1', closed.signal)
-    .then(({ members }) => (Date.parse(members[0].begins ?? '') > state.now - 15 * minute ? 15 * minute : hour), () => hour)
+  // Nothing is loaded until the node's time is known.
+  const ready = readTimeline(state, 'local=true&points=1&limit=1', closed.signal)
+    .then(({ members }) => { recordsBegin = Date.parse(members[0].begins ?? '') || -Infinity }, () => {})
   const widen = () => {
     const { from, to } = state.place.selection ?? period()
-    visit(revealing(between(from - Math.max(3 * (to - from), 5 * minute), to), state))
+    visit(zoomedTo(between(from - Math.max(3 * (to - from), 5 * minute), to)))
   }
   const keys = changeList(keysPanel, { address: (prefix) => address({ prefix }), widen, reload: () => load(true) }, closed.signal)
   brush(area, {
@@ -90,8 +108,10 @@ export function open(main) {
   return {
     /** @param {string} rest the part of the address after #/timeline */
     async go(rest) {
-      const place = parsePlace(rest, await usualLength)
+      await ready
       if (closed.signal.aborted) return
+      const place = parsePlace(rest, defaultLength())
+      fitted = !/[?&](range|from|end)=/.test(rest)
       Object.assign(state, { place, draft: undefined, events: eventsPerPage })
       load()
       draw()
@@ -99,6 +119,10 @@ export function open(main) {
     /** @param {Health} health */
     health(health) {
       state.health = health
+      if (fitted && state.timeline && state.place.length < defaultLength()) {
+        state.place = { ...state.place, length: defaultLength() }
+        load()
+      }
       draw()
     },
     close: () => closed.abort(),
@@ -106,15 +130,37 @@ export function open(main) {
 }
 
 /**
- * Returns the change of place that selects a span in the shortest period that shows it well.
+ * Returns the change of place that selects a span, and lets it fill most of the charts.
  * @param {Span} selection
- * @param {State} state
  * @returns {Partial<Place>}
  */
-function revealing(selection, { now }) {
-  const needed = 1.5 * (selection.to - selection.from)
-  const length = lengths.find(([, l]) => l >= needed)?.[1] ?? validLength(needed)
-  return { selection, length, end: selection.from >= now - length ? undefined : Math.round(selection.to + length / 4) }
+function zoomedTo(selection) {
+  const length = validLength(1.25 * (selection.to - selection.from))
+  return { selection, length, end: Math.round((selection.from + selection.to + length) / 2 / second) * second }
+}
+
+/** @param {State} state */
+const drainedIn = ({ health }) => health?.last?.cluster.members.filter((m) => m.drained).map((m) => m.id) ?? []
+
+/**
+ * Reports whether no client has written a key or tried to.
+ * @param {State} state
+ */
+const isUnused = ({ health, timeline }) => Boolean(health?.last?.members.every((m) => m.status?.revision === 0)) && !timeline?.points?.some((p) => p.writes + p.refused + p.failed > 0)
+
+/**
+ * Repeats the readouts of the charts next to the pointer, with the events there.
+ * @param {State} state
+ * @param {number} at
+ * @param {HTMLElement} rows the tracks
+ */
+function tooltipView(state, at, rows) {
+  const reach = momentLength(periodOf(state.place, state.now)) / 2
+  const near = marks(state).filter((m) => overlaps(m, { from: at - reach, to: at + reach }))
+  const readout = (/** @type {Element} */ chart) => [...chart.querySelector('.readout')?.childNodes ?? []].map((part) => part.textContent).join(', ').replace(',  on', ' on')
+  return el('div.panel', null, el('strong', null, time(at)),
+    near.slice(0, 3).map((m) => el('p', null, m.text())), near.length > 3 && el('p', null, `and ${near.length - 3} more`),
+    [...rows.querySelectorAll('.chart')].map((chart) => el('p.muted', null, `${chart.querySelector('.label span')?.textContent}: ${readout(chart)}`)))
 }
 
 /**
@@ -135,8 +181,9 @@ function marks({ timeline, inPeriod }) {
  * @param {(span: Span) => string} address
  * @param {() => void} followed
  */
-function summaryView({ health, timeline, lastDay }, address, followed) {
-  const all = recentIncidents(timeline, lastDay)
+function summaryView(state, address, followed) {
+  const { health, timeline, lastDay } = state
+  const all = recentIncidents(timeline, lastDay, drainedIn(state))
   const verdict = health?.verdict
   const troubled = verdict && verdict.grade !== 'good'
   return [
@@ -147,6 +194,9 @@ function summaryView({ health, timeline, lastDay }, address, followed) {
         troubled && verdict.tryOthers && health.last && otherMembers(health.last)),
       troubled && el('a.button', { href: '#/cluster' }, 'Details')),
     incidentList(all, address, followed),
+    !troubled && isUnused(state) && writableIn('').length > 0 && el('p.notice.row', null,
+      el('span.grow', null, 'There are no keys yet. Create one here, or run ', el('code', null, 'keyval put greeting hello'), '. This page then shows each change, and can revert it.'),
+      el('a.button', { href: '#/keys' }, 'Open Keys')),
   ]
 }
 
@@ -177,28 +227,26 @@ function controlsView({ place, now, failure }, visit) {
 }
 
 /**
- * Says what is under the pointer, and what the charts lack.
+ * Explains the charts, and says what they lack.
  * @param {State} state
  * @param {Span} period
  */
 function captionView(state, period) {
-  const { timeline, failure, hover, draft, now, place } = state
+  const { timeline, failure, draft, now, place } = state
   const old = failure instanceof Problem && failure.code === 'not_found'
   const problem = !!failure && el('p.notice.warn', null, old ? 'This node runs an older release, which keeps no timeline. The other views work.'
     : `${timeline ? `The charts end at ${time(now)}` : 'Cannot read the timeline'}: ${messageOf(failure)}.`)
   if (!timeline) return [problem || el('p.empty', null, 'Loading…')]
-  const reach = momentLength(period) / 2
-  const near = hover ? marks(state).filter((m) => overlaps(m, { from: hover - reach, to: hover + reach })) : []
-  const pointed = draft ? spanText(draft) : hover && [time(hover), ...near.slice(0, 3).map((m) => m.text()), near.length > 3 && `${near.length - 3} more`].filter(Boolean).join(' · ')
-  const figures = timeline.hidden?.includes('figures') ? 'Charts of writes, latency, lag, disk and memory need the right metrics.'
-    : timeline.members.some((m) => m.id === place.member) ? `The figures are only those of ${place.member}.`
-      : period.from < now - day - hour && 'Members keep figures for a day.'
+  const metrics = timeline.hidden?.includes('figures') ? 'Charts of writes, latency, lag, disk and memory require the metrics permission.'
+    : timeline.members.some((m) => m.id === place.member) ? `The metrics are only those of ${place.member}.`
+      : period.from < now - day - hour && 'Members keep metrics for a day.'
   return [
-    el('p.pointed', null, pointed || el('span.muted', null, 'Click or drag to select a time.',
+    markerLegend(),
+    el('p.pointed', null, draft ? spanText(draft) : el('span.muted', null, 'Click or drag to select a time.',
       el('span.keys-help', { id: 'keys-help' }, ' Arrow keys move it, with Shift they extend it, and Page Up and Down jump between events.'))),
     problem,
-    figures && el('p.muted', null, figures),
-    ...timeline.members.filter((m) => m.error || m.warning).map((m) =>
+    metrics && el('p.muted', null, metrics),
+    ...sortedById(timeline.members).filter((m) => m.error || m.warning).map((m) =>
       el('p.muted', null, m.error ? `The records of ${m.id} are missing: ${m.error}.` : `${m.id} cannot save its records: ${m.warning}.`)),
   ]
 }
@@ -210,11 +258,10 @@ function captionView(state, period) {
  */
 function selectionView({ selection }, span, visit) {
   const length = span.to - span.from
-  const zoomed = validLength(1.5 * length)
   return [
     el('h2.number', null, spanText(span)),
     el('span.muted.grow', null, selection ? `${duration(length / second)} selected` : 'the whole period'),
-    selection && el('button', { type: 'button', onclick: () => visit({ length: zoomed, end: Math.round(span.to + (zoomed - length) / 2) }) }, 'Zoom in'),
+    selection && el('button', { type: 'button', onclick: () => visit(zoomedTo(selection)) }, 'Zoom in'),
     selection && el('button', { type: 'button', onclick: () => visit({ selection: undefined }) }, 'Clear selection'),
   ]
 }

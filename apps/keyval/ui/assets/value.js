@@ -4,9 +4,9 @@ import { messageOf, sleep } from './api.js'
 import { escape, name, toHex, toText } from './bytes.js'
 import { actionBadge, beginning, origin } from './changes.js'
 import { copyButton } from './copy.js'
-import { valueDifference } from './diff.js'
+import { valueDiff } from './diff.js'
 import { el, show } from './dom.js'
-import { edit, remove, restore } from './edit.js'
+import { edit, remove, revertTo } from './edit.js'
 import { formats, readable } from './formats.js'
 import { historyFailure, keyHistory } from './history.js'
 import { canRead, canWrite } from './permissions.js'
@@ -211,7 +211,7 @@ function comparison(key, state, all, draw) {
       all.map((i) => el('option', { 'data-key': i.revision, value: i.revision, selected: i.revision === state[which] }, `revision ${i.revision}${i.revision === now ? ', current' : ''}`))))
   return [
     el('div.row', null, choose(to ? 'Compare' : 'Show', 'from'), to && choose('with', 'to'),
-      from.revision !== now && canWrite(key) && el('button', { type: 'button', onclick: () => restore(key, now, from) }, `Restore revision ${from.revision}`)),
-    to ? valueDifference(from.value, to.value) : el('pre.content', { tabindex: '0' }, readable(from.value, from.value)[0]),
+      from.revision !== now && canWrite(key) && el('button', { type: 'button', onclick: () => revertTo(key, now, from) }, `Revert to revision ${from.revision}`)),
+    to ? valueDiff(from.value, to.value) : el('pre.content', { tabindex: '0' }, readable(from.value, from.value)[0]),
   ]
 }
