@@ -67,7 +67,7 @@ func TestDemo(t *testing.T) {
 	const hostile = `<img src=x onerror=document.title='run'>`
 	p.enter("[name=key]", hostile)
 	p.click("Write")
-	p.sees("write " + hostile + " = blue")
+	p.sees("write " + hostile + " = Lima")
 	p.until("a majority has it", "document.querySelector('#requests .good')")
 	p.enter("[name=value]", "")
 	p.click("Write")

@@ -95,16 +95,16 @@ func TestWritesShowEverywhere(t *testing.T) {
 		leader := c.leader()
 		follower := c.others(leader)[0]
 		for _, at := range []string{"", leader, follower} {
-			if r := c.write(at, "color", "blue"); r.State != Done {
+			if r := c.write(at, "city", "Lima"); r.State != Done {
 				t.Errorf("a write at %q: %+v", at, r)
 			}
 		}
 		c.until("each node has the key", func(p *recording.Picture) bool {
 			return !slices.ContainsFunc(p.Nodes, func(n recording.Node) bool {
-				return !slices.Equal(n.Keys, []recording.KeyValue{{Key: "color", Value: "blue"}})
+				return !slices.Equal(n.Keys, []recording.KeyValue{{Key: "city", Value: "Lima"}})
 			})
 		})
-		if r := c.Read(t.Context(), follower, "color"); r.State != Done || r.Text != "blue" {
+		if r := c.Read(t.Context(), follower, "city"); r.State != Done || r.Text != "Lima" {
 			t.Errorf("a read at a follower: %+v", r)
 		}
 	})
@@ -131,28 +131,28 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 
 func TestMinorityWritesNothing(t *testing.T) {
 	bubble(t, Setup{3, DefaultScale}, func(t *testing.T, c lab) {
-		c.write(c.leader(), "color", "green") // a new cluster refuses writes until it is set up
+		c.write(c.leader(), "city", "Oslo") // a new cluster refuses writes until it is set up
 		old := c.leader()
 		for _, other := range c.others(old) {
 			c.do(c.Cut(old, other, true))
 			c.do(c.Cut(other, old, true))
 		}
-		if r := c.write(old, "color", "red"); r.State != Unknown {
+		if r := c.write(old, "city", "Rome"); r.State != Unknown {
 			t.Errorf("a write in the minority: %+v", r)
 		}
 		c.until("the others have a leader", func(p *recording.Picture) bool {
 			return slices.ContainsFunc(p.Nodes, func(n recording.Node) bool { return n.Role == "leader" && n.ID != old })
 		})
-		if r := c.write("", "color", "blue"); r.State != Done || r.Node == old {
+		if r := c.write("", "city", "Lima"); r.State != Done || r.Node == old {
 			t.Errorf("a write in the majority: %+v", r)
 		}
-		if r := c.Read(t.Context(), old, "color"); r.State != Refused {
+		if r := c.Read(t.Context(), old, "city"); r.State != Refused {
 			t.Errorf("a read in the minority: %+v", r)
 		}
-		c.until("the old leader has what it wrote", func(p *recording.Picture) bool { return holds(p, old, "color = red") })
+		c.until("the old leader has what it wrote", func(p *recording.Picture) bool { return holds(p, old, "city = Rome") })
 		c.do(c.Heal())
 		c.until("that is overwritten", func(p *recording.Picture) bool {
-			return !holds(p, old, "color = red") && holds(p, old, "color = blue")
+			return !holds(p, old, "city = Rome") && holds(p, old, "city = Lima")
 		})
 	})
 }

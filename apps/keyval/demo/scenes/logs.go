@@ -13,19 +13,19 @@ func overwritten() Scene {
 		steps: []step{
 			narrate("Three nodes start and elect a leader."),
 			pick("old", leads),
-			write("old", "color", "green"),
-			until(allShow("color", "green")),
+			write("old", "city", "Oslo"),
+			until(allShow("city", "Oslo")),
 			prompt("{old} is the leader. The logs show the same committed entries on every node. Next, we isolate {old}, which will not notice right away."),
 			cutOff("old"),
-			startWrites("old", "color=red", "size=large"),
-			until(has("old", "color = red")), until(has("old", "size = large")),
+			startWrites("old", "city=Rome", "size=large"),
+			until(has("old", "city = Rome")), until(has("old", "size = large")),
 			hold("Clients still send writes to {old}. It appends two entries to its log, but they reach no other node. They stay uncommitted (dashed), so they may be lost."),
 			pick("new", leadsAfter("old")),
-			write("new", "color", "blue"),
-			prompt("The others have elected {new}. It has written blue, and its entries use the same log indexes with a higher term. The logs now conflict, and only one version is on a majority. Next, we reconnect {old}."),
+			write("new", "city", "Lima"),
+			prompt("The others have elected {new}. It has written Lima, and its entries use the same log indexes with a higher term. The logs now conflict, and only one version is on a majority. Next, we reconnect {old}."),
 			heal,
 			narrate("{old} is reachable again. {new} sends its entries, with the index and term of the preceding entry."),
-			until(hasNot("old", "color = red")), until(allShow("color", "blue")),
+			until(hasNot("old", "city = Rome")), until(allShow("city", "Lima")),
 			narrate("{old} has replaced its conflicting entries with those of {new}. They were never committed or acknowledged. A committed entry is never overwritten."),
 		},
 	}
@@ -42,7 +42,7 @@ func catchUp() Scene {
 			until(allShow("fruit", "apple")),
 			prompt("{leader} is the leader, and all logs are identical. Next, we stop {away} and write three more times."),
 			kill("away"),
-			write("leader", "fruit", "pear"), write("leader", "color", "blue"), write("leader", "size", "small"),
+			write("leader", "fruit", "pear"), write("leader", "city", "Lima"), write("leader", "size", "small"),
 			prompt("Two of three nodes have the new entries, so they are committed and acknowledged. They are missing from the log of {away}. Next, we restart it."),
 			start("away"),
 			narrate("{away} is back. {leader} looks for the last entry on which their logs agree."),
@@ -55,7 +55,7 @@ func catchUp() Scene {
 }
 
 func snapshot() Scene {
-	many := slices.Repeat([]string{"color=red", "color=blue", "color=green"}, 10)
+	many := slices.Repeat([]string{"city=Rome", "city=Lima", "city=Oslo"}, 10)
 	return Scene{
 		Name: "snapshot", Title: "A snapshot", About: "Why a log does not grow forever",
 		nodes: 3,
