@@ -190,12 +190,12 @@ type TimelineEvent struct {
 const (
 	KindLeaderElected = "leader_elected" // Node leads from Term on
 	KindLeaderLost    = "leader_lost"    // the members in SeenBy lost Node as their leader
-	KindMemberSilent  = "member_silent"  // Node stopped answering the members in SeenBy
-	KindMemberBack    = "member_back"    // Node answers again
+	KindMemberSilent  = "member_silent"  // the members in SeenBy cannot reach Node
+	KindMemberBack    = "member_back"    // Node is reachable again
 
 	KindNodeStarted = "node_started"
 	KindNodeStopped = "node_stopped" // on request, or with the error in Message
-	KindNodeCrashed = "node_crashed" // its run ended without a clean stop, shortly after At
+	KindNodeCrashed = "node_crashed" // Node crashed or was killed, shortly after At
 	KindNodePaused  = "node_paused"  // the process did not run from At to Until
 	KindClockJumped = "clock_jumped"
 

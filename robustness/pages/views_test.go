@@ -5,6 +5,7 @@ package pages
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -63,9 +64,10 @@ func TestClusterDies(t *testing.T) {
 	if err := json.Unmarshal([]byte(ask(t, "GET", c.Endpoints()[watched]+"/cluster", "")), &cluster); err != nil {
 		t.Fatal(err)
 	}
-	name := "keyval " + cluster.ID[:8]
+	short := cluster.ID[strings.LastIndex(cluster.ID, ".")+1:][:8]
+	name := "keyval " + short
 	p.until("the title shows the health and the cluster", "document.title === "+quote("✓ Healthy · Cluster · "+name))
-	p.sees(fmt.Sprintf("Cluster %s at node%d", cluster.ID[:8], watched))
+	p.sees(fmt.Sprintf("Cluster %s via node%d", short, watched))
 	p.click("Keys")
 	c.Kill(leader)
 	for _, view := range []string{"Timeline", "Keys", "Leases", "Watch"} {

@@ -109,11 +109,16 @@ func TestTimelineExplainsOutages(t *testing.T) {
 		t.Errorf("got %+v, want an outage of %s and %s with 20 lost writes", all.Outages, dead.id, second.id)
 	}
 	if all.Total == nil || all.Total.Refused+all.Total.Failed < 20 || all.Total.Writes == 0 || all.Total.P99MS == 0 || all.Total.MemoryBytes == 0 {
-		t.Errorf("got the figures %+v, want writes, their latency, memory and 20 lost writes", all.Total)
+		t.Errorf("got the metrics %+v, want writes, their latency, memory and 20 lost writes", all.Total)
 	}
 	for _, n := range []*node{dead, second} {
 		if crashes, joins := eventsOf(all, api.KindNodeCrashed, n.id), eventsOf(all, api.KindMemberJoined, n.id); len(crashes) != 1 || len(joins) != 1 {
 			t.Errorf("%s has the crashes %+v and the joins %+v, want one of each", n.id, crashes, joins)
+		}
+	}
+	for _, n := range c.nodes {
+		if starts, joins := eventsOf(all, api.KindNodeStarted, n.id), eventsOf(all, api.KindMemberJoined, n.id); len(starts) == 0 || len(joins) == 0 || joins[0].At.Before(starts[0].At) {
+			t.Errorf("%s has the starts %+v and the joins %+v, want a start first", n.id, starts, joins)
 		}
 	}
 	// Two members have replayed the change since.

@@ -110,6 +110,7 @@ type server struct {
 	peers     *membership.Client
 	metrics   *metrics.Metrics
 	timeline  timeline.Recorder
+	started   time.Time                       // precedes joining the cluster
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 	etcd      atomic.Pointer[etcdapi.Server]  // likewise
@@ -206,6 +207,7 @@ func (s *server) logRemoved() error {
 // open starts the parts of a node, ordered so that a mistake costs least: first the ports and the
 // backends, then the data directory, and the cluster last. They are closed in reverse.
 func (s *server) open(ctx context.Context) error {
+	s.started = time.Now()
 	loaded := extendStart()
 	err := inOrder(ctx,
 		s.listen,
@@ -318,12 +320,11 @@ func (s *server) openTransport(context.Context) error {
 func (s *server) openNode(context.Context) error {
 	s.openTraces()
 	s.loadTimeline()
-	started := time.Now()
 	n, err := node.Open(s.nodeConfig())
 	if err != nil {
 		return err
 	}
-	s.timeline.Start(started, s.cfg.Version)
+	s.timeline.Start(s.started, s.cfg.Version)
 	s.node = n
 	s.onClose(n.Close)
 	s.openTrail(n.Access)

@@ -42,6 +42,7 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	slices.SortStableFunc(seen, byTime)
 	dateCrashes(seen)
 	excuseStops(seen)
+	orderElections(seen)
 	slices.SortStableFunc(seen, byTime)
 	gaps := outages(seen, t.Members)
 	for _, o := range gaps {
@@ -55,7 +56,7 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 		}
 	}
 	mergePoints(&t)
-	markIncomplete(&t, leaderships(seen), gaps)
+	markIncomplete(&t, seen, gaps)
 	return t
 }
 
@@ -95,6 +96,28 @@ func excuseStops(seen []api.TimelineEvent) {
 		for j := i + 1; j < len(seen) && (seen[j].Node != stop.Node || seen[j].Kind != api.KindNodeStarted); j++ {
 			if e := &seen[j]; e.Node == stop.Node && e.Kind == api.KindMemberSilent {
 				e.Severity = note
+			}
+		}
+	}
+}
+
+// orderElections moves a member's joining or return before its election. The member was there before
+// it was elected, but the log and the other members record that only once it leads.
+func orderElections(seen []api.TimelineEvent) {
+	for i, won := range seen {
+		if won.Kind != api.KindLeaderElected {
+			continue
+		}
+		for j := i + 1; j < len(seen) && seen[j].At.Sub(won.At) <= slack; j++ {
+			e := &seen[j]
+			if e.Node != won.Node || e.At.Before(won.At) {
+				continue
+			}
+			if e.Kind == api.KindMemberSilent || e.Kind == api.KindLeaderLost {
+				break
+			}
+			if e.Kind == api.KindMemberJoined || e.Kind == api.KindMemberBack {
+				e.At = won.At.Add(-time.Nanosecond)
 			}
 		}
 	}
@@ -229,9 +252,9 @@ func mergePoints(t *api.Timeline) {
 	t.Total.Latencies = nil
 }
 
-// markIncomplete marks the cluster's points that lack the point of a member that led. Only the leader
-// counts writes, so such a point does not show that there were none.
-func markIncomplete(t *api.Timeline, terms []*leadership, gaps []api.Outage) {
+// markIncomplete marks the cluster's points that lack the counts of a member that led, because it has
+// no point there or crashed before it saved them. Only the leader counts writes.
+func markIncomplete(t *api.Timeline, seen []api.TimelineEvent, gaps []api.Outage) {
 	type recorded struct {
 		member string
 		step   int64
@@ -242,17 +265,22 @@ func markIncomplete(t *api.Timeline, terms []*leadership, gaps []api.Outage) {
 			has[recorded{m.ID, p.At.Unix()}] = true
 		}
 	}
-	step := time.Duration(t.StepSeconds) * time.Second
+	step, terms := time.Duration(t.StepSeconds)*time.Second, leaderships(seen)
 	for i, l := range terms {
 		until := t.Until
 		if i+1 < len(terms) {
 			until = terms[i+1].since
 		}
+		crashed := slices.ContainsFunc(between(seen, l.since, later(l.since, until)), func(e api.TimelineEvent) bool {
+			return e.Kind == api.KindNodeCrashed && e.Node == l.leader
+		})
 		if j := slices.IndexFunc(gaps, func(o api.Outage) bool { return !o.Since.Before(l.since) }); j >= 0 {
 			until = earlier(until, gaps[j].Since)
 		}
 		for j := range t.Points {
-			if p := &t.Points[j]; p.At.Before(until) && p.At.Add(step).After(l.since) && !has[recorded{l.leader, p.At.Unix()}] {
+			p := &t.Points[j]
+			end := p.At.Add(step)
+			if p.At.Before(until) && end.After(l.since) && (crashed && until.Sub(end) < readingInterval || !has[recorded{l.leader, p.At.Unix()}]) {
 				p.Incomplete, t.Total.Incomplete = true, true
 			}
 		}

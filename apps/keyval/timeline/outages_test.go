@@ -126,20 +126,36 @@ func TestStopOnRequestIsNoWarning(t *testing.T) {
 	}
 }
 
+func TestElectionFollowsJoinAndReturn(t *testing.T) {
+	const script = "0.01 a member_joined; 10 bc lost a 1; 10 b silent a; 20 ab found a 2; 20.01 b back a; 20.3 b silent a; 20.9 b back a"
+	wantMessages(t, play(t, script, "", "abc", always).Events, "member_joined", "a became the leader in term 1", "b and c lost contact", "a became unreachable",
+		"a is reachable again", "a became the leader in term 2", "a became unreachable", "a is reachable again")
+}
+
 func TestPointsWithoutLeaderRecordsAreIncomplete(t *testing.T) {
-	b := load("b", "")
+	a, b := load("a", ""), load("b", "")
 	b.Observe(node.Event{Kind: node.LeaderFound, Member: "a", Term: 1, At: second(0)})
 	b.Observe(node.Event{Kind: node.LeaderLost, Member: "a", Term: 1, At: second(15)})
+	a.add(api.TimelineEvent{Kind: api.KindNodeCrashed, Node: "a", At: second(15)})
 	b.Observe(node.Event{Kind: node.LeaderFound, Member: "b", Term: 2, At: second(35)})
 	for at := 0.0; at <= 50; at += 5 {
+		a.sampleAt(second(at), Reading{})
 		b.sampleAt(second(at), Reading{})
 	}
-	var got []bool
-	for _, p := range Merge(always, []api.Timeline{Missing("a", "timed out"), b.Local(always)}).Points {
-		got = append(got, p.Incomplete)
-	}
-	if want := []bool{true, true, false, false, false}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v: incomplete while a led", got, want)
+	for name, c := range map[string]struct {
+		leader api.Timeline
+		want   []bool
+	}{
+		"the leader is down":                  {Missing("a", "timed out"), []bool{true, true, false, false, false}},
+		"it is back, without its last counts": {a.Local(always), []bool{false, true, false, false, false}},
+	} {
+		var got []bool
+		for _, p := range Merge(always, []api.Timeline{c.leader, b.Local(always)}).Points {
+			got = append(got, p.Incomplete)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }
 

@@ -14,8 +14,9 @@ const (
 	sampleSeconds = 10
 	maxSamples    = 24 * 3600 / sampleSeconds
 
-	// Readings come every five seconds. A longer gap than pauseGap means that the node did not run.
-	pauseGap = 8 * time.Second
+	// A longer gap between two readings than pauseGap means that the node did not run.
+	readingInterval = 5 * time.Second
+	pauseGap        = 8 * time.Second
 	// clockJump is the least step of the wall clock that is an event.
 	clockJump = 2 * time.Second
 )

@@ -110,7 +110,11 @@ export async function withValues({ key, revision }, signal) {
 }
 
 /** @param {unknown} failure */
-export const historyFailure = (failure) => (tooOld(failure) ? unrecorded : `Cannot read the history: ${messageOf(failure)}.`)
+export function historyFailure(failure) {
+  const withoutLeader = failure instanceof Problem && failure.code === 'too_stale'
+  if (withoutLeader) return 'Without a leader, this node cannot check permissions, so it hides the history. To read it from a data directory, see docs/recovery.md.'
+  return tooOld(failure) ? unrecorded : `Cannot read the history: ${messageOf(failure)}.`
+}
 
 export const unrecorded = 'A member runs an older release. Times, authors and messages are recorded once all members are upgraded.'
 

@@ -24,7 +24,6 @@ const views = {
   watch: { title: 'Watch', open: openWatch },
 }
 
-const shortId = 8 // characters of the cluster id, which is random
 const userInterval = 10_000 // ms between checks for changed permissions
 
 const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
@@ -58,9 +57,9 @@ function showHealth() {
   const verdict = health?.verdict
   const troubled = verdict && verdict.grade !== 'good'
   const id = health?.last?.cluster.cluster_id ?? ''
-  const cluster = id.slice(0, shortId)
+  const cluster = id.replace(/^.*\./, '').slice(0, 8) // the random part follows the founder's id, if that is included
   document.title = [troubled ? `⚠ ${verdict.title}` : verdict && '✓ Healthy', views[viewName].title, `keyval ${cluster}`].filter(Boolean).join(' · ')
-  show(byId('context'), id && el('span', { title: id }, 'Cluster ', el('strong', null, cluster), ` at ${health?.last?.node_id}`), el('span', null, `Times in ${timeZone()}`))
+  show(byId('context'), id && el('span', { title: id }, 'Cluster ', el('strong', null, cluster), ` via ${health?.last?.node_id}`), el('span', null, `Times in ${timeZone()}`))
   banner.hidden = !troubled || Boolean(view.health)
   show(banner, troubled && el('p', { class: `notice row ${verdict.grade}` }, el('strong', null, verdict.title), el('a', { href: '#/cluster' }, 'Details')))
   if (health) view.health?.(health)
