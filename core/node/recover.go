@@ -21,6 +21,9 @@ type StoredState struct {
 	Keys        uint64
 	Members     []Member // as of the newest configuration
 
+	// SnapshotRevision is the revision of the snapshot, which is committed, or 0 without one.
+	SnapshotRevision uint64
+
 	state *fsm.State
 }
 
@@ -40,6 +43,7 @@ func ReadStoredState(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStor
 			return nil, fmt.Errorf("snapshot %s: %w", meta.ID, err)
 		}
 		r.Index, r.Term, members = meta.Index, meta.Term, meta.Configuration
+		r.SnapshotRevision = r.state.Revision()
 	}
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -105,9 +109,17 @@ func (st *StoredState) describe(members raft.Configuration) {
 		}
 		if rec, ok := st.state.Member(m.ID); ok {
 			m.HTTPAddr, m.Incarnation = rec.GetHttpAddr(), rec.GetIncarnation()
+			m.Joining = m.Role == RoleNonvoter && rec.GetJoining()
 		}
 		st.Members = append(st.Members, m)
 	}
+}
+
+// WriteTo writes the state as a backup.
+func (st *StoredState) WriteTo(w io.Writer) (int64, error) {
+	s := st.state.Snapshot()
+	defer s.Release()
+	return s.WriteTo(w)
 }
 
 // ForceNewCluster writes the state to snapshots as the newest snapshot of a new cluster whose only

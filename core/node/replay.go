@@ -162,7 +162,7 @@ func (n *Node) checkMemoryForCopy(live *fsm.State, after uint64) error {
 	room := 2 * HistoryCapacity(memory, live.Size()+live.HistorySize()+live.JournalSize())
 	entries, err := n.logBytes(after, room)
 	if err == nil && entries >= room {
-		err = errors.New("a second state does not fit into its memory: start the other members, or stop this one and run keyval recover")
+		err = errors.New("a second state does not fit into its memory: start the other members, or stop this one and run keyval log backup")
 	}
 	return err
 }

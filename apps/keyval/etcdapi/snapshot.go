@@ -32,7 +32,7 @@ const (
 
 var (
 	errSnapshotStalled = status.Errorf(codes.DeadlineExceeded, "the snapshot was given up, because the client read nothing for %v", snapshotStall)
-	errRulesOutdated   = status.Error(codes.FailedPrecondition, "authentication is enabled, and this node has restarted or has had no leader for 30 seconds, so permissions may be outdated: start the other members, or stop this one and run keyval recover")
+	errRulesOutdated   = status.Error(codes.FailedPrecondition, "authentication is enabled, and this node has restarted or has had no leader for 30 seconds, so permissions may be outdated: start the other members, or stop this one and run keyval log backup")
 )
 
 // admitSnapshot is admitStream, except that it admits a client to a restarted node without a leader

@@ -26,7 +26,7 @@
 //
 // # Inspecting a log
 //
-// The subcommands inspect and verify open everything read-only. They read snapshots directly,
+// The subcommands inspect, verify and backup open everything read-only. They read snapshots directly,
 // because hashicorp/raft's snapshot store writes a file to test its permissions. If a store panics
 // on a damaged file, as bbolt does, they report it as a finding.
 package offline

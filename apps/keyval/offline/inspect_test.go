@@ -106,7 +106,7 @@ func TestLogRejectsInvalidArguments(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{}, "log needs a command: inspect, verify, migrate"},
+		{[]string{}, "log needs a command: inspect, verify, backup, migrate"},
 		{[]string{"inspekt", path}, `unknown command "log inspekt" (did you mean inspect?); see keyval log -h`},
 		{[]string{path}, "unknown command"},
 		{[]string{"inspect"}, "no data directory: use keyval log inspect [flags] DIR"},

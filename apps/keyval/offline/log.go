@@ -29,6 +29,7 @@ const logHelp = `keyval log works on the data directory of a stopped node, with 
 Usage:
   keyval log inspect [flags] DIR              show its contents
   keyval log verify [flags] DIR               check all data; exit code 1 if it is damaged
+  keyval log backup [flags] -file FILE DIR    write a backup, without a quorum or a login
   keyval log migrate [flags] -to NAME[:ARG] DIR
                                               move the log to another log store
   keyval log migrate -prune DIR               remove logs left by migrations
@@ -39,6 +40,9 @@ Flags for inspect:
   -o FORMAT                output format: table or json
   -json                    same as -o json
 
+Flags for backup:
+  -file FILE               the new file, which only you can read; it is not encrypted
+
 Flags for migrate:
   -to NAME[:ARG]           the log store to move to: %s
   -prune                   remove the old log, which is kept by default
@@ -47,9 +51,13 @@ Common flags:
   -log-store NAME[:ARG]    settings for the existing log store, if it needs any
   -h, -help                print this text
 
-inspect and verify change nothing. migrate copies the log, compares the copy entry by entry,
-and only then makes it the node's log. If it is interrupted, even by kill -9, the node is
-unchanged, and running the same command again resumes the migration.
+inspect, verify and backup do not change the directory. migrate copies the log, compares the
+copy entry by entry, and only then makes it the node's log. If it is interrupted, even by kill -9,
+the node is unchanged, and running the same command again resumes the migration.
+
+backup saves the node's newest snapshot and its whole log, and says which revisions are not known
+to be committed. To read the keys and their history, start keyval -inmem and run
+keyval restore -endpoints localhost:11000 FILE.
 `
 
 // Commands returns the commands that work on a stopped node's data directory, for a program with
@@ -80,12 +88,17 @@ func (p program) logCommand() *cli.Command {
 			Action: p.verifyCommand,
 		},
 		{
+			Name:   "backup",
+			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "file"}},
+			Action: p.backupCommand,
+		},
+		{
 			Name:   "migrate",
 			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}},
 			Action: p.migrateCommand,
 		},
 	}
-	return p.Group("log", "inspect, verify or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
+	return p.Group("log", "inspect, verify, back up or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
 }
 
 // logDir returns the data directory argument of a keyval log command.

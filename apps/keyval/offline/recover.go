@@ -42,6 +42,7 @@ Flags:
 
 If several nodes survive, recover only the one whose newest entry has the highest term,
 and among those the highest index. Start it, and let the others join it with empty directories.
+To save a node's data without recovering, use keyval log backup.
 `
 
 // recoverCommand is keyval recover.
@@ -185,7 +186,7 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 	if err := dir.Recover(id); err != nil {
 		return err
 	}
-	p.PrintLine("\n%s is now the only member of cluster %s. Start it without -join, then start the others.", survivor.ID, id)
+	p.PrintLine("\n%s is now the only member of cluster %s. Start it, then start the others with empty data directories.", survivor.ID, id)
 	return nil
 }
 
