@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -249,6 +250,12 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 			here = err == nil
 			return readFailure(err)
 		})
+		if errors.Is(err, node.ErrNoLeader) { // the node's own error also says whether stale reads work
+			_, why := h.node.ReadBarrier(r.Context(), node.ReadOptions{Consistency: node.ReadLeader})
+			if errors.Is(why, node.ErrNoLeader) {
+				err = why
+			}
+		}
 		return 0, here, err
 	case o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0: // never waits
 		age, err = h.node.ReadBarrier(r.Context(), o)

@@ -372,6 +372,11 @@ func readFailure(err error) error {
 			status: http.StatusServiceUnavailable, code: codeRevisionNotReached, newest: &restored.Newest,
 			detail: err.Error() + ". Read without min_revision",
 		}
+	case errors.As(err, new(*node.LeaderlessError)):
+		return &failure{
+			status: http.StatusServiceUnavailable, code: codeTooStale, retry: true,
+			detail: err.Error() + ": ask another node, or start members until a majority is up; without one, stop this node and save its data with keyval log backup",
+		}
 	case errors.Is(err, node.ErrNotCaughtUp):
 		code = codeNotCaughtUp
 	case errors.Is(err, node.ErrTooStale):

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -323,6 +324,35 @@ func TestReadFailures(t *testing.T) {
 		}
 	}
 }
+
+// Without a quorum, a read at any level gets the node's reason.
+func TestReadFailuresWithoutQuorum(t *testing.T) {
+	silent := &node.LeaderlessError{Silence: time.Minute}
+	n := withKeys(map[string]string{"a": "1"})
+	n.barrier = func(_ context.Context, o node.ReadOptions) (time.Duration, error) {
+		if o.Consistency == node.ReadStale {
+			return 0, silent
+		}
+		return 0, fmt.Errorf("%w: %v", node.ErrNoLeader, silent)
+	}
+	h := New(leaderless{n}, Options{})
+	for level := node.ReadStale; level <= node.ReadStrong; level++ {
+		want := []string{"no leader for 1m0s", codeNoLeader}
+		if level == node.ReadStale {
+			want = []string{"no leader for 1m0s", codeTooStale, "keyval log backup"}
+		}
+		got := call(h, "GET", "/key/a?consistency="+level.String(), "").Body.String()
+		for _, w := range want {
+			if !strings.Contains(got, w) {
+				t.Errorf("%v: got %s, want it to contain %q", level, got, w)
+			}
+		}
+	}
+}
+
+type leaderless struct{ Node }
+
+func (leaderless) Leader() (node.Peer, bool) { return node.Peer{}, false }
 
 // A read waits for a revision that is not written yet, up to the request timeout.
 func TestMinRevisionEndsWithTheRequest(t *testing.T) {

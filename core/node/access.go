@@ -60,7 +60,7 @@ func (n *Node) checkLeaderContact(age time.Duration, known bool) error {
 	if age <= maxLeaderless {
 		return nil
 	}
-	return fmt.Errorf("%w: it has heard from no leader for %v, so permissions may be outdated", ErrTooStale, age.Round(time.Second))
+	return &LeaderlessError{age}
 }
 
 // preauthorize returns an error if c's user lacks permission, which keeps c out of the log. It

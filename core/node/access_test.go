@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,6 +39,10 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			if _, err := cut.ReadBarrier(t.Context(), ReadOptions{}); errors.Is(err, ErrTooStale) != enforced {
 				t.Errorf("later, where access is enforced: %v, a read gives %v", enforced, err)
+			}
+			_, err := cut.ReadBarrier(t.Context(), ReadOptions{Consistency: ReadLinearizable})
+			if !errors.Is(err, ErrNoLeader) || errors.Is(err, ErrTooStale) || strings.Contains(err.Error(), "stale reads are unavailable") != enforced {
+				t.Errorf("later, where access is enforced: %v, a linearizable read gives %v", enforced, err)
 			}
 			for _, n := range []*testNode{leader, led} {
 				if _, err := n.ReadBarrier(t.Context(), ReadOptions{}); err != nil {

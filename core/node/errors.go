@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"time"
 )
 
 var (
@@ -21,9 +22,9 @@ var (
 	// ErrClosed means that the node is shutting down; nothing was proposed.
 	ErrClosed = errors.New("the node is shutting down")
 
-	// ErrNotCaughtUp is returned for reads on a node that has just started and does not know yet
-	// what is committed.
-	ErrNotCaughtUp = errors.New("this node has just started and has not learned from a leader yet what is committed")
+	// ErrNotCaughtUp is returned for reads on a node that has not learned what is committed
+	// since it started.
+	ErrNotCaughtUp = errors.New("this node has not caught up with a leader since it started, so it does not know which writes are committed")
 
 	// ErrTooStale means that this node's state is older than the read allows.
 	ErrTooStale = errors.New("this node's state is too old")
@@ -41,6 +42,18 @@ type NotLeaderError struct {
 func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("this node is not the leader: %s at %s is", e.Leader.ID, e.Leader.HTTPAddr)
 }
+
+// LeaderlessError means that access is enforced, and that this node has been without a leader for too
+// long to know who has access. It wraps [ErrTooStale].
+type LeaderlessError struct {
+	Silence time.Duration
+}
+
+func (e *LeaderlessError) Error() string {
+	return fmt.Sprintf("this node has heard from no leader for %v, so permissions may be outdated", e.Silence.Round(time.Second))
+}
+
+func (e *LeaderlessError) Unwrap() error { return ErrTooStale }
 
 // A Refusal explains why the leader rejected a membership change. Nothing was changed.
 type Refusal struct {

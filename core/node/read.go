@@ -100,6 +100,11 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	default:
 		err = fmt.Errorf("%v is unknown", o.Consistency)
 	}
+	if errors.Is(err, ErrNoLeader) {
+		if _, why := n.readStale(ctx, 0); why != nil {
+			err = fmt.Errorf("%w, and stale reads are unavailable too: %v", err, why)
+		}
+	}
 	return 0, err
 }
 

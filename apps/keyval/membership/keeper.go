@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -87,8 +88,8 @@ func (k *Keeper) locate(ctx context.Context, lost *bool) {
 	}
 	if !found && !*lost && len(k.memberAddrs()) > 0 {
 		*lost = true
-		k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
-			"asked", k.addresses())
+		k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: start the other members; if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
+			"asked", slices.Compact(slices.Sorted(slices.Values(k.addresses()))))
 	}
 }
 

@@ -72,7 +72,7 @@ func (c *clusterCA) open() (err error) {
 		return cmdline.Usagef("invalid join token: %w", err)
 	}
 	if c.seed != nil {
-		c.cfg.Peers.AuthAdvice = "it does not accept the secret of keyval token new, which ends with keyval cert rotate: create a token with keyval token join, and pass that with -join-token-file"
+		c.cfg.Peers.AuthAdvice = "it does not accept the secret of keyval token new, which keyval cert rotate revokes: create a token with keyval token join, and pass that with -join-token-file"
 	}
 	c.current.Store(int32(required))
 	c.interim, err = authority.InterimTLS()
@@ -325,8 +325,11 @@ func (c *clusterCA) mayServe(r *http.Request) bool {
 	if c.admitsClients() {
 		return true
 	}
-	_, isNode := c.peerNode(r)
-	return isNode || slices.Contains([]string{"/healthz", reply.LivePath, "/readyz"}, r.URL.Path)
+	if _, isNode := c.peerNode(r); isNode || slices.Contains([]string{"/healthz", reply.LivePath, "/readyz"}, r.URL.Path) {
+		return true
+	}
+	// Without a quorum it never catches up, but operators need its status. Its log has the rules.
+	return c.node.LoadAccess(r.Context()) == nil && c.admitsClients()
 }
 
 // admitsClients reports whether the node knows if authentication is required. It then stays true.
