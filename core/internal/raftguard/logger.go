@@ -55,13 +55,24 @@ func (s slogSink) repeated(msg string) bool {
 	return perAttempt[msg] || msg == partialSnapshot
 }
 
-// isCompacted reports whether a message is the error that Raft logs when a follower needs a snapshot
-// (setPreviousLog and setNewLogs in its replication.go). Where it means more, a panic follows.
-func isCompacted(msg string, args []any) bool {
-	return msg == "failed to get log" && slices.ContainsFunc(args, func(a any) bool {
-		err, is := a.(error)
-		return is && errors.Is(err, raft.ErrLogNotFound)
-	})
+// isRoutine reports whether a warning or an error of Raft is a normal part of starting, joining or
+// catching up.
+func isRoutine(msg string, args []any) bool {
+	switch msg {
+	case "failed to get log", // a follower needs a snapshot; where it means more, a panic follows
+		"failed to get previous log": // this follower is behind
+		return slices.ContainsFunc(args, func(a any) bool {
+			err, is := a.(error)
+			return is && errors.Is(err, raft.ErrLogNotFound)
+		})
+	case "heartbeat timeout reached, starting election": // routine unless a leader was lost
+		return slices.Contains(args, any(raft.ServerID("")))
+	case "appendEntries rejected, sending older logs",
+		"no known peers, aborting election",
+		"not part of stable configuration, aborting election":
+		return true
+	}
+	return false
 }
 
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
@@ -74,7 +85,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	case hclog.Error:
 		to = slog.LevelError
 	}
-	if isCompacted(msg, args) {
+	if isRoutine(msg, args) {
 		to = slog.LevelInfo
 	}
 	if s.repeated(msg) {

@@ -40,3 +40,24 @@ func TestNoWarningWhileASnapshotIsWritten(t *testing.T) {
 		t.Errorf("got %v and the log %q, want neither", err, out.String())
 	}
 }
+
+func TestRoutineMessagesAreNotWarnings(t *testing.T) {
+	const election = "heartbeat timeout reached, starting election"
+	for _, c := range []struct {
+		msg  string
+		args []any
+		want string
+	}{
+		{election, []any{"last-leader-id", raft.ServerID("")}, "INFO"},
+		{election, []any{"last-leader-id", raft.ServerID("node0")}, "WARN"},
+		{"failed to get previous log", []any{"error", raft.ErrLogNotFound}, "INFO"},
+		{"failed to get previous log", []any{"error", errors.New("input/output error")}, "WARN"},
+		{"appendEntries rejected, sending older logs", nil, "INFO"},
+	} {
+		var out bytes.Buffer
+		Logger(slog.New(slog.NewTextHandler(&out, nil))).Warn(c.msg, c.args...)
+		if !strings.Contains(out.String(), "level="+c.want) {
+			t.Errorf("got %q, want level %s", out.String(), c.want)
+		}
+	}
+}
