@@ -70,7 +70,7 @@ func (e *DeniedError) Error() string {
 	case e.Other != "":
 		what = e.Other
 	case e.Right != pb.Right_RIGHT_UNSPECIFIED:
-		return fmt.Sprintf("user %s does not have the right %q", e.User, NameOf(e.Right))
+		return fmt.Sprintf("user %s does not have the %q permission", e.User, NameOf(e.Right))
 	case !e.Range:
 		what = does + " the key " + quote(e.From)
 	case e.From == "" && e.To == "":

@@ -149,7 +149,7 @@ func (e *CompactedError) Error() string {
 	return fmt.Sprintf("the revision is compacted: the oldest available revision is %d", e.Oldest)
 }
 
-// BeforeHistoryError means that a moment precedes the first revision with a time. The history of a
+// BeforeHistoryError means that a time precedes the first revision with a time. The history of a
 // cluster begins when it is created, or when all its members support version 8.
 type BeforeHistoryError struct {
 	// Revision and Time are where the history begins. Time is zero if it has not begun.
@@ -164,7 +164,7 @@ func (e *BeforeHistoryError) Error() string {
 	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision) //nolint:forbidigo // only printed
 }
 
-// RestoredError means that a moment lies between a backup and its restore, or may.
+// RestoredError means that a time lies between a backup and its restore, or may.
 type RestoredError struct{ Restoration }
 
 func (e *RestoredError) Error() string {

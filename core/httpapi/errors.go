@@ -64,9 +64,9 @@ const (
 
 	codeChanged           = "changed"              // 409: keys changed after the expected revision of a revert
 	codeHistoryIncomplete = "history_incomplete"   // 409 for a revert, 410 for a read: earlier versions are no longer known
-	codeDiscarded         = "discarded_by_restore" // 410: the moment lies between a backup and its restore
+	codeDiscarded         = "discarded_by_restore" // 410: the time lies between a backup and its restore
 	codeClockAhead        = "clock_ahead"          // 503: the history is ahead of this node's clock
-	codeBeforeHistory     = "before_history"       // 410: the moment precedes the history
+	codeBeforeHistory     = "before_history"       // 410: the time precedes the history
 
 	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold
 
@@ -104,7 +104,7 @@ const (
 	codeLeaderUnreachable    = "leader_unreachable"     // no connection to the leader
 	codeLeaderAddressUnknown = "leader_address_unknown" // the leader has not announced its HTTP address
 	codeNotCaughtUp          = "not_caught_up"          // a read on a node that has just started
-	codeTooStale             = "too_stale"              // the node's state is older than max_stale
+	codeTooStale             = "too_stale"              // the node's state is older than max_stale, or its permissions may be outdated
 	codeRevisionNotReached   = "revision_not_reached"   // the node did not reach min_revision in time
 	codeReadTimeout          = "read_timeout"           // leadership was not confirmed in time
 	codeTooManyWatches       = "too_many_watches"       // the node has reached its watch limit
@@ -466,7 +466,7 @@ func accessFailure(err error) *failure {
 	case errors.Is(err, command.ErrTooNew):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeUpgradeFirst, retry: true,
-			detail: err.Error() + "; nothing was changed. A new cluster needs a moment to learn its members' versions: try again soon",
+			detail: err.Error() + "; nothing was changed. A new cluster first has to learn its members' versions: try again soon",
 		}
 	}
 	for _, p := range accessProblems {

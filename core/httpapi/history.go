@@ -61,7 +61,7 @@ type moment struct {
 	given    bool
 	time     time.Time // zero for a revision
 	revision uint64
-	further  uint64 // in a cursor, the number of later revisions that the moment may mean
+	further  uint64 // in a cursor, the number of later revisions that the time may mean
 }
 
 // moment parses the parameter name, which is a time, or its twin, which is a revision.
@@ -185,7 +185,7 @@ func (h *Handler) parsePast(kind pastKind) func(*http.Request, string) (pastQuer
 		p := parseParameters(r.URL.RawQuery)
 		q = pastQuery{kind: kind, Range: p.keyOrRange(), since: p.moment("since"), until: p.moment("until")}
 		if q.parsePage(p); kind == pastDiff && !q.since.given {
-			p.fail("a diff needs a moment to compare with: give since or since_revision")
+			p.fail("a diff needs a time to compare with: give since or since_revision")
 		}
 		o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
 		return q, o, cmp.Or(p.err, err)
@@ -367,7 +367,7 @@ func (h *Handler) getDiff(w *response, r *http.Request, q pastQuery, info readIn
 	return nil
 }
 
-// getKeysAt returns a page of the keys that existed at a moment.
+// getKeysAt returns a page of the keys that existed at an earlier time.
 func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info readInfo) error {
 	then, page, err := h.compare(w, r, q)
 	if err != nil {
@@ -394,7 +394,7 @@ func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info read
 	return nil
 }
 
-// readAt reads one key at a moment.
+// readAt reads a key as it was at an earlier time.
 func (h *Handler) readAt(w *response, r *http.Request, key string, at moment) (node.Read, error) {
 	then, page, err := h.compare(w, r, pastQuery{kind: pastKeys, Range: fsm.Single(key), since: at, keysOnly: true})
 	read := node.Read{Revision: then.First, Term: h.node.Term()}

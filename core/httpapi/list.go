@@ -84,7 +84,7 @@ type listing struct {
 	newestBefore uint64 // the newest keys created before this revision, if it is not 0
 	atLeast      uint64 // revision to wait for, since another node may have issued the cursor
 
-	past *pastQuery // replaces the other fields in a listing at a moment
+	past *pastQuery // replaces the other fields in a listing of an earlier time
 }
 
 func parseListing(query string) (l listing, err error) {
@@ -123,14 +123,14 @@ func parseListing(query string) (l listing, err error) {
 	return l, p.err
 }
 
-// parsePastListing returns nil unless the query or its cursor names a moment.
+// parsePastListing returns nil unless the query or its cursor names a time.
 func parsePastListing(p *parameters) *pastQuery {
 	q := &pastQuery{kind: pastKeys, since: p.moment("at")}
 	if !q.since.given && !q.setCursor(p.text("cursor")) {
 		return nil
 	}
 	if p.flag("count_only") || slices.ContainsFunc([]string{"rev", "newest_before", "delimiter"}, p.has) {
-		p.fail("a listing at a moment cannot be combined with rev, count_only, newest_before or delimiter")
+		p.fail("a listing of an earlier time cannot be combined with rev, count_only, newest_before or delimiter")
 	}
 	q.Range = p.keys()
 	q.parsePage(p)

@@ -123,7 +123,7 @@ func (h *Handler) getDiagnostics(w *response, r *http.Request, _ string) error {
 }
 
 // getOverview delegates to Options.Overview, which queries the other members. Clients without the
-// metrics right get no data that is derived from metrics.
+// metrics permission get no data that is derived from metrics.
 func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}

@@ -131,7 +131,7 @@ func (h *Handler) setMessage(r *http.Request, c *commandpb.Command) error {
 	return h.checkHistory()
 }
 
-// pastFailure converts the errors of a revert, and of a moment outside the history. It returns nil for
+// pastFailure converts the errors of a revert, and of a time outside the history. It returns nil for
 // other errors.
 func pastFailure(err error) *failure {
 	var early *fsm.BeforeHistoryError
@@ -144,10 +144,10 @@ func pastFailure(err error) *failure {
 	case errors.As(err, &early):
 		return &failure{
 			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
-			detail: err.Error() + ": choose a later moment",
+			detail: err.Error() + ": choose a later time",
 		}
 	case errors.As(err, &restored):
-		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a moment up to the backup, or from the restore on"}
+		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a time up to the backup, or from the restore on"}
 	case errors.As(err, &changed):
 		return &failure{
 			status: http.StatusConflict, code: codeChanged, keys: changed.KeyList,
@@ -156,7 +156,7 @@ func pastFailure(err error) *failure {
 	case errors.As(err, &incomplete):
 		return &failure{
 			status: http.StatusConflict, code: codeHistoryIncomplete, keys: incomplete.KeyList,
-			detail: err.Error() + "; nothing was changed: choose a later moment, or make the revert partial to leave those keys out",
+			detail: err.Error() + "; nothing was changed: choose a later time, or make the revert partial to leave those keys out",
 		}
 	case errors.Is(err, fsm.ErrRevertTooLarge):
 		return tooLarge(codeRevertTooLarge, "%v; nothing was changed", err)

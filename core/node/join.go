@@ -253,7 +253,7 @@ func unknownOnceBegun(err error) error {
 }
 
 // errEndedEarly is returned for a request that ended before its change started.
-var errEndedEarly = fmt.Errorf("%w: the request ended before the change started", ErrBusy)
+var errEndedEarly = fmt.Errorf("%w: the request was canceled or timed out before the change started", ErrBusy)
 
 // presumedDead reports whether the member has been silent long enough for another data directory to
 // take its id. A brief stall must not cost a member its place, so it waits until the member

@@ -53,7 +53,7 @@ func (e *ExceededError) Error() string {
 	if e.AtOnce {
 		return fmt.Sprintf("more than %d requests from this client are in flight", e.Limit)
 	}
-	return fmt.Sprintf("this client sent more than %d requests a second", e.Limit)
+	return fmt.Sprintf("this client sent more than %d requests per second", e.Limit)
 }
 
 // Limiter counts the requests of clients. The zero value is ready, and safe for concurrent

@@ -12,7 +12,7 @@ scrape_configs:
   - job_name: keyval
     static_configs:
       - targets: ["10.0.0.1:11000", "10.0.0.2:11000", "10.0.0.3:11000"]
-    # For a secured cluster, set the token of a user with the metrics right, and the cluster's CA:
+    # For a secured cluster, set the token of a user with the metrics permission, and the cluster's CA:
     # scheme: https
     # authorization: {credentials_file: /etc/prometheus/keyval.token}
     # tls_config: {ca_file: /etc/prometheus/keyval-ca.crt}

@@ -115,7 +115,7 @@ func FailureReason(err error) string {
 	case isThrottled(err):
 		return "the rate limit refuses requests from this client"
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
-		return "requires a user with the metrics right"
+		return "requires a user with the metrics permission"
 	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:
 		return "not reported by this version"
 	case errors.As(err, &refused):

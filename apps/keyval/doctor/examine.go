@@ -65,7 +65,7 @@ type Member struct {
 // Appends returns the latency of the member's log writes since it started, or nil if unknown.
 func (m *Member) Appends() *api.Latency { return m.total.latency() }
 
-// WithoutMetrics returns a copy of x without the data that requires the metrics right.
+// WithoutMetrics returns a copy of x without the data that requires the metrics permission.
 func (x *Examination) WithoutMetrics() *Examination {
 	public := &Examination{Cluster: x.Cluster}
 	for _, m := range x.Members {

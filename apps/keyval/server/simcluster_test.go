@@ -223,7 +223,7 @@ func (n simNode) status() api.Status {
 	return s
 }
 
-// requests returns the counts for a client that sends 50 requests a second.
+// requests returns the counts for a client that sends 50 requests per second.
 func (n simNode) requests() *api.RecentRequests {
 	const window = 7 * time.Second
 	r := &api.RecentRequests{Seconds: int64(window.Seconds()), Total: 350}
