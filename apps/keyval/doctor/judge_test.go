@@ -30,7 +30,7 @@ func healthy(n int) *Examination {
 			Status: &api.Status{
 				Node: api.Node{ID: id, State: state}, Leader: &api.Node{ID: "node0"}, CommitIndex: 50_000, AppliedIndex: 50_000,
 				Version: "v1", HeartbeatTimeoutMS: 1000, LogStore: "bolt", UptimeSeconds: 600, CaughtUp: true,
-				Usage: &api.Usage{StateBytes: 50, QuotaBytes: 1000, OpenFilesLimit: 1 << 20},
+				Usage: &api.Usage{StateBytes: 50, QuotaBytes: 250, OpenFilesLimit: 1 << 20},
 			},
 			Readiness: &api.Readiness{Ready: true, Checks: []api.Check{{Name: "leader", OK: true}}},
 			Diagnostics: &api.Diagnostics{
@@ -110,8 +110,8 @@ func faults() []fault {
 		{"no-answer no-majority-to-spare", 3, func(x *Examination) { silent(x.Members[2]) }, "2 of 3 voters are up (missing: node2)"},
 		{"no-answer", 5, func(x *Examination) { silent(x.Members[2]) }, "not responding at http://node2:1: refused"},
 		{"quota-full", 3, func(x *Examination) {
-			x.Members[0].Status.Usage = &api.Usage{StateBytes: 900, QuotaBytes: 900, Warnings: []string{"the quota of 900B is used up: delete keys"}}
-		}, "the quota of 900B is used up"},
+			x.Members[0].Status.Usage = &api.Usage{StateBytes: 250, QuotaBytes: 250, Warnings: []string{"the quota of 250B is used up: delete keys"}}
+		}, "the quota of 250B is used up"},
 		{"prefix-full", 3, func(x *Examination) {
 			x.Members[0].Status.Usage = &api.Usage{Prefixes: []api.PrefixWarning{{Kind: api.PrefixFull, Prefix: "a/", Message: "is full"}}}
 		}, `the prefix "a/" is full`},

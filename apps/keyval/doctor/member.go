@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
@@ -92,8 +93,9 @@ func (m *Member) judgeUsage(r *Report) {
 	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < minOpenFiles {
 		r.add("few-files", m.ID, "the open file limit, which includes connections, is only %d", u.OpenFilesLimit)
 	}
-	if d := m.Diagnostics; d != nil && d.MemoryLimitBytes > 0 && u.QuotaBytes > d.MemoryLimitBytes {
-		r.add("quota-over-memory", m.ID, "the quota is %s, but the memory limit is %s", size(u.QuotaBytes), size(d.MemoryLimitBytes))
+	if d := m.Diagnostics; d != nil && !sizing.Fits(u.QuotaBytes, d.MemoryLimitBytes) {
+		r.add("quota-over-memory", m.ID, "the quota is %s, which does not fit in its %s of memory", size(u.QuotaBytes), size(d.MemoryLimitBytes))
+		r.last().Remedy = sizing.Remedy(d.MemoryLimitBytes)
 	}
 }
 
@@ -127,7 +129,7 @@ func (m *Member) judgeDiagnostics(r *Report) {
 	if len(open) > 0 {
 		r.add("open-port", m.ID, "open without authentication: %s", strings.Join(open, ", "))
 		if len(open) == 1 && strings.HasPrefix(open[0], "metrics") {
-			r.last().Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics right"
+			r.last().Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics permission"
 		}
 	}
 }

@@ -27,10 +27,13 @@ var ceilings = []struct {
 
 // limits sets the limits on data, history and connections.
 func (g *given) limits(cfg *server.Config) (err error) {
+	initial := cfg.Settings // from KEYVAL_INITIAL_QUOTA
 	if cfg.Settings, err = g.settings(); err != nil {
 		return err
 	}
-	cfg.RaiseQuota = cfg.Settings.QuotaBytes != nil
+	if cfg.RaiseQuota = cfg.Settings.QuotaBytes != nil; !cfg.RaiseQuota && initial != nil {
+		cfg.Settings.QuotaBytes = initial.QuotaBytes
+	}
 	if cfg.KeepRevisions, err = g.retention(); err != nil {
 		return err
 	}

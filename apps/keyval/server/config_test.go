@@ -3,12 +3,15 @@ package server
 import (
 	"bytes"
 	"encoding/json"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
 func TestDefaultID(t *testing.T) {
@@ -63,5 +66,25 @@ func TestLogKeepsTimestampKey(t *testing.T) {
 				t.Errorf("got %s, %v", line, err)
 			}
 		}
+	}
+}
+
+// The Kubernetes manifest follows docs/production.md: the memory is four times the quota.
+func TestManifestQuotaFitsItsMemory(t *testing.T) {
+	manifest, err := os.ReadFile("../../../deploy/kubernetes/open/statefulset.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := regexp.MustCompile(`(?s)KEYVAL_INITIAL_QUOTA\s+value: (\S+).*limits:\s+memory: (\S+)`).FindStringSubmatch(string(manifest))
+	if m == nil {
+		t.Fatal("the manifest sets no quota or no memory limit")
+	}
+	c, err := NewFlags(plugs.Builtin()).Config(func(name string) string { return map[string]string{"KEYVAL_INITIAL_QUOTA": m[1]}[name] })
+	if err != nil {
+		t.Fatal(err)
+	}
+	memory, err := bytesize.Parse(m[2] + "B")
+	if quota := c.Settings.GetQuotaBytes(); err != nil || quota == 0 || 4*quota > uint64(memory) {
+		t.Errorf("got a quota of %d with %d bytes of memory (%v), want at most a quarter", quota, memory, err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/guard"
@@ -119,6 +120,12 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 			Usage: "form a new cluster with the nodes in -join once N nodes, including this one, are up; " +
 				"if they already have a cluster, join it",
 			Parse: cmdline.Count(&f.cfg.BootstrapExpect, 1, 99),
+		},
+		{
+			Name: "initial-quota", Arg: "SIZE",
+			Usage: "limit on all keys and values in a cluster that this node creates; later, change quota_bytes with keyval settings",
+			Shown: "4GiB",
+			Parse: f.initialQuota,
 		},
 		{
 			Name:  "nonvoter",
@@ -455,6 +462,15 @@ func (f *Flags) joins(s string) error {
 		urls = append(urls, u)
 	}
 	f.cfg.Join = urls
+	return nil
+}
+
+func (f *Flags) initialQuota(s string) error {
+	var quota int64
+	if err := cmdline.Size(&quota, 1<<20, 1<<50)(s); err != nil {
+		return err
+	}
+	f.cfg.Settings = &commandpb.Settings{QuotaBytes: new(uint64(quota))}
 	return nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
@@ -297,11 +298,12 @@ func shortages(u *api.Usage) map[string]string {
 
 func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt64))) }
 
-// watchUsage samples the figures of the timeline. It logs once when a resource runs low, and once
+// watchUsage samples the metrics of the timeline. It logs once when a resource runs low, and once
 // when it recovers.
 func (s *server) watchUsage(ctx context.Context) {
 	var known map[string]string
 	var recorded map[api.PrefixWarning]bool
+	quota := quotaCheck{log: s.log, memory: memoryLimit()}
 	tick := time.NewTicker(usageInterval)
 	defer tick.Stop()
 	for {
@@ -310,6 +312,9 @@ func (s *server) watchUsage(ctx context.Context) {
 		s.requests.advance(s.countRequests(s.node.Status()))
 		usage, now := s.usageAndShortages()
 		s.sampleTimeline(usage)
+		if s.node.CaughtUp() { // until then, the quota may be an earlier one
+			quota.check(usage.QuotaBytes)
+		}
 		recorded = s.recordSpace(usage, now["quota"], recorded)
 		for what, why := range now {
 			if known[what] == "" {
@@ -328,6 +333,22 @@ func (s *server) watchUsage(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// quotaCheck warns once about each quota that does not fit in the node's memory. Such a node is
+// killed before the quota refuses a write.
+type quotaCheck struct {
+	log     *slog.Logger
+	memory  uint64 // 0 if unknown
+	checked uint64 // the last quota
+}
+
+func (c *quotaCheck) check(quota uint64) {
+	if quota != c.checked && !sizing.Fits(quota, c.memory) {
+		c.log.Warn("the quota does not fit in this node's memory: "+sizing.Remedy(c.memory),
+			"quota", sizeText(quota), "memory", sizeText(c.memory))
+	}
+	c.checked = quota
 }
 
 // recordSpace adds the warnings about space to the leader's timeline and log, unless they were there at

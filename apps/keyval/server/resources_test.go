@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"runtime"
 	"runtime/metrics"
 	"strings"
@@ -128,6 +129,21 @@ func TestHistoryShortage(t *testing.T) {
 		got := historyShortage(&node.Status{HistoryBytes: c.history * mib, HistoryLimits: c.limits}, c.memory*mib)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWarnsOnceAboutQuotaOverMemory(t *testing.T) {
+	var out strings.Builder
+	c := quotaCheck{log: slog.New(slog.NewTextHandler(&out, nil)), memory: 1 << 30}
+	for _, step := range []struct {
+		quota uint64
+		warns bool
+	}{{4 << 30, true}, {4 << 30, false}, {256 << 20, false}, {0, false}, {1 << 30, true}} {
+		out.Reset()
+		c.check(step.quota)
+		if got := strings.Contains(out.String(), "quota_bytes=256MiB"); got != step.warns {
+			t.Errorf("quota %d: got the log %q, want a warning: %v", step.quota, out.String(), step.warns)
 		}
 	}
 }

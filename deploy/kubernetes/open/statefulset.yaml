@@ -88,6 +88,10 @@ spec:
                 keyval-0.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-1.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-2.keyval-peers.$(POD_NAMESPACE).svc:11000"
+            # A quarter of the memory limit. It applies to a new cluster; change that of a
+            # running one with keyval settings quota_bytes=SIZE.
+            - name: KEYVAL_INITIAL_QUOTA
+              value: 256MiB
             # The names by which clients reach a secured cluster through the service, and browsers
             # reach an open one. For an ingress, add its host as KEYVAL_ALLOWED_HOSTS.
             - name: KEYVAL_CERT_HOSTS
@@ -127,8 +131,8 @@ spec:
               # Keep serving until no more traffic is routed here.
               sleep:
                 seconds: 5
-          # All keys are in memory. There is no CPU limit, because a throttled node
-          # loses leadership.
+          # All keys are in memory: allow four times the quota. There is no CPU limit,
+          # because a throttled node loses leadership.
           resources:
             requests:
               cpu: 500m
