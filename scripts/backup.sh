@@ -1,7 +1,7 @@
 #!/bin/sh
 # backup.sh DIR [KEEP] writes a backup to DIR and keeps the newest KEEP backups, 14 by default. The
 # command in COPY is then run with the new file's name, to copy it elsewhere. Nothing is deleted
-# unless both succeed. keyval finds the cluster through KEYVAL_ENDPOINTS or a login.
+# unless both succeed. keyval finds the cluster through KEYVAL_ENDPOINTS and KEYVAL_TOKEN, or a login.
 set -eu
 cd "$1"
 new=keyval-$(date +%Y%m%d-%H%M%S).backup

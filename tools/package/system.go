@@ -97,6 +97,10 @@ func (r *release) installed(p platform, stage string) (files.Contents, error) {
 		{to: "/usr/lib/systemd/system/keyval.service", data: unit},
 		// It may contain a token, and systemd reads it as root.
 		{to: "/etc/keyval.env", data: r.texts[configName], mode: 0o600, kind: files.TypeConfigNoReplace},
+		{to: "/usr/lib/systemd/system/keyval-backup.service", data: r.texts[backupUnitName]},
+		{to: "/usr/lib/systemd/system/keyval-backup.timer", data: r.texts[backupTimerName]},
+		{to: "/etc/keyval-backup.env", data: r.texts[backupConfigName], mode: 0o600, kind: files.TypeConfigNoReplace},
+		{to: "/usr/share/keyval/backup.sh", data: r.texts[backupScriptName], mode: 0o755},
 		{to: "/usr/share/man/man1/keyval.1.gz", data: manual},
 		{to: "/usr/share/doc/keyval/copyright", data: copyright},
 		{to: "/usr/share/bash-completion/completions/keyval", data: r.texts["completions/keyval.bash"]},

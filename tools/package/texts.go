@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"strings"
@@ -14,18 +15,31 @@ type texts map[string][]byte
 
 // Names of the files that only Linux needs.
 const (
-	unitName   = "keyval.service"
-	configName = "keyval.env"
+	unitName         = "keyval.service"
+	configName       = "keyval.env"
+	backupUnitName   = "keyval-backup.service"
+	backupTimerName  = "keyval-backup.timer"
+	backupConfigName = "keyval-backup.env"
+	backupScriptName = "backup.sh"
 )
+
+// linuxFiles maps those names to their paths in the repository.
+var linuxFiles = map[string]string{
+	unitName:         "scripts/keyval.service",
+	configName:       "deploy/package/keyval.env",
+	backupUnitName:   "deploy/package/keyval-backup.service",
+	backupTimerName:  "deploy/package/keyval-backup.timer",
+	backupConfigName: "deploy/package/keyval-backup.env",
+	backupScriptName: "scripts/backup.sh",
+}
 
 // readTexts collects files from the repository, and the manual and completions that the
 // program generates.
 func readTexts(keyval string) (texts, error) {
 	t := texts{}
-	for name, path := range map[string]string{
-		"LICENSE": "LICENSE", "README.md": "README.md",
-		unitName: "scripts/keyval.service", configName: "deploy/package/keyval.env",
-	} {
+	paths := map[string]string{"LICENSE": "LICENSE", "README.md": "README.md"}
+	maps.Copy(paths, linuxFiles)
+	for name, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
@@ -50,7 +64,7 @@ func readTexts(keyval string) (texts, error) {
 // archived returns the files for a platform's archive.
 func (t texts) archived(p platform) (all []file) {
 	for name, text := range t {
-		if p.os == "linux" || name != unitName && name != configName {
+		if p.os == "linux" || linuxFiles[name] == "" {
 			all = append(all, file{name: name, mode: 0o644, data: text})
 		}
 	}
