@@ -75,6 +75,7 @@ const (
 	onMachine = "# on "
 	prints    = "# => "
 	interrupt = "# Ctrl-C"
+	hereEnd   = "END" // the delimiter of a here-document
 )
 
 // nodeEvent matches a comment that says what happens to a node.
@@ -82,11 +83,13 @@ var nodeEvent = regexp.MustCompile(`^# (\S+) (crashes|exits)$`)
 
 // commands splits a bash block into commands.
 func commands(f fence) (all []command, err error) {
-	machine, continued := "", false
+	machine, continued, quoting := "", false, false
 	for i, line := range f.lines {
 		line = strings.TrimSpace(line)
 		output, isOutput := strings.CutPrefix(line, prints)
 		switch {
+		case quoting:
+			all[len(all)-1].text += "\n" + line
 		case line == "" && !continued:
 		case isOutput && len(all) == 0:
 			return nil, fmt.Errorf("line %d: output before any command", f.line+i)
@@ -102,6 +105,7 @@ func commands(f fence) (all []command, err error) {
 			all = append(all, command{line: f.line + i, text: strings.TrimSpace(strings.TrimSuffix(line, `\`)), machine: machine})
 		}
 		continued = strings.HasSuffix(line, `\`)
+		quoting = quoting && line != hereEnd || strings.HasSuffix(line, "<<"+hereEnd)
 	}
 	return all, nil
 }

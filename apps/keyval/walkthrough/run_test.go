@@ -24,22 +24,29 @@ import (
 )
 
 // walked are the files whose commands are run.
-var walked = []string{"README.md", "CLUSTERING.md", "docs/secure.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md"}
+var walked = []string{"README.md", "CLUSTERING.md", "docs/secure.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md", "docs/production.md", "docs/recovery.md"}
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 
 // walk runs the commands of a file, after the given setup.
 func walk(t *testing.T, name string, before ...string) {
 	t.Parallel()
-	blocks, err := fences(read(t, name))
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
 	s := newSession(t)
 	for _, text := range before {
 		if err := s.run(command{text: text}); err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
+	}
+	s.follow(name, read(t, name))
+}
+
+// follow runs the commands in text, which is the named file or a part of it.
+func (s *session) follow(name, text string) {
+	t := s.t
+	before, _, _ := strings.Cut(read(t, name), text)
+	blocks, err := fences(strings.Repeat("\n", strings.Count(before, "\n")) + text) // keeps the line numbers
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
 	}
 	for _, b := range blocks {
 		if b.language != "bash" {
@@ -64,6 +71,10 @@ func walk(t *testing.T, name string, before ...string) {
 
 // run runs one command, dispatching on its first word.
 func (s *session) run(c command) error {
+	if c.machine == eachMachine {
+		return s.runOnEach(c)
+	}
+	c.text = strings.TrimPrefix(strings.TrimPrefix(c.text, "sudo -u keyval "), "sudo ")
 	if isNode(c.text) && c.want == nil {
 		return s.start(c)
 	}
@@ -85,6 +96,8 @@ func (s *session) run(c command) error {
 		return s.curl(c)
 	case verb == "pkill":
 		return s.kill(c)
+	case verb == "systemctl":
+		return s.systemctl(c)
 	case verb == "scp":
 		return s.copy(c)
 	case verb == "make":
@@ -93,7 +106,7 @@ func (s *session) run(c command) error {
 		return s.checkBenchmarks(strings.TrimSuffix(rest, runBenchmarks))
 	case strings.HasPrefix(c.text, "go install "):
 		return s.install(c)
-	case verb == "rm", verb == "printf", verb == "sh", strings.HasPrefix(c.text, "go run ./apps/keyval"):
+	case verb == "rm", verb == "printf", verb == "cat", verb == "sed", verb == "sh", strings.HasPrefix(c.text, "go run ./apps/keyval"):
 		return s.once(c, true)
 	}
 	return errors.New("the test does not know how to run this")

@@ -188,7 +188,7 @@ func (l leases) real(command string) string {
 
 // homeOf returns the home directory on a machine, and creates it on first use.
 func (s *session) homeOf(machine string) string {
-	home := filepath.Join(s.home, "home", machine)
+	home := filepath.Join(s.home, "home", strings.ReplaceAll(machine, ".", "-")) // or it would be rewritten as an address
 	if err := os.MkdirAll(home, 0o700); err != nil {
 		s.t.Fatal(err)
 	}
@@ -198,11 +198,11 @@ func (s *session) homeOf(machine string) string {
 // shell returns a command as the reader's shell would run it.
 func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
 	home := s.homeOf(c.machine)
-	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(c.text)))
+	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(s.localPaths(c.machine, c.text))))
 	cmd.Dir = s.root
 	cmd.Env = append(slices.Clip(s.env), "HOME="+home)
 	if c.machine != "" { // there the default is unchanged, and a login applies
-		cmd.Env = append(cmd.Env, "KEYVAL_ENDPOINTS=", "XDG_CONFIG_HOME=")
+		cmd.Env = append(cmd.Env, "KEYVAL_ENDPOINTS=", "XDG_CONFIG_HOME=", "NAME="+nameOf(c.machine), "IP="+s.net.real(c.machine))
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -251,10 +251,11 @@ func (p *process) signal(sig syscall.Signal) {
 
 // start starts a node without waiting. Consecutive nodes may depend on each other, so settle waits for
 // them.
-func (s *session) start(c command) error {
+func (s *session) start(c command, env ...string) error {
 	p := &process{command: c, done: make(chan struct{})}
 	c.text = "exec " + c.text
 	p.cmd = s.shell(context.Background(), c)
+	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = p, p
 	if err := p.cmd.Start(); err != nil {
 		return err

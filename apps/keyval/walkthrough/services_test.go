@@ -1,0 +1,144 @@
+//go:build linux
+
+package walkthrough
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// eachMachine follows "# on " for commands that run on all of threeMachines.
+const eachMachine = "each machine"
+
+var threeMachines = []string{"192.168.0.1", "192.168.0.2", "192.168.0.3"}
+
+// nameOf returns the name of a machine's node, such as node1 for 192.168.0.1.
+func nameOf(machine string) string { return "node" + strings.TrimPrefix(machine, "192.168.0.") }
+
+func (s *session) runOnEach(c command) error {
+	for _, c.machine = range threeMachines {
+		if err := s.run(c); err != nil {
+			return fmt.Errorf("on %s: %w", c.machine, err)
+		}
+	}
+	return nil
+}
+
+var systemPath = regexp.MustCompile(`(^|[\s=>-])(/etc|/var/lib)/keyval`)
+
+// localPaths moves the system's paths in text to a directory that belongs to one machine of this session.
+func (s *session) localPaths(machine, text string) string {
+	text = strings.ReplaceAll(text, "/usr/share/keyval/", s.root+"/scripts/")
+	return systemPath.ReplaceAllString(text, "${1}"+s.homeOf(machine)+"/keyval")
+}
+
+// unitFiles are the units that the packages install.
+var unitFiles = map[string]string{
+	"keyval":              "scripts/keyval.service",
+	"keyval-backup":       "deploy/package/keyval-backup.service",
+	"keyval-backup.timer": "deploy/package/keyval-backup.timer",
+}
+
+var systemctl = regexp.MustCompile(`^systemctl (start|enable --now|stop|restart) (\S+)$`)
+
+// systemctl does what systemd would with a packaged unit.
+func (s *session) systemctl(c command) error {
+	m := systemctl.FindStringSubmatch(c.text)
+	if m == nil || unitFiles[m[2]] == "" {
+		return errors.New("the test knows only systemctl start, enable --now, stop and restart, with a packaged unit")
+	}
+	verb, name := m[1], m[2]
+	u := unit(s.localPaths(c.machine, read(s.t, unitFiles[name])))
+	if name == "keyval" && (verb == "stop" || verb == "restart") {
+		if n := s.serviceOn(c.machine); n != nil {
+			n.signal(syscall.SIGTERM)
+			if err := s.ended(n, nil); err != nil {
+				return err
+			}
+		}
+	}
+	if verb == "stop" || u.value("OnCalendar") != "" || name == "keyval" && s.serviceOn(c.machine) != nil {
+		return nil
+	}
+	if err := os.MkdirAll(s.localPaths(c.machine, "/var/lib/"+u.value("StateDirectory")), 0o700); err != nil {
+		return err
+	}
+	env, err := u.environment()
+	if err != nil {
+		return err
+	}
+	c.text = strings.TrimPrefix(u.value("ExecStart"), "/usr/local/bin/")
+	env = append(env, "HOME=/nonexistent") // a service does not have the reader's login
+	if u.value("Type") == "notify" {
+		return s.startService(c, env)
+	}
+	cmd := s.shell(s.t.Context(), c)
+	cmd.Env = append(cmd.Env, env...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+// A unit is the text of a unit file.
+type unit string
+
+func (u unit) value(name string) string {
+	_, rest, _ := strings.Cut(string(u), "\n"+name+"=")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
+}
+
+func (u unit) environment() ([]string, error) {
+	file, err := os.ReadFile(strings.TrimPrefix(u.value("EnvironmentFile"), "-"))
+	if errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	return strings.Fields(u.value("Environment") + "\n" + string(file)), err
+}
+
+// startService starts a node, and waits for it to notify its service manager. Like systemd, it does not
+// wait until the node is ready: a page must do that itself.
+func (s *session) startService(c command, env []string) error {
+	name := "@keyval-walkthrough-" + rand.Text()
+	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name, Net: "unixgram"})
+	if err != nil {
+		return err
+	}
+	defer manager.Close() //nolint:errcheck // read-only
+	if err := s.start(c, append(env, "NOTIFY_SOCKET="+name)...); err != nil {
+		return err
+	}
+	s.nodes[len(s.nodes)-1].settled = true
+	if err := manager.SetReadDeadline(time.Now().Add(patience)); err != nil {
+		return err
+	}
+	for b := make([]byte, 4096); ; {
+		n, err := manager.Read(b)
+		switch {
+		case err != nil:
+			return err
+		case string(b[:n]) == "READY=1":
+			return nil
+		case string(b[:n]) == "STOPPING=1":
+			return errors.New("the service failed to start")
+		}
+	}
+}
+
+// serviceOn returns the node that runs as a machine's service, or nil.
+func (s *session) serviceOn(machine string) *process {
+	for _, n := range s.nodes {
+		if n.running() && n.machine == machine && n.text == "keyval serve" {
+			return n
+		}
+	}
+	return nil
+}
