@@ -25,7 +25,9 @@ func TestLogStores(t *testing.T) {
 	walk(t, "docs/log-stores.md", install, node0, "keyval put user1 batman", interrupt)
 }
 
-func TestOperations(t *testing.T) { walk(t, "docs/operations.md", install, node0, node1, node2) }
+func TestOperations(t *testing.T) {
+	walk(t, "docs/operations.md", install, "printf KEYVAL_ID=node0 > /etc/keyval.env", "systemctl start keyval", node1, node2)
+}
 
 func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }
 
