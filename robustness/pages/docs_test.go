@@ -136,7 +136,7 @@ func TestPicturesOfTimeline(t *testing.T) {
 
 	p := open(t, page(c, survivor, "timeline?range=3m"))
 	p.emulate(1200, "light")
-	p.size(1200, 1090)
+	p.size(1200, 1110)
 	p.sees("Writes were unavailable")
 	p.drag(0.38, 0.68)
 	p.sees("Clear selection")
