@@ -54,7 +54,7 @@ func (g *groupLoads) add(hash uint64, bytes int64) int64 {
 }
 
 func (l *Link) doInGroup(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
-	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Body))
+	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Target)+len(o.Fields)+len(o.Body))
 	defer l.loads.add(hash, -size)
 	before := l.loads.add(hash, size)
 	if before+size <= bulkFrom || group == fsm.NodeLeaseGroup {

@@ -321,13 +321,14 @@ func TestLargeWriteGetsItsOwnStream(t *testing.T) {
 	defer sending.Wait()
 	defer link.Close()
 	send := func(group string, size int) {
+		o := &mux.Operation{Method: http.MethodPut, Target: "/key/" + strings.Repeat("k", 4000), Body: make([]byte, size)}
 		sending.Go(func() {
-			_, _ = link.Do(WithGroup(t.Context(), group), n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a", Body: make([]byte, size)})
+			_, _ = link.Do(WithGroup(t.Context(), group), n.peer, o)
 		})
 		<-l.got
 	}
 	// This leader reads nothing more from a stream until it has answered.
-	send("large/", 2*bulkFrom)
+	send("large/", bulkFrom-2000) // too large with its key
 	send("small/", 1)
 	if streams := len(l.headers); streams != 2 {
 		t.Errorf("got %d streams, want 2", streams)
