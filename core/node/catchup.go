@@ -52,7 +52,8 @@ type catchUp struct {
 	failure  error            // the last of them
 	retry    time.Time        // when the next one may begin
 
-	large uint64 // the last entry of the newest large request
+	large     uint64 // the last entry of the newest large request
+	largeSize int
 
 	next   uint64 // the size of the entry after index, once the member has stayed there
 	failed uint64 // requests to the member that had failed when it got there
@@ -117,7 +118,7 @@ func (c *catchUps) noteRequest(id raft.ServerID, args *raft.AppendEntriesRequest
 		size += len(l.Data)
 	}
 	if size >= largeRequest {
-		c.with(args.Term, id, func(p *catchUp) { p.large = args.Entries[len(args.Entries)-1].Index })
+		c.with(args.Term, id, func(p *catchUp) { p.large, p.largeSize = args.Entries[len(args.Entries)-1].Index, size })
 	}
 }
 
@@ -223,7 +224,7 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	n.catchUps.with(term, id, func(current *catchUp) {
 		caughtUp = current.checkGoal(last, commit, now)
 		if p = *current; caughtUp {
-			*current = catchUp{goal: commit, goalAt: now, awaited: p.awaited, large: p.large}
+			*current = catchUp{goal: commit, goalAt: now, awaited: p.awaited, large: p.large, largeSize: p.largeSize}
 		}
 	})
 	if caughtUp && !p.logged.IsZero() {
@@ -314,6 +315,10 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	if c.snapshot.active {
 		what = "a snapshot"
 	}
+	unseen := 0.0 // what a large request in flight may add to the rate
+	if c.large > c.index && !c.snapshot.active && unfailing && cause == "" {
+		unseen = float64(c.largeSize) / window.Seconds()
+	}
 	report = "behind by " + sizeText(left)
 	switch {
 	case c.failures > 1:
@@ -323,11 +328,11 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 		return report + ", and is receiving the end of a snapshot or installing it", false
 	case c.next > maxEntryBytes && !c.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
 		return fmt.Sprintf("%s, and is receiving one entry of %s", report, sizeText(float64(c.next))), false
+	case rate < unseen, rate <= writes && rate+unseen > writes:
+		return report + ", and is receiving a large request", false
 	case rate > writes:
 		eta := time.Duration(min(left/(rate-writes)+1, 1e9)) * time.Second
 		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", report, what, sizeText(rate), eta), false
-	case rate == 0 && c.large > c.index && unfailing && cause == "":
-		return report + ", and is receiving a large request", false
 	case rate == 0 && window < rateWindow:
 		return "", false
 	case rate == 0:

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -230,6 +231,28 @@ func TestReportNamesTheCause(t *testing.T) {
 			defer setSync(0, c.slow)
 			c.awaitReport(want)
 		})
+	}
+}
+
+// The leader learns of a large request's progress only at its end, so the rate seems too low until then.
+func TestReportAllowsForLargeRequests(t *testing.T) {
+	const kib = 1 << 10
+	for _, test := range []struct {
+		received, written uint64 // in ten seconds, with a request of 1,000 KiB in flight
+		want              string
+	}{
+		{200 * kib, 600 * kib, "is receiving a large request"},
+		{200 * kib, 100 * kib, "is receiving a large request"},
+		{1000 * kib, 1500 * kib, "is receiving a large request"},
+		{1000 * kib, 600 * kib, "will catch up"},
+		{1000 * kib, 3000 * kib, "will not catch up"},
+	} {
+		c, began := catchUp{index: 1, large: 2, largeSize: 1000 * kib}, time.Now()
+		c.sample(began, 0, 0)
+		c.sample(began.Add(10*time.Second), test.received, test.written)
+		if got, _ := c.describe(5000*kib, true, ""); !strings.Contains(got, test.want) {
+			t.Errorf("with %d bytes received and %d written: got %q, want %q", test.received, test.written, got, test.want)
+		}
 	}
 }
 

@@ -129,8 +129,19 @@ func (x *Examination) judgeQuorum(r *Report) {
 		r.add("no-leader", "", "no leader elected yet: %s", count)
 		r.last().Remedy = "an election takes a few seconds; if this persists, check that the voters can reach each other's Raft addresses"
 	case voters > 2 && up == quorum:
-		r.add("no-majority-to-spare", "", "%s: one more failure stops all writes", count)
+		r.add("no-majority-to-spare", "", "%s: %s", count, x.quorumRisk())
 	}
+}
+
+// quorumRisk says what it means that the running voters are exactly a majority.
+func (x *Examination) quorumRisk() string {
+	for _, m := range x.Members {
+		behind := func(warning string) bool { return strings.HasPrefix(warning, m.ID+behindWarning) }
+		if m.votes() && x.running(m) && slices.ContainsFunc(x.Cluster.Warnings, behind) {
+			return "writes wait until " + m.ID + " has caught up"
+		}
+	}
+	return "one more failure stops all writes"
 }
 
 // A port is one of the two addresses at which members probe each other.

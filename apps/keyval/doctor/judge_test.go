@@ -191,6 +191,18 @@ func codes(r *Report) []string {
 	return all
 }
 
+func TestWritesWaitForMemberThatIsBehind(t *testing.T) {
+	x := healthy(3)
+	down := x.Members[1]
+	down.Err, down.LastContactMS, down.Status, down.Diagnostics, down.Readiness = errors.New("connection refused"), nil, nil, nil, nil
+	x.Cluster.Warnings = []string{"node2 is behind by 8MiB, receives the log at 1MiB/s, and will catch up in about 9s"}
+	r := NewReport()
+	const want = "writes wait until node2 has caught up"
+	if x.Diagnose(r); !strings.Contains(fmt.Sprint(r.Findings), want) {
+		t.Errorf("got the findings %v, want %q", r.Findings, want)
+	}
+}
+
 func TestHealthyCluster(t *testing.T) {
 	r := NewReport()
 	healthy(3).Diagnose(r)

@@ -67,7 +67,7 @@ func (x *Examination) health(self string, problems []Finding) api.Health {
 	}
 	h := api.Health{Severity: string(problems[0].Severity)}
 	if has(problems, "no-majority-to-spare") {
-		h.Detail = "The cluster has a majority, but one more failure stops all writes."
+		h.Detail = "The cluster has a majority, but " + x.quorumRisk() + "."
 	}
 	first := problems[0]
 	if first.Code == "no-majority-to-spare" && len(problems) > 1 {
