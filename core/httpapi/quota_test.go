@@ -32,6 +32,8 @@ func TestQuotas(t *testing.T) {
 		{"POST", "/txn", `{"success":[{"op":"put","key":"a/2","value":"1"}]}`, 507, codePrefixQuotaExceeded},
 		{"PUT", "/key/a/1", "2", 200, ""},
 		{"PUT", "/quotas?prefix=%ff", `{"max_bytes":1}`, 200, `"prefix":"/w=="`},
+		{"PUT", "/quotas?prefix=a", `{"max_bytes":-1}`, 400, "max_bytes is out of range or not a whole number"},
+		{"PUT", "/quotas?prefix=a", "", 400, "the body is empty; send a JSON object such as"},
 		{"GET", "/quotas", "", 200, `{"quotas":[{"prefix":"a/"`},
 		{"GET", "/usage", "", 200, `"parts":[{"prefix":"a/","keys":1`},
 		{"GET", "/usage?prefix=a/", "", 200, `"parts":[{"prefix":"a/1","is_key":true`},

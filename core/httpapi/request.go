@@ -270,7 +270,7 @@ func (h *Handler) bodyTooLarge() error {
 func decodeObject(body []byte, v any, example string) error {
 	var known *failure
 	if err := checkJSON(body); errors.As(err, &known) {
-		plain, _, _ := strings.Cut(known.detail, ", not ")
+		plain, _, _ := strings.Cut(strings.TrimSuffix(known.detail, sendObject), ", not ")
 		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
 	}
 	err := strictjson.Decode(body, v)
@@ -279,7 +279,10 @@ func decodeObject(body []byte, v any, example string) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &wrongType):
-		kind, _, _ := strings.Cut(wrongType.Value, " ")
+		kind, _, quoted := strings.Cut(wrongType.Value, " ")
+		if quoted && kind == "number" { // the field takes other numbers
+			return badRequest(codeInvalidType, "%s is out of range or not a whole number: send a JSON object such as %s", wrongType.Field, example)
+		}
 		return badRequest(codeInvalidType, "%s cannot be a %s: send a JSON object such as %s", wrongType.Field, kind, example)
 	case strings.Contains(err.Error(), "unknown field"):
 		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
@@ -287,12 +290,14 @@ func decodeObject(body []byte, v any, example string) error {
 	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have their own validation
 }
 
+const sendObject = ": send a JSON object"
+
 // checkJSON refuses input that encoding/json would silently alter: invalid Unicode and duplicate
 // fields.
 func checkJSON(body []byte) error {
 	p := strictjson.NewParser(body)
 	if p.AtEnd() {
-		return badRequest(codeMalformedJSON, "the body is empty: send a JSON object")
+		return badRequest(codeMalformedJSON, "the body is empty"+sendObject)
 	}
 	err := p.Skip()
 	if err == nil && !p.AtEnd() {

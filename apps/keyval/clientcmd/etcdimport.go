@@ -262,7 +262,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		show.Update(done)
 	}
 	if err := to.store(ctx); err != nil {
-		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(to.stored))
+		return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(to.stored))
 	}
 	show.End()
 	return i.imported(to.stored, leased, false)

@@ -117,7 +117,7 @@ func (i *importer) run(ctx context.Context) error {
 		err = i.batch.store(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(i.batch.stored))
+		return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(i.batch.stored))
 	}
 	return i.imported(i.batch.stored, i.leased, false)
 }

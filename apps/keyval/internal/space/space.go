@@ -66,7 +66,7 @@ func (m *Monitor) Report() fsm.UsageReport {
 }
 
 // otherShares names the shares of the reserve that belong to no prefix.
-var otherShares = map[string]string{"": "the group of new prefixes and keys without one", fsm.LeaseGroup: "the group of all leases"}
+var otherShares = map[string]string{"": "the group of new prefixes, keys without one, and prefixes beyond the first 256", fsm.LeaseGroup: "the group of all leases"}
 
 // An Outlook says how space is running out.
 type Outlook struct {
