@@ -26,15 +26,24 @@ func (s *session) refreshLogin(ctx context.Context, retry bool) {
 	soon, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	cluster, err := s.Members(soon)
-	if err != nil || cluster.ClusterID != s.login.ClusterID || cluster.Leader == "" { // without a leader, the list may be old
+	if err != nil || cluster.Leader == "" { // without a leader, the list may be old
+		return
+	}
+	if !describes(*s.login, cluster.ClusterID, s.endpoints) {
 		return
 	}
 	soon, cancel = context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	l := withMembers(soon, s.Client, *s.login, cluster, retry)
-	if !slices.Equal(l.Endpoints, s.login.Endpoints) || !slices.Equal(l.Members, s.login.Members) {
+	if l.ClusterID != s.login.ClusterID || !slices.Equal(l.Endpoints, s.login.Endpoints) || !slices.Equal(l.Members, s.login.Members) {
 		_ = logins.Refresh(s.loginFile, l)
 	}
+}
+
+// describes reports whether l is the login for a cluster that has accepted it at the given endpoints.
+// keyval recover changes a cluster's id, but not its CA. At other endpoints, that may be a copy.
+func describes(l client.Login, clusterID string, endpoints []string) bool {
+	return clusterID == l.ClusterID || l.Authority != "" && slices.Equal(endpoints, l.Endpoints)
 }
 
 // withMembers returns l with the members that are reachable from here, and without former members.
@@ -49,7 +58,7 @@ func withMembers(ctx context.Context, c *client.Client, l client.Login, cluster 
 		}
 	}
 	former := without(l.Members, members)
-	l.Endpoints, l.Members = slices.Clone(l.Endpoints), members
+	l.ClusterID, l.Endpoints, l.Members = cluster.ClusterID, slices.Clone(l.Endpoints), members
 	answers, errs := askAll(ctx, c, untried)
 	for i, u := range untried {
 		switch {

@@ -53,3 +53,17 @@ func TestLoginFollowsMembers(t *testing.T) {
 		})
 	}
 }
+
+func TestLoginFollowsRecoveredCluster(t *testing.T) {
+	own := []string{"https://a"}
+	l := client.Login{ClusterID: "old", Authority: "ca", Endpoints: own}
+	if !describes(l, "new", own) {
+		t.Error("the login does not follow its own nodes to a new cluster id")
+	}
+	if describes(l, "new", []string{"https://copy"}) {
+		t.Error("the login follows another cluster with the same CA")
+	}
+	if l.Authority = ""; describes(l, "new", own) {
+		t.Error("the login follows another cluster that no CA identifies")
+	}
+}

@@ -67,8 +67,8 @@ func Remove(path string, l client.Login) error {
 	})
 }
 
-// Refresh saves the endpoints and members of l in the login with the same token, if it is still
-// saved. It leaves a file unchanged that is read-only or belongs to another user, as under sudo.
+// Refresh saves the cluster id, endpoints and members of l in the login with the same token, if it is
+// still saved. It leaves a file unchanged that is read-only or belongs to another user, as under sudo.
 func Refresh(path string, l client.Login) error {
 	path, err := client.LoginFile(path)
 	if err != nil {
@@ -80,8 +80,8 @@ func Refresh(path string, l client.Login) error {
 	}
 	return change(path, func(all []client.Login) []client.Login {
 		for i := range all {
-			if all[i].Token == l.Token {
-				all[i].Endpoints, all[i].Members = l.Endpoints, l.Members
+			if all[i].Token == l.Token && sameCluster(all[i], l) { // a restored copy has the same tokens
+				all[i].ClusterID, all[i].Endpoints, all[i].Members = l.ClusterID, l.Endpoints, l.Members
 			}
 		}
 		return all

@@ -124,6 +124,7 @@ func TestRefresh(t *testing.T) {
 		}
 	}
 	refresh(login("1", "older", "https://a", "https://b"), "https://a", "https://b")
+	refresh(login("copy", "older", "https://c"), "https://a", "https://b")
 	refresh(login("1", "logged out", "https://c"), "https://a", "https://b")
 	if err := os.Chmod(file, 0o400); err != nil {
 		t.Fatal(err)
