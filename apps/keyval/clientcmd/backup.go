@@ -22,7 +22,7 @@ import (
 const backupAbout = `The backup holds keys, leases, settings, users and roles at a single revision; clients can keep
 writing meanwhile. FILE appears only when it is complete, and only you can read it. Use - to write to
 standard output. The default name contains the current time. An existing FILE is overwritten, with a note on
-standard error. Restore it with keyval restore FILE.
+standard error, and keeps its permissions. Restore it with keyval restore FILE.
 
 A backup includes the hashes of passwords and tokens. Use -passphrase-file or -recipient to
 encrypt it in the age format.

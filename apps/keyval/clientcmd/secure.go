@@ -260,6 +260,9 @@ func (s *session) advanceTo(ctx context.Context, c *client.Client, goal string) 
 		if len(missing) > 0 && !warned && time.Since(since) > slowNodeWarning {
 			warned = true
 			_, _ = fmt.Fprintf(s.stderr, "keyval: waiting for %s: is it running? Check its log; a member that is permanently gone blocks this step until you remove it\n", strings.Join(missing, ", "))
+			if e.Step != api.EncryptionRequire {
+				_, _ = fmt.Fprintln(s.stderr, "keyval: authentication is off meanwhile, even if you interrupt this command; keyval secure turns it on")
+			}
 		}
 		if err := pause(ctx); err != nil {
 			return e, err
