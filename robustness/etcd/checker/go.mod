@@ -29,7 +29,7 @@ require (
 	github.com/creack/pty v1.1.18 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261227071645-302d882883cb // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261227121038-eb1419b44047 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261227072236-24da30b63df3 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
