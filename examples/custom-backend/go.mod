@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227072237-0f93e5f4d89e
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227121042-ba2ab86d6dac
 	github.com/forkbikash/keyval/bench v0.0.0-20261227072238-31fe84c7b7b3
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
