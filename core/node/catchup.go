@@ -315,8 +315,10 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	if c.snapshot.active {
 		what = "a snapshot"
 	}
-	unseen := 0.0 // what a large request in flight may add to the rate
-	if c.large > c.index && !c.snapshot.active && unfailing && cause == "" {
+	// Until the window is full, allow for what a large request in flight may add to the rate. Later that
+	// would hide a link that is too slow, because its requests keep growing.
+	unseen := 0.0
+	if c.large > c.index && !c.snapshot.active && unfailing && cause == "" && (window < rateWindow || rate == 0) {
 		unseen = float64(c.largeSize) / window.Seconds()
 	}
 	report = "behind by " + sizeText(left)
