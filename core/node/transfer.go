@@ -143,6 +143,7 @@ func (n *Node) handOverTo(target raft.Server) error {
 	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
 		last := n.raft.LastIndex()
 		n.catchUps.with(term, target.ID, func(p *catchUp) { p.awaited = last })
+		n.pause(context.Background()) // Raft reports the failure just before it accepts writes again
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // must also work while the node closes
