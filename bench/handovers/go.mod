@@ -35,7 +35,7 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261227121041-c10fd5eb209b // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20261227123314-84872f7d2f9f // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
