@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227121042-ba2ab86d6dac
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123315-46ad7b9ad534
 	github.com/forkbikash/keyval/bench v0.0.0-20261227121043-396c5b5618d7
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
