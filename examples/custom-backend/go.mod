@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123315-46ad7b9ad534
-	github.com/forkbikash/keyval/bench v0.0.0-20261227121043-396c5b5618d7
+	github.com/forkbikash/keyval/bench v0.0.0-20261227123316-cb7ffbf00b6b
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
