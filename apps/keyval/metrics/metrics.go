@@ -30,14 +30,18 @@ type Metrics struct {
 
 	stages   stages
 	commands prometheus.Counter
-
-	writes       atomic.Uint64
-	writeEntries []atomic.Uint64 // by latency bucket
+	writes   *writeCounts // a pointer keeps Metrics comparable
 
 	logCalls  *prometheus.HistogramVec
 	logErrors *prometheus.CounterVec
 
 	requests requests
+}
+
+// writeCounts counts the clients' committed writes.
+type writeCounts struct {
+	total   atomic.Uint64
+	entries []atomic.Uint64 // by latency bucket
 }
 
 // stages are the phases of committing a log entry.
@@ -52,7 +56,7 @@ func stagesOf(all *prometheus.HistogramVec) stages {
 
 // New returns metrics that so far cover only the process.
 func New() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), writeEntries: make([]atomic.Uint64, len(seconds)+1)}
+	m := &Metrics{registry: prometheus.NewRegistry(), writes: &writeCounts{entries: make([]atomic.Uint64, len(seconds)+1)}}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	commits := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "keyval_commit_seconds", Buckets: seconds,
@@ -86,18 +90,18 @@ func (m *Metrics) Commit(c node.Commit) {
 	m.commands.Add(float64(c.Commands))
 	if c.Writes > 0 {
 		bucket, _ := slices.BinarySearch(seconds, total)
-		m.writeEntries[bucket].Add(1)
-		m.writes.Add(uint64(c.Writes))
+		m.writes.entries[bucket].Add(1)
+		m.writes.total.Add(uint64(c.Writes))
 	}
 }
 
 // Commits returns the number of writes that this node has committed, and of their log entries in
 // each latency bucket. The last bucket has no upper bound. The node's own commands do not count.
 func (m *Metrics) Commits() (writes uint64, entries []uint64) {
-	for i := range m.writeEntries {
-		entries = append(entries, m.writeEntries[i].Load())
+	for i := range m.writes.entries {
+		entries = append(entries, m.writes.entries[i].Load())
 	}
-	return m.writes.Load(), entries
+	return m.writes.total.Load(), entries
 }
 
 // LogCalls returns a function that records calls to the named log store.
