@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench/handovers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123315-46ad7b9ad534
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123803-5ee5a8d2a8bc
 	github.com/forkbikash/keyval/client v0.0.0-20261227121038-eb1419b44047
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )
