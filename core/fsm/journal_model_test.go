@@ -74,7 +74,13 @@ func (c *chronicle) apply(t *rapid.T, at time.Time, cmd *pb.Command) {
 func (c *chronicle) write(t *rapid.T) {
 	step := rapid.SampledFrom([]time.Duration{0, time.Millisecond, 25 * time.Second, -ClockTolerance, 15 * time.Hour}).Draw(t, "step")
 	message := rapid.SampledFrom([]string{"", "", "why"}).Draw(t, "message")
-	c.apply(t, c.now.Add(step), command.WithMessage(command.Write(rapid.SliceOfN(mutations, 1, 3).Draw(t, "mutations")...), message))
+	all := rapid.SliceOfN(mutations, 1, 3).Draw(t, "mutations")
+	for i, m := range all {
+		if m.GetPut() != nil && rapid.Bool().Draw(t, "large") {
+			all[i] = command.PutLeased(m.GetKey(), fmt.Appendf(nil, "%*d", minSharedBytes+i, c.index), m.GetLease())
+		}
+	}
+	c.apply(t, c.now.Add(step), command.WithMessage(command.Write(all...), message))
 }
 
 func (c *chronicle) purge(t *rapid.T) {

@@ -100,6 +100,23 @@ func TestSnapshotOfTheLargestChange(t *testing.T) {
 	}
 }
 
+// A snapshot holds a large value once, although the journal has it too.
+func TestSnapshotSharesVersions(t *testing.T) {
+	for _, history := range []uint64{1, 100} {
+		s := newTimed(t, &pb.Settings{HistoryRevisions: &history})
+		value := strings.Repeat("v", minSharedBytes)
+		s.set("key", value)
+		s.set("other", "")
+		s.set("other", "")
+		if n := bytes.Count(uncompressed(t, s.State), []byte(value)); n != 1 {
+			t.Errorf("with a history of %d, the snapshot has the value %d times, want once", history, n)
+		}
+		if got := allChanges(restored(t, s.State), Single("key"), 0); len(got) != 1 || string(got[0].After.Value) != value {
+			t.Errorf("with a history of %d, the restored changes are %+v", history, got)
+		}
+	}
+}
+
 // A dry run only counts, so that many at once do not exhaust the memory.
 func TestDryRunBuildsNoWrites(t *testing.T) {
 	const keys = 5000

@@ -8,10 +8,57 @@ import (
 
 // journalWriter writes a clock and a journal in blocks.
 type journalWriter struct {
-	b    *blockWriter
-	m    snapshotpb.Journal
-	size uint64
-	err  error
+	b       *blockWriter
+	written writtenVersions
+	m       snapshotpb.Journal
+	size    uint64
+	err     error
+}
+
+// minSharedBytes is the size from which the journal refers to a version that the keys or the changes
+// hold, and does not repeat it. Smaller ones are not worth the memory for finding them.
+const minSharedBytes = 256
+
+// writtenVersions holds, for each large version of a journal, the last record of the same key and
+// revision that a snapshot has written. One revision can change a key more than once.
+type writtenVersions map[keyAt]record
+
+type keyAt struct {
+	key      string
+	revision uint64
+}
+
+func largeVersions(j *journal) writtenVersions {
+	w := writtenVersions{}
+	for c := range classes {
+		for i := range j.classes[c].len {
+			e := j.classes[c].at(i)
+			for _, rec := range [...]record{e.before, e.after} {
+				if len(rec) >= minSharedBytes {
+					w[keyAt{rec.key(), rec.mod()}] = ""
+				}
+			}
+		}
+	}
+	return w
+}
+
+func (w writtenVersions) note(rec record) {
+	if len(w) == 0 {
+		return
+	}
+	at := keyAt{rec.key(), rec.mod()}
+	if _, wanted := w[at]; wanted {
+		w[at] = rec
+	}
+}
+
+// message returns either a version of the journal, or the revision that refers to it.
+func (w writtenVersions) message(rec record) (*snapshotpb.Version, uint64) {
+	if len(rec) >= minSharedBytes && w[keyAt{rec.key(), rec.mod()}] == rec {
+		return nil, rec.mod()
+	}
+	return rec.message(), 0
 }
 
 // stampBytes is roughly the size of an encoded stamp without a note.
@@ -32,9 +79,10 @@ func (w *journalWriter) write(c *clock, j *journal, version uint32) error {
 		for i := range j.classes[c].len {
 			e := j.classes[c].at(i)
 			w.reserve(e.bytes())
-			w.m.Changes = append(w.m.Changes, &snapshotpb.Change{
-				Class: uint32(c), Stamp: e.message(), Key: bytesOf(e.key()), Before: e.before.message(), After: e.after.message(),
-			})
+			m := &snapshotpb.Change{Class: uint32(c), Stamp: e.message(), Key: bytesOf(e.key())}
+			m.Before, m.BeforeRevision = w.written.message(e.before)
+			m.After, m.AfterRevision = w.written.message(e.after)
+			w.m.Changes = append(w.m.Changes, m)
 		}
 	}
 	if version >= version9 {
@@ -164,14 +212,10 @@ func (rs *restorer) finishClock() error {
 }
 
 func (rs *restorer) edit(m *snapshotpb.Change) error {
-	e := edit{stamp: rs.stamp(m.GetStamp())}
-	if m.GetBefore() != nil {
-		e.before = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetBefore()}).record()
-	}
-	if m.GetAfter() != nil {
-		e.after = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetAfter()}).record()
-	}
-	if m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
+	before, validBefore := rs.journalVersion(m.GetKey(), m.GetBefore(), m.GetBeforeRevision())
+	after, validAfter := rs.journalVersion(m.GetKey(), m.GetAfter(), m.GetAfterRevision())
+	e := edit{stamp: rs.stamp(m.GetStamp()), before: before, after: after}
+	if !validBefore || !validAfter || m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
 		return errJournal
 	}
 	c := class(m.GetClass()) //nolint:gosec // it is below classes
@@ -181,6 +225,24 @@ func (rs *restorer) edit(m *snapshotpb.Change) error {
 	e.ends = !e.after.permanent()
 	rs.journal.add(c, &e)
 	return nil
+}
+
+// journalVersion is the inverse of [writtenVersions.message]. A version that it finds by its revision
+// shares its memory, as it did in the original state.
+func (rs *restorer) journalVersion(key []byte, m *snapshotpb.Version, revision uint64) (rec record, valid bool) {
+	switch {
+	case m != nil:
+		return keyValueOf(&snapshotpb.Key{Key: key, Version: m}).record(), revision == 0
+	case revision == 0:
+		return "", true
+	}
+	readable := max(revision, rs.history.oldest)
+	at, found := rs.findAt(key, readable)
+	if !found || !rs.since(version9) {
+		return "", false
+	}
+	rec, live := rs.versionAt(at, readable)
+	return rec, live && rec.mod() == revision
 }
 
 // follows reports whether m can come after last.

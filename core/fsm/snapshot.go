@@ -69,7 +69,11 @@ func (sn *Snapshot) write(b *blockWriter) error {
 	if err := b.message(blockSnapshotHeader, sn.header(summary)); err != nil {
 		return err
 	}
-	keys := recordWriter{b: b, kind: blockKeys}
+	var written writtenVersions
+	if sn.version >= version9 {
+		written = largeVersions(&sn.others.journal)
+	}
+	keys := recordWriter{b: b, kind: blockKeys, written: written}
 	for c := (cursor{state: sn.state, pin: sn.pin}); c.next(); {
 		for _, rec := range c.records {
 			if err := keys.write(rec); err != nil {
@@ -80,7 +84,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 	if err := keys.flush(); err != nil {
 		return err
 	}
-	changes := recordWriter{b: b, kind: blockChangeLog, raw: keys.raw}
+	changes := recordWriter{b: b, kind: blockChangeLog, raw: keys.raw, written: written}
 	for rec := range sn.state.changesOf(sn.pin) {
 		if err := changes.write(rec); err != nil {
 			return err
@@ -93,7 +97,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 		return err
 	}
 	if sn.version >= version8 {
-		if err := (&journalWriter{b: b}).write(&sn.others.clock, &sn.others.journal, sn.version); err != nil {
+		if err := (&journalWriter{b: b, written: written}).write(&sn.others.clock, &sn.others.journal, sn.version); err != nil {
 			return err
 		}
 	}
@@ -175,12 +179,14 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 
 // recordWriter gathers records into blocks.
 type recordWriter struct {
-	b    *blockWriter
-	kind byte
-	raw  []byte
+	b       *blockWriter
+	kind    byte
+	raw     []byte
+	written writtenVersions
 }
 
 func (w *recordWriter) write(rec record) error {
+	w.written.note(rec)
 	if w.raw = appendKey(w.raw, rec); len(w.raw) < blockTarget && !w.ends(rec) {
 		return nil
 	}

@@ -1488,14 +1488,18 @@ func (x *Stamp) GetMessage() string {
 
 // Change is a change in the journal. A creation has no before, and a deletion no after.
 type Change struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
-	Stamp         *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	Before        *Version               `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
-	After         *Version               `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Class  uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
+	Stamp  *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Key    []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Before *Version               `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	After  *Version               `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	// In place of before or after: the mod revision of a version that an earlier block holds. It is the
+	// key's version at that revision, or at the oldest revision if that is later. Since version 9.
+	BeforeRevision uint64 `protobuf:"varint,6,opt,name=before_revision,json=beforeRevision,proto3" json:"before_revision,omitempty"`
+	AfterRevision  uint64 `protobuf:"varint,7,opt,name=after_revision,json=afterRevision,proto3" json:"after_revision,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Change) Reset() {
@@ -1561,6 +1565,20 @@ func (x *Change) GetAfter() *Version {
 		return x.After
 	}
 	return nil
+}
+
+func (x *Change) GetBeforeRevision() uint64 {
+	if x != nil {
+		return x.BeforeRevision
+	}
+	return 0
+}
+
+func (x *Change) GetAfterRevision() uint64 {
+	if x != nil {
+		return x.AfterRevision
+	}
+	return 0
 }
 
 // Staged is a block with one part of a backup that is staged for a restore. Since version 3.
@@ -1802,13 +1820,15 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\tR\x06author\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"\xc9\x01\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\"\x99\x02\n" +
 	"\x06Change\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\rR\x05class\x12/\n" +
 	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x123\n" +
 	"\x06before\x18\x04 \x01(\v2\x1b.keyval.snapshot.v1.VersionR\x06before\x121\n" +
-	"\x05after\x18\x05 \x01(\v2\x1b.keyval.snapshot.v1.VersionR\x05after\",\n" +
+	"\x05after\x18\x05 \x01(\v2\x1b.keyval.snapshot.v1.VersionR\x05after\x12'\n" +
+	"\x0fbefore_revision\x18\x06 \x01(\x04R\x0ebeforeRevision\x12%\n" +
+	"\x0eafter_revision\x18\a \x01(\x04R\rafterRevision\",\n" +
 	"\x06Staged\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\fR\x04part\"9\n" +
