@@ -43,6 +43,8 @@ type fairness struct {
 	window           float64       // how much Raft may have of the ordinary lane, in full entries
 	since            time.Time     // start of the current period
 	shortest, before time.Duration // Raft's lowest latency in the current and the previous period
+	floor            time.Duration // its latency without a queue, which follows slower disks within seconds
+	floorAt          time.Time
 }
 
 // claim is what a proposal adds to the counts. The zero value is none.
@@ -164,7 +166,15 @@ func (f *fairness) answered(e *entry, inFlight float64, now time.Time) {
 		f.since, f.before, f.shortest = now, cmp.Or(f.shortest, took), took
 	}
 	f.shortest = min(f.shortest, took)
-	switch target := 2*min(f.shortest, f.before, maxBaseLatency) + expressMargin; {
+	// What even the smallest window takes is no queue. Mistaking it for one would limit a cluster with
+	// slow disks to that window for each sync.
+	if took < f.floor {
+		f.floor = took
+	} else if inFlight <= 2*minWindow {
+		f.floor += time.Duration(float64(took-f.floor) * min(1, float64(now.Sub(f.floorAt))/float64(latencyWindow)))
+	}
+	f.floorAt = now
+	switch target := 2*max(min(f.shortest, f.before, maxBaseLatency), f.floor) + expressMargin; {
 	case e.express:
 	case took <= target/2:
 		f.window = min(f.window+e.fraction, 2*inFlight) // not much more than was shown to fit

@@ -58,6 +58,30 @@ func TestFloodPaysForItself(t *testing.T) {
 	}
 }
 
+// When all disks get slow, larger entries keep up with the writes of two prefixes.
+func TestFairnessOnSlowDisks(t *testing.T) {
+	for _, delay := range []time.Duration{100 * time.Millisecond, 700 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			log := &busyLog{perEntry: time.Millisecond, most: 20}
+			b := newBatcher(log.apply, log.most, oldest(), new(atomic.Int32))
+			defer closeBatcher(t, b)
+			offer(t, b, "a/k", 10, time.Millisecond, 10)
+			log.distance = delay
+			var writing sync.WaitGroup
+			defer writing.Wait()
+			every := delay / 20 // each prefix fills an entry during a sync
+			for _, key := range []string{"a/k", "b/k"} {
+				writing.Go(func() {
+					const writes = 3000
+					if took := offer(t, b, key, writes, every, 10); len(took) < writes*3/4 || p99(took[len(took)/2:]) > 2*delay {
+						t.Errorf("with syncs of %v, %d of %d writes were accepted, in the end with a p99 of %v", delay, len(took), writes, p99(took[len(took)/2:]))
+					}
+				})
+			}
+		})
+	}
+}
+
 // A flood that is spread over many prefixes is shed too, and Kubernetes' leases still get through.
 func TestFloodOfManyPrefixes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
