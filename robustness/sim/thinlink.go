@@ -95,14 +95,14 @@ type thinPipeline struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *thinPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	for len(p.sent) >= p.window() {
-		_ = p.sent[0].Error() // Raft gets the result
-		p.sent = p.sent[1:]
-	}
 	p.pass(sizeOf(args))
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
 	if err == nil {
 		p.sent = append(p.sent, f)
+	}
+	for len(p.sent) >= p.window() {
+		_ = p.sent[0].Error() // Raft gets the result
+		p.sent = p.sent[1:]
 	}
 	return f, err
 }

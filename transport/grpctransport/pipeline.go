@@ -82,9 +82,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.end(f.Error()) // read has the actual error
 		return nil, context.Cause(p.ctx)
 	}
-	if len(args.Entries) > 0 {
-		p.window.Pace(p.ctx.Done())
-	}
+	p.window.Pace(len(args.Entries), p.ctx.Done())
 	return f, nil
 }
 

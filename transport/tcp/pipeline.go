@@ -125,9 +125,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.end(err)
 		return nil, p.ended
 	}
-	if len(args.Entries) > 0 {
-		p.window.Pace(p.done)
-	}
+	p.window.Pace(len(args.Entries), p.done)
 	return f, nil
 }
 

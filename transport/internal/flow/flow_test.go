@@ -153,7 +153,8 @@ func TestWindow(t *testing.T) {
 		{100 * ms, ms, 2 * ms, 103 * ms},
 		{100 * ms, 5 * ms, 2 * ms, 110 * ms},
 		{250 * ms, 2 * ms, ms, 256 * ms},
-		{10 * ms, 50 * ms, 2 * ms, 200 * ms},
+		{10 * ms, 50 * ms, 2 * ms, 130 * ms},
+		{0, 50 * ms, 2 * ms, 130 * ms}, // half a sync to be sent, the sync before it, and its own
 	} {
 		t.Run(fmt.Sprint(tc.trip, tc.sync, tc.every), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -188,7 +189,7 @@ func medianLatency(w *Window, trip, takes, every time.Duration) time.Duration {
 			time.Sleep(time.Until(answered))
 			w.Release(sent, len(entries))
 		})
-		w.Pace(nil)
+		w.Pace(len(entries), nil)
 	}
 	responses.Wait()
 	slices.Sort(latencies)

@@ -57,9 +57,17 @@ func (w *Window) limits() (requests int, gap time.Duration) {
 func (w *Window) Acquire(done <-chan struct{}) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !w.awaitRoom(done) {
+		return false
+	}
+	w.inFlight++
+	return true
+}
+
+// awaitRoom is called with mu held. It returns false if done is closed first.
+func (w *Window) awaitRoom(done <-chan struct{}) bool {
 	for {
 		if limit, _ := w.limits(); w.inFlight < limit {
-			w.inFlight++
 			return true
 		}
 		if !w.released.wait(&w.mu, done) {
@@ -68,22 +76,21 @@ func (w *Window) Acquire(done <-chan struct{}) bool {
 	}
 }
 
-// Pace waits, after a request with entries was sent, until the next one is due. Waiting before the
-// next request instead would delay its entries twice, because Raft has chosen them by then.
-func (w *Window) Pace(done <-chan struct{}) {
+// Pace waits, after a request with the given number of entries was sent, until the next one is due
+// and the window has room for it. Waiting only in Acquire would be too late: Raft has chosen the
+// entries by then, so those that arrive during the wait would need another request, and another sync.
+func (w *Window) Pace(entries int, done <-chan struct{}) {
 	w.mu.Lock()
-	_, gap := w.limits()
-	busy := w.inFlight >= atPeer
-	w.mu.Unlock()
-	if !busy || gap < resolution {
-		return
+	defer w.mu.Unlock()
+	if _, gap := w.limits(); entries > 0 && w.inFlight >= atPeer && gap >= resolution {
+		w.mu.Unlock()
+		select {
+		case <-time.After(gap):
+		case <-done:
+		}
+		w.mu.Lock()
 	}
-	due := time.NewTimer(gap)
-	defer due.Stop()
-	select {
-	case <-due.C:
-	case <-done:
-	}
+	w.awaitRoom(done)
 }
 
 // Drain waits until the caller's own request is the only one counted. It returns false if done is
