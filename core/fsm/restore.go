@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
@@ -287,6 +288,9 @@ type Description struct {
 	Users     int
 	Bytes     int64
 	Time      time.Time // of the newest log entry in it; zero before version 8
+	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
+	Settings *pb.Settings
+	Quotas   []Quota // of prefixes
 }
 
 // Verify reads a whole snapshot and checks each block, without building the state in memory. Its
@@ -336,6 +340,13 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
 		d.Time = timeOf(h.GetTimeMs())
+		d.Settings = proto.CloneOf(newCluster().settings)
+		proto.Merge(d.Settings, h.GetSettings())
+		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())
+		if err != nil {
+			return b.damaged("%w", err)
+		}
+		d.Quotas = quotas.allLimits()
 		for _, m := range h.GetMembers() {
 			d.Members = append(d.Members, m.GetId())
 		}

@@ -24,7 +24,8 @@ import (
 
 const restoreAbout = `Atomically replaces the cluster's keys, history, leases and settings with those of the backup; until
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
-To create a new cluster from a backup, start a node with an empty directory and restore into it.
+The backup must fit the cluster's quota, which the backup's quota then replaces. To create a new
+cluster from a backup, start a node with an empty directory and restore into it.
 
 At a terminal, it shows what would change and asks. It then saves the current state to a new file in
 the current directory, and prints the command that returns to it. With standard input or error
@@ -45,6 +46,7 @@ type restorer struct {
 
 	file   *unchangedFile
 	backup fsm.Description
+	limits clusterLimits // before the restore
 }
 
 // restoreCommand is keyval restore.
@@ -54,7 +56,7 @@ func restoreCommand() *command {
 		name: "restore", args: "FILE", summary: "restore a backup",
 		about: restoreAbout,
 		settings: append([]*cmdline.Setting{
-			{Name: "dry-run", NoEnv: true, Usage: "change nothing; count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&r.dryRun)},
+			{Name: "dry-run", NoEnv: true, Usage: "change nothing; check that the cluster would accept the backup, and count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&r.dryRun)},
 			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&r.access)},
 			yesSetting(&r.yes),
 			{Name: "save", Arg: "FILE", NoEnv: true, Usage: "first save the current state to this new file", Parse: cmdline.Text(&r.saveTo, cmdline.CheckFile)},
@@ -83,13 +85,13 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if r.backup, err = s.describe(ctx, r.file, &r.from); err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
 	}
-	if r.dryRun {
-		c, err := r.compare(ctx)
-		if err != nil {
-			return err
-		}
-		return s.printDryRun(c)
+	if r.limits, err = r.readLimits(ctx); err != nil {
+		return err
 	}
+	if r.dryRun {
+		return r.evaluate(ctx)
+	}
+	r.noteLimitChanges()
 	if s.questions.OnTerminal() && !r.yes {
 		if err := r.ask(ctx); err != nil {
 			return err
@@ -103,6 +105,40 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		}
 	}
 	return r.restore(ctx)
+}
+
+// evaluate is the dry run. It fails if the restore would.
+func (r *restorer) evaluate(ctx context.Context) error {
+	self, err := r.Self(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.checkAccepted(ctx, self); err != nil {
+		return err
+	}
+	backup, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.checkStaysRoot(self, backup); err != nil {
+		return err
+	}
+	c, err := r.compare(ctx, backup)
+	if err != nil {
+		return err
+	}
+	r.noteLimitChanges()
+	r.noteExceeded(backup)
+	return r.printDryRun(c)
+}
+
+// load reads the backup into memory.
+func (r *restorer) load(ctx context.Context) (*fsm.State, error) {
+	backup, err := r.reread(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return fsm.Restore(backup)
 }
 
 // reread returns the backup's plain text from its start.
@@ -181,7 +217,11 @@ func (r *restorer) preview(ctx context.Context) (string, error) {
 	if r.backup.Bytes > maxPreviewBytes {
 		return "unknown: the backup is large, and only -dry-run compares it", nil
 	}
-	c, err := r.compare(ctx)
+	backup, err := r.load(ctx)
+	if err != nil {
+		return "", err
+	}
+	c, err := r.compare(ctx, backup)
 	if errors.Is(err, client.ErrForbidden) { // a restore needs no permission to read
 		return "unknown: you may not read all keys", nil
 	}
@@ -192,15 +232,7 @@ func (r *restorer) preview(ctx context.Context) (string, error) {
 type keyChanges struct{ added, changed, deleted, same uint64 }
 
 // compare compares the backup with the cluster's keys.
-func (r *restorer) compare(ctx context.Context) (c keyChanges, err error) {
-	backup, err := r.reread(ctx)
-	if err != nil {
-		return c, err
-	}
-	then, err := fsm.Restore(backup)
-	if err != nil {
-		return c, err
-	}
+func (r *restorer) compare(ctx context.Context, then *fsm.State) (c keyChanges, err error) {
 	for page, err := range r.List(ctx, client.Prefix(""), client.PageSize(pageSize), client.Linearizable()) {
 		if err != nil {
 			return c, err
@@ -277,9 +309,13 @@ func (r *restorer) restore(ctx context.Context) error {
 	defer show.End()
 	revision, err := r.Restore(ctx, backup, client.RestoreOptions{Access: r.access, Sent: show.Update})
 	show.End()
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "quota_exceeded" {
+		return r.errTooLarge()
+	}
 	if err != nil {
 		return explainUnknownOutcome(err, "restore it again")
 	}
+	r.noteExceededNow(ctx)
 	users := "kept the existing users"
 	if r.access {
 		users = "restored the backup's users"

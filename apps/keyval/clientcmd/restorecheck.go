@@ -1,0 +1,149 @@
+package clientcmd
+
+// This file predicts whether a cluster accepts a backup, and how that changes its limits.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/storage/bytesize"
+)
+
+// clusterLimits are the settings of a cluster, and the quotas of prefixes that the user can see.
+type clusterLimits struct {
+	settings map[string]uint64
+	quotas   []fsm.Quota
+}
+
+func (r *restorer) readLimits(ctx context.Context) (clusterLimits, error) {
+	// This read is linearizable, so the node then has the current settings too.
+	quotas, _ := r.Quotas(ctx) // an older release has none, and they never stop a restore
+	settings, err := r.Settings(ctx)
+	if err != nil {
+		return clusterLimits{}, err
+	}
+	l := clusterLimits{settings: settingValues(settings)}
+	for _, q := range quotas {
+		l.quotas = append(l.quotas, fsm.Quota{Prefix: q.Prefix, MaxBytes: int64(q.MaxBytes), MaxKeys: int64(q.MaxKeys)})
+	}
+	return l, nil
+}
+
+// after returns the limits that apply once the backup is restored.
+func (l clusterLimits) after(backup fsm.Description) clusterLimits {
+	l.settings = maps.Clone(l.settings)
+	backup.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		l.settings[string(f.Name())] = v.Uint()
+		return true
+	})
+	if len(backup.Quotas) > 0 {
+		l.quotas = backup.Quotas
+	}
+	return l
+}
+
+// noteLimitChanges names the settings and quotas that the backup replaces with other values.
+func (r *restorer) noteLimitChanges() {
+	then := r.limits.after(r.backup)
+	for _, name := range settingNames() {
+		if now, known := r.limits.settings[name]; known && now != then.settings[name] {
+			r.note("warning: the backup changes the setting %s from %s to %s", name, shownSetting(name, now), shownSetting(name, then.settings[name]))
+		}
+	}
+	now, next := quotaTexts(r.limits.quotas), quotaTexts(then.quotas)
+	all := maps.Clone(now)
+	maps.Copy(all, next)
+	for _, prefix := range slices.Sorted(maps.Keys(all)) {
+		switch {
+		case next[prefix] == "":
+			r.note("warning: the backup removes the quota of the prefix %q", prefix)
+		case next[prefix] != now[prefix]:
+			r.note("warning: the backup sets the quota of the prefix %q to %s", prefix, next[prefix])
+		}
+	}
+}
+
+func quotaTexts(all []fsm.Quota) map[string]string {
+	texts := map[string]string{}
+	for _, q := range all {
+		texts[q.Prefix] = quotaText(q)
+	}
+	return texts
+}
+
+func quotaText(q fsm.Quota) string {
+	size, keys := bytesize.Format(q.MaxBytes), keyCount(uint64(q.MaxKeys))
+	switch {
+	case q.MaxKeys == 0:
+		return size
+	case q.MaxBytes == 0:
+		return keys
+	}
+	return size + " and " + keys
+}
+
+// noteExceeded warns of each quota that the backup's keys exceed. They are restored nevertheless.
+func (r *restorer) noteExceeded(backup *fsm.State) {
+	then := r.limits.after(r.backup)
+	if quota := then.settings["quota_bytes"]; quota != 0 && backup.Size() > quota {
+		r.note("warning: the backup's data exceeds its own quota_bytes: it stays, but new keys are refused")
+	}
+	for _, q := range then.quotas {
+		r.noteIfExceeded(q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
+	}
+}
+
+// noteExceededNow is noteExceeded after the restore, for a backup that was not loaded into memory.
+func (r *restorer) noteExceededNow(ctx context.Context) {
+	quotas, _ := r.Quotas(ctx) // the restore has succeeded, and may have ended the login
+	for _, q := range quotas {
+		r.noteIfExceeded(fsm.Quota{Prefix: q.Prefix, MaxBytes: int64(q.MaxBytes), MaxKeys: int64(q.MaxKeys)}, fsm.Usage{Keys: q.Keys, Bytes: q.Bytes})
+	}
+}
+
+func (r *restorer) noteIfExceeded(q fsm.Quota, used fsm.Usage) {
+	if q.MaxBytes > 0 && used.Bytes > q.MaxBytes || q.MaxKeys > 0 && used.Keys > q.MaxKeys {
+		r.note("warning: the backup's keys with the prefix %q exceed its quota of %s: they stay, but new ones are refused", q.Prefix, quotaText(q))
+	}
+}
+
+// errTooLarge explains that the upload does not fit the cluster's current quota.
+func (r *restorer) errTooLarge() error {
+	const mebibyte = 1 << 20
+	return fmt.Errorf("the backup has %d bytes, which exceeds the cluster's quota; nothing was changed: raise it first, as with keyval settings quota_bytes=%s",
+		r.backup.Bytes, bytesize.Exact((r.backup.Bytes+mebibyte-1)/mebibyte*mebibyte))
+}
+
+// checkAccepted returns the reason for which the cluster would reject the backup, or nil. It repeats
+// the cluster's own checks, because there is no request that only evaluates a restore.
+func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
+	root := slices.Contains(self.Roles, access.Root)
+	switch quota := r.limits.settings["quota_bytes"]; {
+	case self.Enforced && !root && r.access:
+		return errors.New("restore -access requires the role root; nothing was changed")
+	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
+		return errors.New("a restore requires the backup permission; nothing was changed")
+	case quota != 0 && uint64(r.backup.Bytes) > quota:
+		return r.errTooLarge()
+	}
+	return r.requireVersion(ctx, r.backup.Version)
+}
+
+// checkStaysRoot rejects a backup whose users would lock out the user who restores them.
+func (r *restorer) checkStaysRoot(self api.Self, backup *fsm.State) error {
+	if !r.access || !self.Enforced || self.Name == "" {
+		return nil
+	}
+	if u, found := backup.Access().User(self.Name); !found || !u.IsRoot() {
+		return fmt.Errorf("the user %s is not root in the backup; nothing was changed: log in as a user who is, or omit -access", self.Name)
+	}
+	return nil
+}
