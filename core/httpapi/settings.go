@@ -159,7 +159,7 @@ func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []b
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
 			}
-			if n := h.optional.encryption; n != nil && commandpb.Encryption(goal) > n.Encryption().Step {
+			if n := h.optional.encryption; n != nil && needsAllMembers(n.Encryption().Step, commandpb.Encryption(goal)) {
 				if err := h.checkMembersChangeable(ctx, w); err != nil {
 					return nil, err
 				}
@@ -168,6 +168,12 @@ func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []b
 		},
 		reply: func(w *response, _ fsm.Result) error { return h.sendEncryption(w) },
 	}, nil
+}
+
+// needsAllMembers reports whether every member must switch its transport to get from step to goal. A
+// cluster can always back out of the first step, which a member may have refused.
+func needsAllMembers(step, goal commandpb.Encryption) bool {
+	return goal > step || goal < step && step > commandpb.Encryption_ENCRYPTION_ACCEPTED
 }
 
 func (h *Handler) checkChangeable() error {

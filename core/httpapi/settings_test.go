@@ -107,6 +107,18 @@ func TestEncryptionReachesItsGoal(t *testing.T) {
 	}
 }
 
+func TestMembersAreAskedInBothDirections(t *testing.T) {
+	const off, accept, require = commandpb.Encryption(0), commandpb.Encryption_ENCRYPTION_ACCEPTED, commandpb.Encryption_ENCRYPTION_REQUIRED
+	for _, c := range []struct {
+		step, goal commandpb.Encryption
+		want       bool
+	}{{off, require, true}, {require, accept, true}, {require, off, true}, {require, require, false}, {accept, off, false}} {
+		if got := needsAllMembers(c.step, c.goal); got != c.want {
+			t.Errorf("from %v to %v: got %t, want %t", c.step, c.goal, got, c.want)
+		}
+	}
+}
+
 func TestEncryptionRefusals(t *testing.T) {
 	for _, test := range []struct {
 		encryption Encryption

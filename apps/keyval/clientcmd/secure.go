@@ -96,6 +96,11 @@ func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 	if err := s.confirm(ctx, secureWarning(e.Step, false, prepare), yes); err != nil {
 		return err
 	}
+	if prepare {
+		if err := s.awaitMembers(ctx, e); err != nil {
+			return err
+		}
+	}
 	if e.Step != api.EncryptionRequire || prepare {
 		if e, err = s.advanceTo(ctx, s.Client, api.EncryptionSend); err != nil {
 			return err
@@ -197,6 +202,9 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	if err := s.confirm(ctx, secureWarning(e.Step, true, prepare), yes); err != nil {
 		return err
 	}
+	if err := s.awaitMembers(ctx, e); err != nil {
+		return err
+	}
 	if e.Step != api.EncryptionOff {
 		if _, err := s.advanceTo(ctx, s.Client, api.EncryptionAccept); err != nil {
 			return err
@@ -237,6 +245,40 @@ func pause(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// awaitMembers waits until the leader has heard from every member of a cluster that requires TLS.
+// Leaving that step disables authentication at once, and a member that is down then blocks the way
+// both forward and back.
+func (s *session) awaitMembers(ctx context.Context, e api.Encryption) error {
+	if e.Step != api.EncryptionRequire {
+		return nil
+	}
+	for began, warned := time.Now(), false; ; {
+		waited := time.Since(began)
+		c, err := s.Members(ctx)
+		if err != nil {
+			return err
+		}
+		var silent []string
+		for _, m := range sortedMembers(c.Members) {
+			if m.LastContactMS == nil || *m.LastContactMS > waited.Milliseconds() {
+				silent = append(silent, m.ID)
+			}
+		}
+		switch leaderless := len(silent) == len(c.Members); { // a leader has contact with itself
+		case len(silent) == 0:
+			return nil
+		case leaderless && waited > s.timeout:
+			return errors.New("the cluster has no leader; nothing was changed: run keyval doctor")
+		case !leaderless && !warned && waited > slowNodeWarning:
+			warned = true
+			s.note("waiting for %s: start it, or remove it if it is permanently gone; nothing has changed yet", strings.Join(silent, ", "))
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
 	}
 }
 

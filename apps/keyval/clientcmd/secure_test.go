@@ -1,9 +1,16 @@
 package clientcmd
 
 import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -27,5 +34,48 @@ func TestSecureWarnsOnlyOfChanges(t *testing.T) {
 		if got := secureWarning(tt.step, tt.off, tt.prepare); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v: got %q", tt, got)
 		}
+	}
+}
+
+// stoppedMember is a secured cluster whose member n1 has just stopped, and returns at a given time.
+type stoppedMember struct {
+	stopped, returns time.Time
+	changed          time.Time // when the goal was first set
+}
+
+func (c *stoppedMember) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set(api.HeaderNode, "n0")
+	switch {
+	case r.Method == http.MethodPut:
+		c.changed = time.Now()
+		w.WriteHeader(http.StatusConflict) // ends the command
+	case r.URL.Path == "/cluster":
+		silence := time.Millisecond
+		if time.Now().Before(c.returns) {
+			silence += time.Since(c.stopped)
+		}
+		_, _ = fmt.Fprintf(w, `{"leader":"n0","members":[{"id":"n0","last_contact_ms":0},{"id":"n1","last_contact_ms":%d}]}`, silence.Milliseconds())
+	default:
+		_, _ = fmt.Fprint(w, `{"step":"require"}`)
+	}
+	return w.Result(), nil
+}
+
+func TestAuthenticationStaysOnWhileMemberIsDown(t *testing.T) {
+	for name, command := range map[string]func(*session, context.Context, bool, bool) error{"-off": (*session).unsecure, "-prepare": (*session).secure} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := &stoppedMember{stopped: time.Now(), returns: time.Now().Add(time.Minute)}
+			c, err := client.New([]string{"https://n0"}, client.Options{Transport: cluster})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			var stderr strings.Builder
+			_ = command(&session{Client: c, stderr: &stderr, timeout: time.Second}, t.Context(), name == "-prepare", true)
+			if cluster.changed.Before(cluster.returns) || !strings.Contains(stderr.String(), "waiting for n1") {
+				t.Errorf("secure %s set the goal at %v and printed %q, want it to wait for n1 until %v", name, cluster.changed, &stderr, cluster.returns)
+			}
+		})
 	}
 }
