@@ -255,9 +255,11 @@ func (c *clusterCA) refuse(w http.ResponseWriter, p *api.Problem) {
 // serveCertificates serves the paths below /certificate.
 func (c *clusterCA) serveCertificates(w http.ResponseWriter, r *http.Request) {
 	// Renewal needs no quorum. The key is handed over only by the current membership.
-	if leaf, _ := c.nodeCertificate(r); leaf != nil && !c.catchUp(r.Context()) && r.URL.Path != authority.CertificatePath {
-		c.refuse(w, noLeader())
-		return
+	if leaf, _ := c.nodeCertificate(r); leaf != nil {
+		if behind := c.catchUp(r.Context()); behind != nil && r.URL.Path != authority.CertificatePath {
+			c.refuse(w, behind)
+			return
+		}
 	}
 	issuer := &authority.Server{
 		Folder: c.folder, ClusterID: c.id.Cluster,

@@ -159,8 +159,8 @@ func (c *clusterCA) checkNode(r *http.Request) *api.Problem {
 	}
 	peer, standing, err := c.standing(leaf)
 	if c.Required() && !expired && standing != authority.Ended && !mayAnswerStale(r, standing) {
-		if !c.catchUp(r.Context()) && !isDiagnostic(r) {
-			return noLeader()
+		if behind := c.catchUp(r.Context()); behind != nil && !isDiagnostic(r) {
+			return behind
 		}
 		peer, standing, err = c.standing(leaf)
 	}
@@ -207,10 +207,32 @@ func noLeader() *api.Problem {
 		"this node cannot reach a leader, and so cannot tell whether the certificate is still valid: try again soon")
 }
 
-// catchUp reports whether this node has applied all that was committed before the call.
-func (c *clusterCA) catchUp(ctx context.Context) bool {
+// catchUp returns nil once this node has applied all that was committed before the call, and otherwise
+// the reason why it has not.
+func (c *clusterCA) catchUp(ctx context.Context) *api.Problem {
 	leader, known := c.node.Leader()
-	return known && (leader.ID == c.id.ID && c.node.CaughtUp() || c.readBarrier(ctx) == nil)
+	if !known {
+		return noLeader()
+	}
+	if leader.ID == c.id.ID && c.node.CaughtUp() {
+		return nil
+	}
+	err := c.readBarrier(ctx)
+	if err == nil {
+		return nil
+	}
+	_, known = c.node.Leader()
+	return notCaughtUp(c.id.ID, known, err)
+}
+
+// notCaughtUp explains the error of a read barrier. A node that timed out while it still hears from
+// the leader is behind. Nodes of all releases retry on the code no_leader.
+func notCaughtUp(id string, hasLeader bool, err error) *api.Problem {
+	p := noLeader()
+	if hasLeader && errors.Is(err, context.DeadlineExceeded) {
+		p.Detail = id + " is still catching up with the log, and so cannot tell whether the certificate is still valid: wait until it has, as keyval doctor shows"
+	}
+	return p
 }
 
 func (c *clusterCA) readBarrier(ctx context.Context) error {

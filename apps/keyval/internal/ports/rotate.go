@@ -142,7 +142,7 @@ func (c *clusterCA) rotateAuthority(ctx context.Context) error {
 	steps := []func(context.Context) error{r.prepare, r.replace, r.distrust, r.finish}
 	for i, step := range steps {
 		if err := step(ctx); err != nil {
-			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: fix the problem or remove that member, then try again", err, len(steps), i)
+			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: try again once that is resolved, or the member is removed", err, len(steps), i)
 		}
 	}
 	c.log.Info("rotated the cluster's certificate authority", "fingerprint", r.next.Fingerprint())

@@ -352,3 +352,20 @@ func TestSecuredNodeWithoutCACertificateDoesNotStart(t *testing.T) {
 		}
 	})
 }
+
+// A member that hears from the leader, but is behind, does not blame a missing leader.
+func TestNotCaughtUpNamesTheCause(t *testing.T) {
+	for _, c := range []struct {
+		hasLeader bool
+		err       error
+		want      string
+	}{
+		{true, context.DeadlineExceeded, "node2 is still catching up"},
+		{false, context.DeadlineExceeded, "cannot reach a leader"},
+		{true, errors.New("connection refused"), "cannot reach a leader"},
+	} {
+		if got := notCaughtUp("node2", c.hasLeader, c.err); !strings.Contains(got.Detail, c.want) || got.Code != "no_leader" {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
