@@ -15,30 +15,22 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // backupCommand is keyval log backup. It checks no permissions, because a user who can read the
 // directory can already read every key in it.
-func (p program) backupCommand(c *cli.Context) (err error) {
-	path, err := p.logDir(c)
-	if err != nil {
-		return err
-	}
+func (p program) backupCommand(c *cli.Context, t target) error {
 	file := c.String("file")
 	if file == "" || file == "-" {
 		return cmdline.Usagef("log backup needs the name of a new file: use keyval log backup -file FILE DIR")
 	}
-	given, err := p.plugFlag(c, "log-store")
-	if err != nil {
-		return err
-	}
-	dir, err := datadir.OpenForReading(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
+	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.backUp(dir, t.store, file) })
+}
+
+func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string) error {
 	if isWithin(filepath.Dir(file), dir.Path()) {
 		return cmdline.Usagef("-file %s is in the data directory: choose another place", file)
 	}
@@ -54,22 +46,42 @@ func (p program) backupCommand(c *cli.Context) (err error) {
 		return err
 	}
 	p.PrintLine("wrote %s: %s at revision %d", file, counted(int(stored.Keys), "key", "keys"), stored.Revision) //nolint:gosec // they fit in memory
-	p.PrintLine("%s", describeCommitted(dir, stored))
+	committed := committedRevision(dir, stored)
+	if committed == stored.Revision {
+		p.PrintLine("All of its revisions are committed.")
+	} else {
+		p.PrintLine("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
+	}
 	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes.", m.NodeID, stored.Index, stored.Term)
-	return nil
+	return p.printJSON(struct {
+		File string `json:"file"`
+		storedView
+		Committed uint64 `json:"committed_revision"`
+	}{file, viewStored(m, stored), committed})
 }
 
-// describeCommitted says which revisions of a stopped node are known to be committed. Raft does not
-// store that, but the snapshot and the timeline show what the node has applied.
-func describeCommitted(dir *datadir.Dir, s *node.StoredState) string {
+// storedView describes a stopped node's state in JSON output.
+type storedView struct {
+	NodeID    string `json:"node_id"`
+	ClusterID string `json:"cluster_id"`
+	LastIndex uint64 `json:"last_index"`
+	LastTerm  uint64 `json:"last_term"`
+	Keys      uint64 `json:"keys"`
+	Revision  uint64 `json:"revision"`
+}
+
+func viewStored(m datadir.Marker, s *node.StoredState) storedView {
+	return storedView{m.NodeID, m.ClusterID, s.Index, s.Term, s.Keys, s.Revision}
+}
+
+// committedRevision returns the newest revision of a stopped node that is known to be committed. Raft
+// does not store that, but the snapshot and the timeline show what the node has applied.
+func committedRevision(dir *datadir.Dir, s *node.StoredState) uint64 {
 	committed := timeline.AppliedRevision(dir.TimelineDir(), s.SnapshotRevision)
 	if committed > s.Revision { // the records belong to another log
-		committed = s.SnapshotRevision
+		return s.SnapshotRevision
 	}
-	if committed == s.Revision {
-		return "All of its revisions are committed."
-	}
-	return fmt.Sprintf("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
+	return committed
 }
 
 // isWithin reports whether the directory inner is outer or lies below it.

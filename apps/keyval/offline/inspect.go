@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -62,30 +63,17 @@ type snapshotView struct {
 }
 
 // inspectCommand is keyval log inspect.
-func (p program) inspectCommand(c *cli.Context) (err error) {
-	path, err := p.logDir(c)
-	if err != nil {
-		return err
-	}
-	given, err := p.plugFlag(c, "log-store")
-	if err != nil {
-		return err
-	}
-	var format string
-	if err := cmdline.OneOf(&format, "table", "json")(c.String("o")); err != nil {
-		return cmdline.Usagef("-o %q: %w", c.String("o"), err)
-	}
+func (p program) inspectCommand(c *cli.Context, t target) (err error) {
 	var selected entryRange
 	if c.IsSet("entries") {
 		if selected, err = parseRange(c.String("entries")); err != nil {
 			return cmdline.Usagef("-entries %q: %w", c.String("entries"), err)
 		}
 	}
-	dir, err := datadir.OpenForReading(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
+	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.inspectDir(dir, t.store, selected) })
+}
+
+func (p program) inspectDir(dir *datadir.Dir, given plugs.Choice, selected entryRange) (err error) {
 	store, err := p.openLog(dir, given)
 	if err != nil {
 		return fmt.Errorf("%w; run keyval log verify %s for details", err, dir.Path())
@@ -95,12 +83,12 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if format == "json" || c.Bool("json") {
+	if p.json != nil {
 		err = selected.each(store, in, func(v entryView) error { in.Entries = append(in.Entries, v); return nil })
 		if err != nil {
 			return err
 		}
-		enc := safejson.NewEncoder(p.Stdout)
+		enc := safejson.NewEncoder(p.json)
 		enc.SetIndent("", "  ")
 		return enc.Encode(in)
 	}

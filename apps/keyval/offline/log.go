@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
@@ -37,7 +38,6 @@ Usage:
 Flags for inspect:
   -entries FROM:TO         also print these log entries, decoded; either bound can be
                            omitted, as in FROM: or :TO
-  -o FORMAT                output format: table or json
   -json                    same as -o json
 
 Flags for backup:
@@ -49,6 +49,7 @@ Flags for migrate:
 
 Common flags:
   -log-store NAME[:ARG]    settings for the existing log store, if it needs any
+  -o FORMAT                output format: table or json
   -h, -help                print this text
 
 inspect, verify and backup do not change the directory. migrate copies the log, compares the
@@ -63,7 +64,7 @@ keyval restore -endpoints localhost:11000 FILE.
 // Commands returns the commands that work on a stopped node's data directory, for a program with
 // the backends in table.
 func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
-	program := program{p, table}
+	program := program{Process: p, plugs: table}
 	return []*cli.Command{program.logCommand(), program.recoverCommand()}
 }
 
@@ -71,39 +72,69 @@ func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
 type program struct {
 	cmdline.Process
 	plugs plugs.Table
+	json  io.Writer // standard output under -o json, when Stdout discards the text; otherwise nil
 }
 
 // logCommand is keyval log.
 func (p program) logCommand() *cli.Command {
-	at := func() cli.Flag { return &cli.StringFlag{Name: "log-store"} }
 	commands := []*cli.Command{
-		{
-			Name:   "inspect",
-			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "entries"}, &cli.StringFlag{Name: "o", Value: "table"}, &cli.BoolFlag{Name: "json"}},
-			Action: p.inspectCommand,
-		},
-		{
-			Name:   "verify",
-			Flags:  []cli.Flag{at()},
-			Action: p.verifyCommand,
-		},
-		{
-			Name:   "backup",
-			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "file"}},
-			Action: p.backupCommand,
-		},
-		{
-			Name:   "migrate",
-			Flags:  []cli.Flag{at(), &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}},
-			Action: p.migrateCommand,
-		},
+		p.dirCommand("log inspect", program.inspectCommand, &cli.StringFlag{Name: "entries"}, &cli.BoolFlag{Name: "json"}),
+		p.dirCommand("log verify", program.verifyCommand),
+		p.dirCommand("log backup", program.backupCommand, &cli.StringFlag{Name: "file"}),
+		p.dirCommand("log migrate", program.migrateCommand, &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}),
 	}
 	return p.Group("log", "inspect, verify, back up or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
 }
 
-// logDir returns the data directory argument of a keyval log command.
-func (p program) logDir(c *cli.Context) (string, error) {
-	return p.stoppedDir(c, "log "+c.Command.Name)
+// A target is the data directory that a command works on.
+type target struct {
+	path  string
+	store plugs.Choice // the value of -log-store
+}
+
+// use opens the directory, calls do with it, and closes it.
+func (t target) use(open func(path string) (*datadir.Dir, error), do func(*datadir.Dir) error) (err error) {
+	dir, err := open(t.path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
+	return do(dir)
+}
+
+// dirCommand returns a command that takes a data directory, -log-store, -o and the given flags.
+func (p program) dirCommand(name string, run func(program, *cli.Context, target) error, flags ...cli.Flag) *cli.Command {
+	var format string
+	o := &cmdline.Setting{Name: "o", Arg: "FORMAT", NoEnv: true, Default: "table", Words: []string{"table", "json"}, Parse: cmdline.OneOf(&format, "table", "json")}
+	return &cli.Command{
+		Name:  strings.TrimPrefix(name, "log "),
+		Flags: append(flags, &cli.StringFlag{Name: "log-store"}, o.Flag()),
+		Action: func(c *cli.Context) (err error) {
+			var t target
+			if t.path, err = p.stoppedDir(c, name); err != nil {
+				return err
+			}
+			if t.store, err = p.plugFlag(c, "log-store"); err != nil {
+				return err
+			}
+			if err := o.Resolve(p.Getenv); err != nil {
+				return err
+			}
+			p := p
+			if format == "json" || c.Bool("json") {
+				p.json, p.Stdout = p.Stdout, io.Discard
+			}
+			return run(p, c, t)
+		},
+	}
+}
+
+// printJSON prints a command's result on one line, if the output is JSON.
+func (p program) printJSON(result any) error {
+	if p.json == nil {
+		return nil
+	}
+	return safejson.NewEncoder(p.json).Encode(result)
 }
 
 // stoppedDir returns the data directory argument of the named command, and applies the flags after it.

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -96,5 +97,30 @@ func TestNoCopyForOwnStores(t *testing.T) {
 	t.Setenv("TMPDIR", filepath.Join(path, "missing"))
 	if got := keyvalWith(plugs.Builtin(), "log", "verify", path); got.code != 0 || !strings.Contains(got.stdout, "25 log entries") {
 		t.Errorf("got %+v, want exit code 0 and 25 entries", got)
+	}
+}
+
+func TestJSONOutput(t *testing.T) {
+	path := member(t, "wal", func(s logstore.Store) {
+		filled(t, 25)(s)
+		ofThree(t, s)
+	})
+	damaged := member(t, "wal", func(logstore.Store) {})
+	for _, c := range []struct {
+		args []string
+		code int
+		want string
+	}{
+		{[]string{"log", "verify", path}, 0, `"intact":true,"problem_count":0,"problems":[],"notes":[],"entries":29`},
+		{[]string{"log", "verify", damaged}, 1, `"intact":false,"problem_count":1,"problems":[{"where":`},
+		{[]string{"log", "backup", "-file", filepath.Join(t.TempDir(), "b"), path}, 0, `"keys":23,"revision":23,"committed_revision":0}`},
+		{[]string{"log", "migrate", "-to", "bolt", "-prune", path}, 0, `"previous_log_store":"wal","log_store":"bolt","old_logs":[],"removed":["`},
+		{[]string{"recover", "-dry-run", path}, 0, `"role":"voter","other_members":["node1","node2"],"dry_run":true}`},
+		{[]string{"recover", path}, 0, `"new_cluster_id":"`},
+	} {
+		got := keyval(append(c.args, "-o", "json")...)
+		if got.code != c.code || !json.Valid([]byte(got.stdout)) || strings.Count(got.stdout, "\n") != 1 || !strings.Contains(got.stdout, c.want) {
+			t.Errorf("%q: got %+v, want exit code %d and one line of JSON with %s", c.args, got, c.code, c.want)
+		}
 	}
 }

@@ -18,16 +18,8 @@ import (
 )
 
 // migrateCommand is keyval log migrate.
-func (p program) migrateCommand(c *cli.Context) (err error) {
-	path, err := p.logDir(c)
-	if err != nil {
-		return err
-	}
+func (p program) migrateCommand(c *cli.Context, t target) error {
 	to, err := p.plugFlag(c, "to")
-	if err != nil {
-		return err
-	}
-	given, err := p.plugFlag(c, "log-store")
 	if err != nil {
 		return err
 	}
@@ -35,31 +27,40 @@ func (p program) migrateCommand(c *cli.Context) (err error) {
 	if to.Name == "" && !prune {
 		return cmdline.Usagef("no target log store: use keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
 	}
-	dir, err := datadir.OpenExisting(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
-	if to.Name != "" {
-		m := &migration{program: p, dir: dir, to: to, given: given}
-		if err := m.run(c.Context); err != nil {
+	return t.use(datadir.OpenExisting, func(dir *datadir.Dir) error {
+		from := dir.Marker().LogStore
+		if to.Name != "" {
+			m := &migration{program: p, dir: dir, to: to, given: t.store}
+			if err := m.run(c.Context); err != nil {
+				return err
+			}
+		}
+		kept, removed, err := p.prune(dir, prune)
+		if err != nil {
 			return err
 		}
-	}
-	return p.prune(dir, prune)
+		return p.printJSON(struct {
+			Dir      string   `json:"dir"`
+			Previous string   `json:"previous_log_store"`
+			LogStore string   `json:"log_store"`
+			OldLogs  []string `json:"old_logs"`
+			Removed  []string `json:"removed"`
+		}{dir.Path(), from, dir.Marker().LogStore, append([]string{}, kept...), append([]string{}, removed...)})
+	})
 }
 
-// prune removes the logs that migrations left, or lists them if remove is false.
-func (p program) prune(dir *datadir.Dir, remove bool) error {
+// prune removes the logs that migrations left, or lists them if remove is false. Of a link, it removes
+// only the link, and its target is among those kept.
+func (p program) prune(dir *datadir.Dir, remove bool) (kept, removed []string, err error) {
 	old, err := dir.OldLogs()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	if !remove {
 		for _, o := range old {
 			p.PrintLine("kept the old log in %s: once the node is running well, remove it with keyval log migrate -prune %s", o, dir.Path())
 		}
-		return nil
+		return old, nil, nil
 	}
 	linked := make(map[string]string)
 	for _, o := range old {
@@ -68,11 +69,12 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 		}
 	}
 	if err := dir.Prune(); err != nil {
-		return err
+		return nil, nil, err
 	}
 	for _, o := range old {
 		if to := linked[o]; to != "" {
 			p.PrintLine("removed %s, which was a link: the old log is still in %s; remove that too if nothing else uses it", o, to)
+			kept = append(kept, to)
 			continue
 		}
 		p.PrintLine("removed %s", o)
@@ -80,7 +82,7 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 	if len(old) == 0 {
 		p.PrintLine("%s has no old logs", dir.Path())
 	}
-	return nil
+	return kept, old, nil
 }
 
 // migration moves the log of dir to another log store. It only reads the node's log until the last

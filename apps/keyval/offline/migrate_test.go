@@ -195,7 +195,7 @@ func runMigration(t *testing.T, path string, table plugs.Table, step func(string
 	d, err := datadir.OpenExisting(path)
 	mustDo(t, err)
 	defer func() { mustDo(t, d.Close()) }()
-	p := program{cmdline.Process{Stdout: io.Discard, Stderr: io.Discard}, table}
+	p := program{Process: cmdline.Process{Stdout: io.Discard, Stderr: io.Discard}, plugs: table}
 	m := &migration{program: p, dir: d, to: plugs.Choice{Name: "mine"}, step: step}
 	return m.run(t.Context())
 }

@@ -38,6 +38,7 @@ Flags:
   -log-store NAME[:ARG]    settings for the existing log store, if it needs any
   -ca FILE                 CA of the nodes' certificates, if they serve HTTPS
   -cert FILE, -key FILE    client certificate, for nodes that require one
+  -o FORMAT                output format: table or json
   -h, -help                print this text
 
 If several nodes survive, recover only the one whose newest entry has the highest term,
@@ -49,50 +50,44 @@ To save a node's data without recovering, use keyval log backup.
 func (p program) recoverCommand() *cli.Command {
 	secure := new(cmdline.TLS)
 	settings := secure.Settings()
-	flags := []cli.Flag{&cli.BoolFlag{Name: "dry-run"}, &cli.StringFlag{Name: "log-store"}}
+	flags := []cli.Flag{&cli.BoolFlag{Name: "dry-run"}}
 	for _, s := range settings {
 		flags = append(flags, s.Flag())
 	}
-	return &cli.Command{
-		Name: "recover", Usage: "restore service from one node after losing the quorum", HideHelp: true,
-		Flags: flags,
-		Action: func(c *cli.Context) error {
-			path, err := p.stoppedDir(c, c.Command.Name)
-			if err != nil {
+	cmd := p.dirCommand("recover", func(p program, c *cli.Context, t target) error {
+		for _, s := range settings {
+			if err := s.Resolve(p.Getenv); err != nil {
 				return err
 			}
-			for _, s := range settings {
-				if err := s.Resolve(p.Getenv); err != nil {
-					return err
-				}
-			}
-			peers, err := peersOver(secure)
-			if err != nil {
-				return err
-			}
-			return p.recoverNode(c, path, peers)
-		},
-		OnUsageError: p.ExplainUsage("keyval recover -h", recoverHelp),
-	}
+		}
+		peers, err := peersOver(secure)
+		if err != nil {
+			return err
+		}
+		if err := askAsNode(peers, t.path); err != nil {
+			return err
+		}
+		open := datadir.OpenExisting
+		if c.Bool("dry-run") {
+			open = datadir.OpenForReading
+		}
+		return t.use(open, func(dir *datadir.Dir) error { return p.recoverNode(c, dir, t.store, peers) })
+	}, flags...)
+	cmd.Usage, cmd.HideHelp = "restore service from one node after losing the quorum", true
+	cmd.OnUsageError = p.ExplainUsage("keyval recover -h", recoverHelp)
+	return cmd
 }
 
-func (p program) recoverNode(c *cli.Context, path string, peers *membership.Client) (err error) {
-	if err := askAsNode(peers, path); err != nil {
-		return err
-	}
-	given, err := p.plugFlag(c, "log-store")
-	if err != nil {
-		return err
-	}
-	open := datadir.OpenExisting
-	if c.Bool("dry-run") {
-		open = datadir.OpenForReading
-	}
-	dir, err := open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
+// recovery is the JSON output of keyval recover. Its storedView is the state before the recovery.
+type recovery struct {
+	storedView
+	Role         node.Role `json:"role"`
+	OtherMembers []string  `json:"other_members"`
+	NewClusterID string    `json:"new_cluster_id,omitempty"`
+	DryRun       bool      `json:"dry_run"`
+}
+
+func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choice, peers *membership.Client) error {
 	m := dir.Marker()
 	if !m.Member {
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
@@ -111,12 +106,20 @@ func (p program) recoverNode(c *cli.Context, path string, peers *membership.Clie
 	if err := refuseIfAlive(c.Context, peers, m, self, others); err != nil {
 		return err
 	}
-	p.printRemains(m, remains, self, others)
-	if c.Bool("dry-run") {
-		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
-		return nil
+	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, DryRun: c.Bool("dry-run")}
+	for _, other := range others {
+		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}
-	return p.refound(dir, remains, self.Peer)
+	p.printRemains(m, remains, self, result.OtherMembers)
+	if result.DryRun {
+		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
+		return p.printJSON(result)
+	}
+	if err := p.refound(dir, remains, self.Peer); err != nil {
+		return err
+	}
+	result.NewClusterID = dir.Marker().ClusterID
+	return p.printJSON(result)
 }
 
 // readRemains reads the node's snapshot and log without changing them.
@@ -152,7 +155,7 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Stor
 }
 
 // printRemains prints the state that the recovery starts from, and its risks.
-func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.Member, others []node.Member) {
+func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.Member, others []string) {
 	p.PrintLine("node     %s, %s of cluster %s", m.NodeID, self.Role, m.ClusterID)
 	p.PrintLine("newest   entry %d of term %d", r.Index, r.Term)
 	p.PrintLine("state    %s at revision %d", counted(int(r.Keys), "key", "keys"), r.Revision) //nolint:gosec // they fit in memory
@@ -164,11 +167,7 @@ func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.M
 	p.PrintLine("- A write that was never acknowledged may be present.")
 	p.PrintLine("- If a majority of the others is still running but unreachable from here, there will be two clusters.")
 	if len(others) > 0 {
-		ids := make([]string, len(others))
-		for i, other := range others {
-			ids[i] = other.ID
-		}
-		p.PrintLine("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(ids, ", "))
+		p.PrintLine("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(others, ", "))
 	}
 }
 

@@ -30,22 +30,39 @@ const (
 
 // verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
 // exit code tells whether any of them is damage.
-func (p program) verifyCommand(c *cli.Context) (err error) {
-	path, err := p.logDir(c)
-	if err != nil {
+func (p program) verifyCommand(c *cli.Context, t target) error {
+	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.verifyDir(c.Context, dir, t.store) })
+}
+
+// verification is the JSON output of keyval log verify.
+type verification struct {
+	Dir          string    `json:"dir"`
+	Intact       bool      `json:"intact"`
+	ProblemCount int       `json:"problem_count"`
+	Problems     []finding `json:"problems"` // up to maxProblems
+	Notes        []finding `json:"notes"`
+	Entries      int       `json:"entries"`
+	FirstIndex   uint64    `json:"first_index"`
+	LastIndex    uint64    `json:"last_index"`
+	Snapshots    int       `json:"snapshots"` // that are intact
+}
+
+type finding struct {
+	Where   string `json:"where"`
+	Message string `json:"message"`
+	Remedy  string `json:"remedy,omitempty"`
+}
+
+func (p program) verifyDir(ctx context.Context, dir *datadir.Dir, given plugs.Choice) error {
+	v := &verifier{program: p, dir: dir, listed: []finding{}, notes: []finding{}}
+	if err := v.run(ctx, given); err != nil {
 		return err
 	}
-	given, err := p.plugFlag(c, "log-store")
+	err := p.printJSON(verification{
+		Dir: dir.Path(), Intact: v.problems == 0, ProblemCount: v.problems, Problems: v.listed, Notes: v.notes,
+		Entries: v.read, FirstIndex: v.first, LastIndex: v.last, Snapshots: v.snapshots,
+	})
 	if err != nil {
-		return err
-	}
-	dir, err := datadir.OpenForReading(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
-	v := &verifier{program: p, dir: dir}
-	if err := v.run(c.Context, given); err != nil {
 		return err
 	}
 	switch v.problems {
@@ -63,6 +80,8 @@ type verifier struct {
 	program
 	dir      *datadir.Dir
 	problems int
+	listed   []finding // the first problems
+	notes    []finding
 
 	covered     uint64 // last index of the newest readable snapshot
 	coveredTerm uint64
@@ -79,11 +98,15 @@ const maxProblems = 100
 func (v *verifier) problem(where, what, fix string) {
 	v.problems++
 	if v.problems <= maxProblems {
+		v.listed = append(v.listed, finding{where, what, fix})
 		v.PrintLine("problem: %s: %s: %s", where, what, fix)
 	}
 }
 
-func (v *verifier) note(where, what string) { v.PrintLine("note: %s: %s", where, what) }
+func (v *verifier) note(where, what string) {
+	v.notes = append(v.notes, finding{Where: where, Message: what})
+	v.PrintLine("note: %s: %s", where, what)
+}
 
 func (v *verifier) summary() string {
 	log := "an empty log"
