@@ -136,8 +136,7 @@ func (x *Examination) judgeQuorum(r *Report) {
 // quorumRisk says what it means that the running voters are exactly a majority.
 func (x *Examination) quorumRisk() string {
 	for _, m := range x.Members {
-		behind := func(warning string) bool { return strings.HasPrefix(warning, m.ID+behindWarning) }
-		if m.votes() && x.running(m) && slices.ContainsFunc(x.Cluster.Warnings, behind) {
+		if _, behind := x.lagOf(m); behind && m.votes() && x.running(m) {
 			return "writes wait until " + m.ID + " has caught up"
 		}
 	}

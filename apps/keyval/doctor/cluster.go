@@ -240,26 +240,36 @@ func (x *Examination) judgeDifferences(r *Report) {
 	}
 }
 
-// behindWarning follows a member's ID in the leader's warning about that member's progress.
-const behindWarning = " is behind by "
+// A lag is the leader's report on a member that is behind.
+type lag struct {
+	text      string // begins with "behind by"
+	snapshot  bool   // the member receives a snapshot, behind which a probe of its Raft address waits
+	hasRemedy bool   // the text ends with one
+}
 
-// receivesSnapshot reports whether the leader is sending m a snapshot. A probe of m's Raft address
-// then waits behind it.
+// lagOf returns the leader's report on m, and whether there is one. The API has it only as a warning,
+// in the form that node.Member.Behind documents.
+func (x *Examination) lagOf(m *Member) (lag, bool) {
+	for _, w := range x.Cluster.Warnings {
+		if text, ok := strings.CutPrefix(w, m.ID+" is "); ok && strings.HasPrefix(text, "behind by ") {
+			return lag{text, strings.Contains(text, " a snapshot "), strings.Contains(text, ": ")}, true
+		}
+	}
+	return lag{}, false
+}
+
+// receivesSnapshot reports whether the leader is sending m a snapshot.
 func (x *Examination) receivesSnapshot(m *Member) bool {
-	return slices.ContainsFunc(x.Cluster.Warnings, func(w string) bool {
-		return strings.HasPrefix(w, m.ID+behindWarning) && strings.Contains(w, " a snapshot ")
-	})
+	l, _ := x.lagOf(m)
+	return l.snapshot
 }
 
 // judgeLag reports a member that is behind. The leader knows only what the member has stored, not
 // what it has applied.
 func (x *Examination) judgeLag(r *Report, m *Member) {
-	for _, w := range x.Cluster.Warnings {
-		if !strings.HasPrefix(w, m.ID+behindWarning) {
-			continue
-		}
-		r.advise("behind", m.ID, strings.TrimPrefix(w, m.ID+" is "))
-		if !strings.Contains(w, ": ") {
+	if l, behind := x.lagOf(m); behind {
+		r.advise("behind", m.ID, l.text)
+		if !l.hasRemedy {
 			r.last().Remedy = "wait for it, and stop no other member until then"
 		}
 		return
