@@ -69,7 +69,7 @@ type Change struct {
 }
 
 // Restore is the restore of a backup. The history before it is that of the backup, and lacks the
-// moments between the two.
+// moments between the two. A recovery is recorded as a restore of the surviving node's state.
 type Restore struct {
 	Moment
 	Author string `json:"author,omitempty"`

@@ -168,7 +168,7 @@ func (e *BeforeHistoryError) Error() string {
 type RestoredError struct{ Restoration }
 
 func (e *RestoredError) Error() string {
-	return fmt.Sprintf("the restore at revision %d discarded the history since its backup of revision %d", e.Revision, e.Backup.Revision)
+	return fmt.Sprintf("the restore or recovery at revision %d discarded the history after revision %d", e.Revision, e.Backup.Revision)
 }
 
 // KeyList names some of the keys that an error is about.
@@ -193,7 +193,7 @@ type ChangedError struct {
 
 func (e *ChangedError) Error() string {
 	if e.Restored {
-		return fmt.Sprintf("a backup was restored after revision %d", e.Expected)
+		return fmt.Sprintf("the cluster was restored or recovered after revision %d", e.Expected)
 	}
 	return fmt.Sprintf("%d of the keys changed after revision %d", e.Count, e.Expected)
 }

@@ -147,7 +147,7 @@ func pastFailure(err error) *failure {
 			detail: err.Error() + ": choose a later time",
 		}
 	case errors.As(err, &restored):
-		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a time up to the backup, or from the restore on"}
+		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a time outside that gap"}
 	case errors.As(err, &changed):
 		return &failure{
 			status: http.StatusConflict, code: codeChanged, keys: changed.KeyList,

@@ -224,7 +224,7 @@ func TestRestoreIsListed(t *testing.T) {
 	_, backup := askOnce(t, "GET", node+"/backup", "")
 	ask(t, "PUT", node+"/restore/1?offset=0", backup)
 	ask(t, "POST", node+"/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
-	open(t, page(c, 0, "timeline")).sees("all keys were replaced with a backup of")
+	open(t, page(c, 0, "timeline")).sees("a restore or recovery continued from the keys of")
 }
 
 // The mouse and the keyboard select a time, and the address holds it.

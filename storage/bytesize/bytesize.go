@@ -5,6 +5,8 @@ package bytesize
 import (
 	"errors"
 	"math"
+	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -14,24 +16,31 @@ var units = []struct {
 	bytes int64
 }{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
-// Parse parses a whole number with an optional unit from B to TiB. A value that overflows
-// an int64 yields [math.MaxInt64], so that range checks reject it.
+var sizePattern = regexp.MustCompile(`^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT]i)B?)$`)
+
+// Parse parses a number of bytes, or a number with a unit from B to TiB. From KiB on, the number may
+// have a fraction, which is rounded up to whole bytes, and the unit may lack its B, as in Kubernetes.
+// A value that overflows an int64 yields [math.MaxInt64], so that range checks reject it.
 func Parse(s string) (int64, error) {
-	number, unit := s, int64(1)
+	m := sizePattern.FindStringSubmatch(s)
+	if m == nil {
+		return 0, errors.New("want a whole number of bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB")
+	}
+	whole, fraction, _ := strings.Cut(m[1]+m[2], ".")
+	n, _ := new(big.Int).SetString(whole+fraction, 10) // they are digits
 	for _, u := range units {
-		if digits, ok := strings.CutSuffix(s, u.name); ok {
-			number, unit = digits, u.bytes
-			break
+		if u.name == m[3]+"B" {
+			n.Mul(n, big.NewInt(u.bytes))
 		}
 	}
-	n, err := strconv.ParseUint(number, 10, 64)
-	switch {
-	case errors.Is(err, strconv.ErrRange) || err == nil && n > math.MaxInt64/uint64(unit):
-		return math.MaxInt64, nil
-	case err != nil:
-		return 0, errors.New("want a whole number and a unit, such as 64MiB or 1GiB")
+	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(len(fraction))), nil)
+	if _, rest := n.QuoRem(n, scale, new(big.Int)); rest.Sign() > 0 {
+		n.Add(n, big.NewInt(1))
 	}
-	return int64(n) * unit, nil
+	if !n.IsInt64() {
+		return math.MaxInt64, nil
+	}
+	return n.Int64(), nil
 }
 
 // Format formats n in the largest unit that fits, with at most one decimal.

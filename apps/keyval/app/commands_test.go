@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
 
 // eachCommand calls visit for the commands that do more than group others.
@@ -43,6 +44,8 @@ func TestClientCommandsAreConsistent(t *testing.T) {
 			s := f.(*cli.GenericFlag).Value.(*cmdline.Setting)
 			valid := map[string][]string{"REV": {"r9", "9"}, "WHEN": {"r9", "2026-12-23T03:10:05+01:00", "~2026-12-23T03:10:05+01:00", "2h"}}[s.Arg]
 			switch {
+			case s.Arg == "SIZE" || s.Arg == "BYTES":
+				valid = []string{"1024", "1.5MiB", "1Mi"}
 			case s.Name == "o":
 				valid = []string{"json"}
 			case valid == nil && strings.Contains(s.Name, "rev"):
@@ -59,6 +62,34 @@ func TestClientCommandsAreConsistent(t *testing.T) {
 			t.Errorf("the help of %s has the term %q, or repeats the connection flags:\n%s", name, word, help)
 		}
 	})
+}
+
+func TestCommandsWithResultsTakeOutputFormat(t *testing.T) {
+	eachCommand(nil, newProgram(Builtin(), nil, nil).app().Commands, func(path []string, cmd *cli.Command) {
+		if findFlag(cmd.Flags, "o") == nil && !slices.Contains([]string{"serve", etcdName, "demo"}, path[0]) {
+			t.Errorf("keyval %s has no -o", strings.Join(path, " "))
+		}
+	})
+}
+
+// The name of a newer command still means an existing data directory.
+func TestDataDirectoryNamedVersion(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if got := invoke(nil, "version"); got.cfg != nil || !strings.HasPrefix(got.stdout, "keyval ") {
+		t.Errorf("without a directory: got %+v, want the version", got)
+	}
+	dir, err := datadir.Open("version", datadir.Options{NodeID: "node0", LogStore: "wal"})
+	if err == nil {
+		err = dir.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"version", "-id node0 version"} {
+		if got := invoke(nil, strings.Fields(line)...); got.cfg == nil || got.cfg.Dir != "version" {
+			t.Errorf("keyval %s: got %+v, want a node in that directory", line, got)
+		}
+	}
 }
 
 func TestBackupReportsOverwriting(t *testing.T) {

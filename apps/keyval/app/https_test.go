@@ -17,6 +17,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
@@ -170,5 +172,33 @@ func TestTokenFromEnvironment(t *testing.T) {
 				t.Errorf("a request was sent: got %t, want %t", sent, c.sent)
 			}
 		})
+	}
+}
+
+// A job whose secret is missing must not act as the user of a saved login.
+func TestEmptyTokenDoesNotUseSavedLogin(t *testing.T) {
+	var authorized atomic.Bool
+	node := "http://" + probed(t, false, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderNode, "node0")
+		if r.Header.Get("Authorization") == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		authorized.Store(true)
+	}))
+	saved, none := filepath.Join(t.TempDir(), "login.json"), filepath.Join(t.TempDir(), "none.json")
+	if _, err := logins.Save(saved, client.Login{Endpoints: []string{node}, User: "root", Token: "secret"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ name, login, flag, want string }{
+		{"a saved login", saved, "-timeout=10s", "KEYVAL_TOKEN is set, but empty"},
+		{"no login", none, "-timeout=10s", "KEYVAL_TOKEN is empty"},
+		{"an explicit login", saved, "-login=" + saved, ""},
+	} {
+		authorized.Store(false)
+		got := invoke(map[string]string{cmdline.TokenVariable: "", client.LoginVariable: c.login}, "get", "k", "-endpoints", node, c.flag)
+		if !strings.Contains(got.stderr, c.want) || authorized.Load() != (c.want == "") || c.want != "" && got.code != cmdline.ExitUsage {
+			t.Errorf("%s: got %+v, and a token was sent: %t; want the error %q", c.name, got, authorized.Load(), c.want)
+		}
 	}
 }

@@ -104,8 +104,13 @@ func (f *benchFlags) workSettings() []*cmdline.Setting {
 			Parse: cmdline.Count(&f.rate, 1, 10_000_000),
 		},
 		{
-			Name: "value-size", Arg: "BYTES", NoEnv: true, Usage: "size of each value", Default: "128",
-			Parse: cmdline.Count(&f.ValueSize, 0, 4<<20),
+			Name: "value-size", Arg: "SIZE", NoEnv: true, Usage: "size of each value", Default: "128",
+			Parse: func(text string) error {
+				var size int64
+				err := cmdline.Size(&size, 0, 4<<20)(text)
+				f.ValueSize = int(size)
+				return err
+			},
 		},
 		{
 			Name: "keys", Arg: "N", NoEnv: true, Usage: "number of distinct keys, chosen at random", Default: "10000",

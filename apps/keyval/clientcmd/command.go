@@ -34,6 +34,7 @@ type command struct {
 	formats            []format // the first is the default; nil for table and json
 	settings           []*cmdline.Setting
 	flagAliases        map[string]string // a second name for some of the settings
+	aliases            []flagAlias       // built from flagAliases
 	checksMembers      bool              // a successful run also retries the members that the login lacks
 	allowMixedClusters bool              // the endpoints may belong to different clusters
 	skipLogin          bool              // the command does not use a saved login
@@ -69,6 +70,7 @@ type session struct {
 	logins       []client.Login
 	login        *client.Login            // the saved login in use; nil if there is none, or the command has ended it
 	token        *pinned.Token            // from the environment; nil if there is none
+	emptyToken   bool                     // its variable is set, but empty
 	shown        map[string]*client.Login // the last result of loginByCertificate, keyed by endpoints
 	cancel       context.CancelCauseFunc  // cancels the command when no node is reachable
 	args         []string
@@ -108,13 +110,33 @@ func (p program) command(cmd *command) *cli.Command {
 		},
 	}
 	for _, f := range cmd.settings {
-		option := &cli.GenericFlag{Name: f.Name, Value: f}
-		if alias := cmd.flagAliases[f.Name]; alias != "" {
-			option.Aliases = []string{alias}
+		c.Flags = append(c.Flags, f.Flag())
+		if name := cmd.flagAliases[f.Name]; name != "" {
+			alias := *f
+			alias.Name = name
+			cmd.aliases = append(cmd.aliases, flagAlias{&alias, f})
+			c.Flags = append(c.Flags, alias.Flag())
 		}
-		c.Flags = append(c.Flags, option)
 	}
 	return c
+}
+
+// A flagAlias is a second name of a flag. It is a flag of its own, so that errors can use the name
+// that the user typed.
+type flagAlias struct{ alias, of *cmdline.Setting }
+
+// applyAliases passes the values of aliases on to their flags.
+func (cmd *command) applyAliases() error {
+	for _, a := range cmd.aliases {
+		switch {
+		case !a.alias.Given():
+		case a.of.Given():
+			return cmdline.Usagef("%s and %s are the same flag: give only one", a.of.Label(), a.alias.Label())
+		default:
+			a.of.Preset(a.alias.Label(), a.alias.String())
+		}
+	}
+	return nil
 }
 
 // connectionSettings returns the flags that say how to reach the cluster.
@@ -182,7 +204,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 		err = cmd.run(ctx, s)
 	}
 	if errors.Is(err, client.ErrUnauthorized) {
-		err = unauthorized(cmd, to, err)
+		err = s.unauthorized(cmd, to, err)
 	}
 	err = s.suggestStale(ctx, cmd, err, failure(ctx, err))
 	if err = cmp.Or(err, s.stdout.Flush()); err == nil {
@@ -206,6 +228,9 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 	if s.args, err = cmd.parseArgs(args); err != nil {
 		return err
 	}
+	if err := cmd.applyAliases(); err != nil {
+		return err
+	}
 	for _, f := range cmd.settings {
 		if err := f.Resolve(p.Getenv); err != nil {
 			return err
@@ -222,6 +247,7 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 			s.note("warning: %s is set, so other commands ignore the saved logins", cmdline.TokenVariable)
 		}
 	}
+	s.emptyToken = slices.Contains(p.Environ(), cmdline.TokenVariable+"=") && !cmd.flag("-login").Given() && !cmd.skipLogin && cmd.name != "logout"
 	return s.useLogins(c.Context, cmd)
 }
 

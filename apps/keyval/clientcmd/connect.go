@@ -139,6 +139,9 @@ func (s *session) route(ctx context.Context, endpoints []string) (w route, err e
 	if w.login == nil {
 		return w, nil
 	}
+	if s.emptyToken { // a job whose secret is missing must not act as another user
+		return w, fmt.Errorf("%s is set, but empty: set it to a token, or unset it to use the saved login", cmdline.TokenVariable)
+	}
 	if w.secure, err = w.login.TLS(); err == nil && s.tlsConfig != nil {
 		w.secure, w.withCA = trustBoth(s.tlsConfig, w.secure), true
 	}

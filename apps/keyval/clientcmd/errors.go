@@ -56,11 +56,13 @@ func failure(ctx context.Context, err error) error {
 
 // unauthorized explains how to log in to the command's cluster. It drops the node's own advice,
 // which is meant for HTTP clients.
-func unauthorized(cmd *command, to route, err error) error {
+func (s *session) unauthorized(cmd *command, to route, err error) error {
 	words, _, _ := strings.Cut(cause(err), "; log in with ")
 	switch {
 	case cmd.skipLogin:
 		return cmdline.Usagef("%s: you are not logged in", words)
+	case s.emptyToken:
+		return cmdline.Usagef("%s, and %s is empty: set it to the output of keyval token add", words, cmdline.TokenVariable)
 	case to.fromEnv:
 		return cmdline.Usagef("the token in %s has expired, was revoked or belongs to another cluster: create one with keyval token add", cmdline.TokenVariable)
 	case to.login != nil:

@@ -38,7 +38,7 @@ func eventsCommand() *command {
 				return err
 			}
 			if !until.given() && since.time.After(time.Now()) {
-				return cmdline.Usagef("-since is in the future, at %s: give an earlier time", zonedTime(since.time))
+				return cmdline.Usagef("%s is in the future, at %s: give an earlier time", since.Label(), zonedTime(since.time))
 			}
 			q.Since, q.Until = since.time, until.time
 			return s.events(ctx, q)
@@ -126,7 +126,7 @@ func eventRows(t api.Timeline) [][]string {
 
 // metricRows summarizes each member's points, and the cluster's.
 func metricRows(t api.Timeline) [][]string {
-	rows := [][]string{{"NODE", "WRITES", "REFUSED", "FAILED", "WORST P50", "WORST P99", "MAX LAG", "MAX DISK", "MAX MEMORY"}}
+	rows := [][]string{{"NODE", "WRITES", "REJECTED", "FAILED", "WORST P50", "WORST P99", "MAX LAG", "MAX DISK", "MAX MEMORY"}}
 	add := func(name string, points []api.Point) {
 		var sum api.Point
 		for _, p := range points {

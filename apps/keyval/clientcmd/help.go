@@ -46,7 +46,8 @@ A command acts on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on th
 otherwise on localhost:11000. keyval whoami shows the cluster and the user.
 
 In CI or cron, set KEYVAL_TOKEN to the output of keyval token add. It replaces the saved logins, and
-addresses then default to https://. It is never sent in plain text to another host.
+addresses then default to https://. It is never sent in plain text to another host. If it is set but
+empty, a command fails rather than use a saved login.
 `
 
 // ConnectionHelp describes the flags, variables and exit codes that all these commands share.

@@ -258,8 +258,9 @@ func (s *session) printChangesAsJSON(changes []api.Change, restores []api.Restor
 	return nil
 }
 
+// describeRestore suits a recovery too, which the history records in the same way.
 func describeRestore(r *api.Restore) string {
-	return "restored the backup of " + describeMoment(r.Backup) + "; the changes in between are lost"
+	return "a restore or recovery continued from " + describeMoment(r.Backup) + "; any changes in between are lost"
 }
 
 func changeRow(c *api.Change) []string {
@@ -356,7 +357,7 @@ func diffCommand() *command {
 				s.note("warning: %s", missingDeletions)
 			}
 			if to.given() && errors.Is(err, client.ErrCompacted) {
-				return errors.New("-to is beyond the recent history: choose a later time, or see the changes with keyval history -p -since WHEN -until WHEN")
+				return fmt.Errorf("%s is beyond the recent history: choose a later time, or see the changes with keyval history -p -since WHEN -until WHEN", to.Label())
 			}
 			return err
 		},

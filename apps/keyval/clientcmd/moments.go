@@ -104,7 +104,7 @@ func (f *momentFlag) checkNumber(revision uint64) error {
 	if !f.isBareNumber() || f.time.IsZero() || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
 		return nil
 	}
-	return cmdline.Usagef("-%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Name, f.String())
+	return cmdline.Usagef("%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Label(), f.String())
 }
 
 // checkClock refuses a time if the history is ahead of this machine's clock. A node whose own clock
@@ -113,8 +113,8 @@ func (f *momentFlag) checkClock(history time.Time) error {
 	if f.time.IsZero() || time.Until(history) <= time.Minute {
 		return nil
 	}
-	return fmt.Errorf("cannot resolve -%s: the history is at %s, but this machine's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
-		f.Name, zonedTime(history), zonedTime(time.Now()))
+	return fmt.Errorf("cannot resolve %s: the history is at %s, but this machine's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
+		f.Label(), zonedTime(history), zonedTime(time.Now()))
 }
 
 // utcPattern matches the values of TZ that mean UTC, such as UTC0.
@@ -142,9 +142,9 @@ func checkOrder(start, end *momentFlag) error {
 	switch {
 	case !start.given() || !end.given() || start.time.IsZero() != end.time.IsZero():
 	case start.time.After(end.time):
-		return cmdline.Usagef("-%s (%s) is after -%s (%s): swap them, or add a date", start.Name, zonedTime(start.time), end.Name, zonedTime(end.time))
+		return cmdline.Usagef("%s (%s) is after %s (%s): swap them, or add a date", start.Label(), zonedTime(start.time), end.Label(), zonedTime(end.time))
 	case start.revision > end.revision:
-		return cmdline.Usagef("-%s (r%d) is after -%s (r%d): swap them", start.Name, start.revision, end.Name, end.revision)
+		return cmdline.Usagef("%s (r%d) is after %s (r%d): swap them", start.Label(), start.revision, end.Label(), end.revision)
 	}
 	return nil
 }

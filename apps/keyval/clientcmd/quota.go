@@ -124,13 +124,12 @@ write must fit all of them. Deletions always work, and updates get a small allow
 
 func (s *session) setQuota(ctx context.Context, limits api.QuotaLimits) error {
 	if len(s.args) > 1 {
-		text := s.args[1]
-		if strings.HasSuffix(text, "i") { // as Kubernetes writes it
-			text += "B"
+		size, err := bytesize.Parse(s.args[1])
+		if err != nil {
+			return cmdline.Usagef("%q is not a size: %w", s.args[1], err)
 		}
-		size, err := bytesize.Parse(text)
-		if err != nil || size == 0 {
-			return cmdline.Usagef("%q is not a size: use a whole number above 0, of bytes or followed by KiB, MiB, GiB or TiB", s.args[1])
+		if size == 0 {
+			return cmdline.Usagef("SIZE must be above 0: to lift a quota, use keyval quota remove")
 		}
 		limits.MaxBytes = uint64(size)
 	}

@@ -219,7 +219,7 @@ func revertFailure(err error) error {
 	count, keys := keyCount(uint64(max(0, refused.Count))), keyNames(refused.KeyNames(), refused.Count)
 	switch {
 	case errors.Is(err, client.ErrConflict) && refused.Count == 0:
-		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because a backup was restored after the expected revision; repeat the dry run")}
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster was restored or recovered after the expected revision; repeat the dry run")}
 	case errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
 	case refused.Code == "future_revision":

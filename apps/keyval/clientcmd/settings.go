@@ -177,7 +177,7 @@ func parseSettings(args []string) (changed api.Settings, err error) {
 		}
 		value, err := settingValue(name, text)
 		if err != nil {
-			return changed, cmdline.Usagef("%s=%s: must be a whole number", name, text)
+			return changed, cmdline.Usagef("%s=%s: %w", name, text, err)
 		}
 		values[name] = value
 	}
@@ -190,19 +190,17 @@ func parseSettings(args []string) (changed api.Settings, err error) {
 
 // settingValue parses a number. A size or a duration can have a unit.
 func settingValue(name, text string) (uint64, error) {
-	value, err := strconv.ParseUint(text, 10, 64)
-	switch {
-	case err == nil:
-	case strings.HasSuffix(name, "_bytes"):
-		var size int64
-		size, err = bytesize.Parse(text)
-		value = uint64(size) //nolint:gosec // sizes are never negative
-	case strings.HasSuffix(name, "_seconds"):
-		var t time.Duration
-		if t, err = cmdline.Time(text); t < 0 || t%time.Second != 0 {
-			err = errors.New("not whole seconds")
-		}
-		value = uint64(t / time.Second) //nolint:gosec // negative values are rejected
+	if value, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return value, nil
 	}
-	return value, err
+	switch {
+	case strings.HasSuffix(name, "_bytes"):
+		size, err := bytesize.Parse(text)
+		return uint64(size), err //nolint:gosec // sizes are never negative
+	case strings.HasSuffix(name, "_seconds"):
+		if t, err := cmdline.Time(text); err == nil && t >= 0 && t%time.Second == 0 {
+			return uint64(t / time.Second), nil
+		}
+	}
+	return 0, errors.New("must be a whole number")
 }

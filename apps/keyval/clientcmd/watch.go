@@ -7,6 +7,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -56,17 +57,22 @@ type watchStart struct {
 	at momentFlag
 }
 
-var eventID = regexp.MustCompile(`^[rR]?([0-9]+(?:\.[0-9]+)?)$`)
+var eventID = regexp.MustCompile(`^[rR]?(([0-9]+)(?:\.([0-9]+))?)$`)
 
 func (w *watchStart) setting() *cmdline.Setting {
 	f := w.at.setting("since", "start after this event ID, revision or time, which must be in the recent history; a bare number is a revision")
 	parseTime := f.Parse
 	f.Shown, f.Parse = "now", func(text string) error {
-		if m := eventID.FindStringSubmatch(text); m != nil {
-			w.id = m[1]
-			return nil
+		m := eventID.FindStringSubmatch(text)
+		if m == nil {
+			return parseTime(text)
 		}
-		return parseTime(text)
+		var n uint64
+		if cmdline.Count(&n, 0, math.MaxInt64)(m[2]) != nil || m[3] != "" && cmdline.Count(&n, 1, math.MaxInt64)(m[3]) != nil {
+			return errors.New("must be a revision such as r123, an ID that keyval watch printed, or a time")
+		}
+		w.id = m[1]
+		return nil
 	}
 	return f
 }
@@ -116,6 +122,10 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	}
 	if errors.Is(err, errLimit) || errors.Is(ctx.Err(), context.Canceled) && !errors.As(context.Cause(ctx), new(*unreachableError)) {
 		return nil
+	}
+	if errors.Is(err, client.ErrCompacted) { // the node's advice is meant for HTTP clients
+		why, _, _ := strings.Cut(cause(err), ". Read the keys again")
+		return fmt.Errorf("%s; watch without -since, and see earlier changes with keyval history", why)
 	}
 	return err
 }

@@ -15,11 +15,11 @@ const (
 
 func TestAPI(t *testing.T) { walk(t, "docs/api.md", install, node0) }
 
-func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md") }
+func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md", install, node0) }
 
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
-func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md") }
+func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md", install, node0) }
 
 func TestLogStores(t *testing.T) {
 	walk(t, "docs/log-stores.md", install, node0, "keyval put user1 batman", interrupt)

@@ -3,6 +3,8 @@ package options
 
 import (
 	"fmt"
+	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -66,16 +68,16 @@ func Duration(into *time.Duration) Set {
 	}
 }
 
-// Size parses a number of MiB or GiB, from low to high bytes.
+// sizePattern matches the sizes of storage/bytesize, which this module does not depend on.
+var sizePattern = regexp.MustCompile(`^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT])iB?)$`)
+
+// Size parses a size such as 1.5GiB, from low to high bytes.
 func Size(into *int64, low, high int64) Set {
 	return func(value string) error {
-		for unit, bytes := range map[string]int64{"MiB": 1 << 20, "GiB": 1 << 30} {
-			digits, ok := strings.CutSuffix(value, unit)
-			if !ok {
-				continue
-			}
-			if n, err := strconv.ParseInt(digits, 10, 32); err == nil && n*bytes >= low && n*bytes <= high {
-				*into = n * bytes
+		if m := sizePattern.FindStringSubmatch(value); m != nil {
+			n, _ := strconv.ParseFloat(m[1]+m[2], 64) // infinite if it is too large
+			if n = math.Ceil(math.Ldexp(n, 10*strings.Index("BKMGT", m[3]))); n >= float64(low) && n <= float64(high) {
+				*into = int64(n)
 				return nil
 			}
 		}

@@ -204,7 +204,7 @@ export function changeList(panel, timeline, signal) {
 function restoreView(restore) {
   const when = (/** @type {Moment} */ m) => (m.time ? time(m.time) : `revision ${number(m.revision)}`)
   return el('p.notice.warn', { 'data-key': `restore ${restore.revision}` },
-    `At ${when(restore)}, all keys were replaced with a backup of ${when(restore.backup)}. The history lacks the changes in between.`)
+    `At ${when(restore)}, a restore or recovery continued from the keys of ${when(restore.backup)}. The history lacks any changes in between.`)
 }
 
 /**

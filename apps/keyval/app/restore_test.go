@@ -1,0 +1,44 @@
+package app
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// A dry run gives the verdict and the warnings of the restore itself.
+func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
+	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"
+	run := func(lines ...string) {
+		t.Helper()
+		for _, line := range lines {
+			if got := replay(t, node, line); strings.Contains(got, "exit code") {
+				t.Fatalf("keyval %s: %s", line, got)
+			}
+		}
+	}
+	both := func(want ...string) (output string) {
+		t.Helper()
+		for _, line := range []string{"restore -dry-run ", "restore "} {
+			output = replay(t, node, line+file)
+			for _, part := range want {
+				if !strings.Contains(output, part) {
+					t.Errorf("keyval %s: got %q, want %q", line, output, part)
+				}
+			}
+		}
+		return output
+	}
+	run("put jobs/1 a", "put jobs/2 b", "backup "+file, "settings quota_bytes=100", "quota set -keys 1 jobs/")
+	refusal := both("exceeds the cluster's quota; nothing was changed", "exit code 1")
+
+	run(regexp.MustCompile(`settings quota_bytes=\S+`).FindString(refusal))
+	both("changes the setting quota_bytes from 1048576 (1MiB) to 4294967296 (4GiB)", `the prefix "jobs/" exceed its quota of 1 key`)
+
+	run("quota set jobs/ 1.5MiB", "backup "+file, "quota set jobs/ 1KiB", "quota set logs/ 1KiB")
+	both(`sets the quota of the prefix "jobs/" to 1.5MiB`, `removes the quota of the prefix "logs/"`)
+	if got := replay(t, node, "restore -dry-run "+file); strings.Contains(got, "warning") {
+		t.Errorf("with the same limits: got %q, want no warning", got)
+	}
+}
