@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -64,7 +64,7 @@ clean: ## delete all build output, including the tools
 
 # Modules with their own workspace: those written as third parties would write them, and those
 # with dependencies that only a comparison needs.
-APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
+APART := $(wildcard examples/*) bench/peers deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 # These run without the race detector, which would spend minutes on third-party engines and
 # simulated power cuts. Our own log store code is tested in the directories below storage, which
 # run with it.
@@ -101,8 +101,8 @@ race: ## run the quick tests with the race detector
 	@$(MAKE) test RACE=1
 
 CUTS    ?= 1000
-# A file to which certify and corruption append their totals. Corruption resumes from there;
-# certify tries different cases on each run.
+# A file to which certify, corruption and etcd-checker append their totals. Corruption resumes from
+# there; certify tries different cases on each run.
 FIGURES ?=
 
 # Cuts the power at CUTS points for every durable log store, with and without the guard, and
@@ -115,11 +115,12 @@ certify: ## test the log stores under power cuts and corruption, and run all tes
 	cd apps/keyval-sqlite && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
 	cd apps/keyval && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h ./process
 
-HOURS  ?= 1
-REPORT ?= soak
+HOURS      ?= 1
+REPORT     ?= soak
+SOAK_FLAGS ?=
 
-soak: ## run clusters under faults, and write a report: HOURS=1 REPORT=soak
-	$(GO) run ./robustness/cmd/soak -hours $(HOURS) -report $(REPORT)
+soak: ## run clusters under faults, and write a report: HOURS=1 REPORT=soak SOAK_FLAGS='-at-once 2'
+	$(GO) run ./robustness/cmd/soak -hours $(HOURS) -report $(REPORT) $(SOAK_FLAGS)
 
 CASES ?= 5000
 
@@ -128,9 +129,9 @@ corruption: ## damage a node's files, and write the table in docs/reliability.md
 
 SCORECARD = $(CURDIR)/bin/scorecard/stores
 
-# Takes up to half an hour on two processors. The speeds, which come last, need an idle machine.
-scorecard: ## check the log stores against every rule, measure them, and write docs/bench/log-stores.md
-	cd robustness/stores && $(GO) run . -dir '$(SCORECARD)'
+# Takes up to half an hour on two processors.
+scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
+	cd robustness/stores && $(GO) run . -speed 0 -dir '$(SCORECARD)'
 	cd robustness/stores/page && $(GO) run . '$(SCORECARD)'
 
 # Takes minutes, because some transports hang, but uses little CPU.
@@ -167,7 +168,7 @@ etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval,
 
 etcd-checker: ROUNDS = 200
 etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1
-	cd robustness/etcd/checker && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+	cd robustness/etcd/checker && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
 
 MEGABYTES ?= 1000
@@ -185,47 +186,39 @@ FUZZTIME ?= 10s
 fuzz: ## run each fuzz target: FUZZTIME=10s
 	@GO='$(GO)' sh scripts/fuzz.sh $(FUZZTIME)
 
-# Benchmarks, which need an idle machine. The results are in docs/bench, and make plots copies
-# them into the documentation.
+# Benchmarks, which need an idle machine. Each runs three alternating rounds. The results are in
+# docs/bench, and make plots copies them into the documentation.
 
-BENCH     ?= .
-BENCHTIME ?= 1s
+# $(call go-bench,DIRECTORY,FLAGS) runs Go benchmarks, and names the result after the target. With
+# -count, the rounds would not alternate.
+go-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
+	sh -ec 'for round in 1 2 3; do $(GO) test -C $(1) -tags long -run "^$$" $(2); done'
 
-bench-commit: ## compare log stores, cluster sizes and networks, in three rounds of two minutes
-	@sh scripts/measured.sh docs/bench/commit.txt 'make bench-commit' \
-		sh -ec 'for round in 1 2 3; do $(GO) test -run "^$$" -bench Commit ./bench; done'
+bench-commit: ## compare log stores, cluster sizes and networks, in six minutes
+	@$(call go-bench,bench,-bench Commit)
 
-# The tag adds the other benchmarks of that package.
-BENCH_ALL = $(GO) test -tags long -run '^$$' -timeout 1h
+STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
 
-bench-results: ## measure transports, growing loads and failures, in six minutes: BENCH=Growth BENCHTIME=1s
-	@sh scripts/measured.sh docs/bench/clusters.txt 'make bench-results' \
-		$(BENCH_ALL) -bench '$(BENCH)' -skip 'Commit|Recovery|Keys|Sizes|Backup' -benchtime $(BENCHTIME) ./bench
+bench-log-stores: ## compare single operations of the log stores, in a minute
+	@$(call go-bench,robustness/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
 
-bench-recovery: ## measure starts after a crash, with up to ten million keys, in three minutes
-	@sh scripts/measured.sh docs/bench/recovery.txt 'make bench-recovery' \
-		$(BENCH_ALL) -bench Recovery -benchtime 1x ./bench
-
-bench-sizes: ## measure common operations at 1, 10 and 100 times the size, in ten minutes
-	@sh scripts/measured.sh docs/bench/sizes.txt 'make bench-sizes' \
-		$(BENCH_ALL) -bench Sizes -benchtime 1x ./bench
-
-bench-backup: ## measure writes during backups, with up to a million keys, in two minutes
-	@sh scripts/measured.sh docs/bench/backup.txt 'make bench-backup' \
-		$(BENCH_ALL) -bench Backup -benchtime 1x ./bench
+bench-backup: ## measure writes during backups of a million keys, in four minutes
+	@$(call go-bench,bench,-bench Backup -benchtime 1x)
 
 PEERS_FLAGS ?=
-PEERS        = cd bench/peers && exec $(GO) run . -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server -etcd-benchmark $(ETCD_TOOLS)/benchmark
 
-bench-peers: build tools-etcd ## measure keyval and etcd alternately, in eight minutes: PEERS_FLAGS='-rounds 1'
-	@sh scripts/measured.sh docs/bench/peers.txt 'make bench-peers$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
-		sh -c '$(PEERS) -run "op=(write|read|leader)" $(PEERS_FLAGS)'
+# $(call peers-bench,FLAGS) runs bench/peers, and names the result after the target.
+peers-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
+	sh -c 'cd bench/peers && exec $(GO) run . -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(1) $(PEERS_FLAGS)'
 
-bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd alternately, in five minutes
-	@sh scripts/measured.sh docs/bench/etcd.txt 'make bench-etcd$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' sh -c '$(PEERS) -run op=benchmark -peers etcd,keyval-etcd-api,nothing-etcd-api $(PEERS_FLAGS)'
+bench-peers: build tools-etcd ## measure keyval and etcd, in four minutes: PEERS_FLAGS='-rounds 1'
+	@$(call peers-bench,-run "op=(write|read|leader)")
 
-bench-freshness: build tools-etcd ## measure how soon followers show a write, compared with etcd, in a minute
-	@sh scripts/measured.sh docs/bench/freshness.txt 'make bench-freshness' sh -c '$(PEERS) -run shown -rounds 5'
+bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in two minutes
+	@$(call peers-bench,-run op=benchmark -etcd-benchmark $(ETCD_TOOLS)/benchmark)
+
+bench-millions: build ## measure the memory, disk and restart of two million keys, in eight minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
+	@$(call peers-bench,-millions 2000000)
 
 KUBERNETES_FLAGS ?=
 
@@ -233,17 +226,11 @@ KUBERNETES_FLAGS ?=
 kubernetes-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(KUBERNETES_FLAGS), KUBERNETES_FLAGS="$(KUBERNETES_FLAGS)")' \
 	sh -c 'cd bench/peers && exec $(GO) run ./kubernetes $(1) -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(2) $(KUBERNETES_FLAGS)'
 
-bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval and etcd under a real control plane: KUBERNETES_FLAGS='-rounds 1 -tls off'
+bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval and etcd under a real control plane, in seven minutes: KUBERNETES_FLAGS='-tls off,on'
 	@$(call kubernetes-bench,control-plane,-kubernetes $(CURDIR)/bin/tools/kubernetes/bin -kwok $(KWOK_TOOLS)/kwok \
 		-kwok-module "$(shell cd tools/kwok && GOWORK=off $(GO) mod download sigs.k8s.io/kwok && GOWORK=off $(GO) list -m -f '{{.Dir}}' sigs.k8s.io/kwok)")
 
-bench-kubernetes-writes: build tools-etcd ## measure CPU and latency at 0 to 2,000 conditional writes a second, beside etcd
-	@$(call kubernetes-bench,writes)
-
-bench-kubernetes-puts: build tools-etcd ## run etcd's benchmark with few clients and with mutual TLS, beside etcd
-	@$(call kubernetes-bench,puts,-etcd-benchmark $(ETCD_TOOLS)/benchmark)
-
-bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms
+bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms, in ten minutes
 	@$(call kubernetes-bench,nodes)
 
 bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
@@ -252,25 +239,15 @@ bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and 
 bench-flood: build tools-etcd ## measure other writes while one prefix sends five times the capacity, beside etcd, in six minutes
 	@$(call kubernetes-bench,flood)
 
-KEYS ?= 3200000
-
-bench-millions: build tools-etcd ## measure one node with many keys, beside etcd, in ten minutes and 12 GB: KEYS=3200000
-	@sh scripts/measured.sh docs/bench/millions.txt 'make bench-millions KEYS=$(KEYS)$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
-		sh -c '$(PEERS) -millions $(KEYS) $(PEERS_FLAGS)'
-
-bench-handovers: ## count the goroutines and threads that a write wakes, and each line that does it: CLIENTS=64
-	@cd bench/handovers && $(GO) run . -clients '$(CLIENTS)' $(HANDOVERS_FLAGS)
-
 pictures: build ## retake the screenshots in docs/learn and docs/web, in seven minutes: needs Chromium
 	cd robustness/pages && CI=true KEYVAL_DOCS=$(CURDIR)/docs KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .
 
-plots: ## plot the results, and write the tables of docs/performance.md
+plots: ## plot the results, and write their tables into the documentation
 	cd tools && GOWORK=off $(GO) run ./plots
 
-CLIENTS ?= 1
-
 BASE  ?= HEAD
+BENCH ?= .
 COUNT ?= 6
 
 bench-compare: tools-generate ## compare speed with another revision: BASE=main PKG=./bench BENCH=Commit COUNT=6

@@ -18,19 +18,20 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// BenchmarkBackup measures 1,000 writes per second to three nodes with 100,000 and with a million keys,
-// both alone and while the leader takes backups continuously. Then it restores the last backup.
-// memory-MB is the leader's peak memory so far.
+// BenchmarkBackup measures 1,000 writes per second to three nodes with a million keys, or 10,000
+// with -short, both alone and while the leader takes backups continuously. Then it restores the last
+// backup.
 func BenchmarkBackup(b *testing.B) {
-	program := build(b)
-	sizes := []int{100_000, 1_000_000}
-	if testing.Short() {
-		sizes = sizes[:1]
+	program := filepath.Join(b.TempDir(), "keyval")
+	if err := fleet.Build(program, "", "github.com/forkbikash/keyval/apps/keyval"); err != nil {
+		b.Fatal(err)
 	}
-	for _, keys := range sizes {
-		if err := measureBackups(b, program, keys); err != nil {
-			b.Fatal(err)
-		}
+	work := load.Work{Duration: 15 * time.Second, Rate: 1000, Keys: 1_000_000, ValueSize: 128, Prefix: "bench-"}
+	if testing.Short() {
+		work.Duration, work.Keys = time.Second, 10_000
+	}
+	if err := measureBackups(b, program, work); err != nil {
+		b.Fatal(err)
 	}
 }
 
@@ -43,9 +44,9 @@ type backedUp struct {
 	work               load.Work
 }
 
-func measureBackups(b *testing.B, program string, keys int) (err error) {
+func measureBackups(b *testing.B, program string, work load.Work) (err error) {
 	b.Helper()
-	c, err := startBackedUp(b.Context(), program, b.TempDir(), keys)
+	c, err := startBackedUp(b.Context(), program, b.TempDir(), work)
 	if err != nil {
 		return err
 	}
@@ -64,22 +65,21 @@ func measureBackups(b *testing.B, program string, keys int) (err error) {
 	if err != nil {
 		return err
 	}
-	b.Run(fmt.Sprintf("during=restore/keys=%d", keys), func(b *testing.B) {
+	b.Run(fmt.Sprintf("during=restore/keys=%d", work.Keys), func(b *testing.B) {
 		b.ReportMetric(0, "ns/op")
 		b.ReportMetric(took.Seconds(), "s")
 	})
 	return nil
 }
 
-func startBackedUp(ctx context.Context, program, dir string, keys int) (*backedUp, error) {
+func startBackedUp(ctx context.Context, program, dir string, work load.Work) (*backedUp, error) {
 	started, err := fleet.StartCluster(ctx, fleet.Options{
-		Program: program, Nodes: usual.nodes, Dir: dir, Flags: []string{"-log-store=" + usual.store, "-log-level=warn"},
+		Program: program, Nodes: 3, Dir: dir, Flags: []string{"-log-store=wal", "-log-level=warn"},
 	})
 	if err != nil {
 		return nil, err
 	}
-	c := &backedUp{Cluster: started, program: program, dir: dir}
-	c.work = load.Work{Duration: 15 * time.Second, Rate: 1000, Keys: keys, ValueSize: usual.value, Prefix: "bench-"}
+	c := &backedUp{Cluster: started, program: program, dir: dir, work: work}
 	if err := c.fill(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -104,7 +104,7 @@ func (c *backedUp) fill(ctx context.Context) (err error) {
 	}
 	h, err := load.NewHTTP(c.Endpoints(), load.HTTPOptions{})
 	if err == nil {
-		c.conns = h.Connect(usual.clients)
+		c.conns = h.Connect(64)
 	}
 	return err
 }
@@ -132,6 +132,13 @@ func (c *backedUp) backUp(ctx context.Context) (r load.Result, took time.Duratio
 	return r, took / time.Duration(max(made, 1)), err
 }
 
+// timed returns how long do takes.
+func timed(do func() error) (time.Duration, error) {
+	began := time.Now()
+	err := do()
+	return time.Since(began), err
+}
+
 // keyval runs a command at the leader.
 func (c *backedUp) keyval(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, c.program, args...)
@@ -148,7 +155,6 @@ func (c *backedUp) report(b *testing.B, during string, r load.Result, took time.
 		b.ReportMetric(microseconds(r.Writes.P50), "p50-µs")
 		b.ReportMetric(microseconds(r.Writes.P99), "p99-µs")
 		b.ReportMetric(float64(r.Failed()), "failures")
-		b.ReportMetric(float64(c.Memory(c.leader))/1e6, "memory-MB")
 		if took > 0 {
 			b.ReportMetric(took.Seconds(), "s")
 		}

@@ -35,9 +35,6 @@ func TestWritesAreCounted(t *testing.T) {
 			if len(m.latencies) != 200 || m.percentile(500) <= 0 || m.percentile(999) < m.percentile(500) || m.perSecond() <= 0 {
 				t.Errorf("200 writes were measured as %d, with a median of %v", len(m.latencies), m.percentile(500))
 			}
-			if entries := m.leader.entries; entries < 1 || entries > 200 || m.entries < entries {
-				t.Errorf("200 writes took %d entries on the leader, and %d on all nodes", entries, m.entries)
-			}
 		})
 	}
 }

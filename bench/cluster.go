@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,7 +41,7 @@ type cluster struct {
 	plugs   app.Plugs
 	addrs   []string
 	certs   *tls.Config
-	members []*member
+	members []*node.Node
 	links   []*slowlink.Link // to each follower, if the network has distances
 	random  []byte           // values are slices of this
 	closers []func() error
@@ -51,11 +50,6 @@ type cluster struct {
 	// be measured as if it still had it.
 	healthy context.Context
 	fail    context.CancelCauseFunc
-}
-
-type member struct {
-	*node.Node
-	*counted
 }
 
 // start starts the cluster that s describes, with its data in dir, as keyval would run it.
@@ -76,7 +70,7 @@ func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 	ctx, cancel := context.WithTimeout(c.healthy, time.Minute)
 	defer cancel()
 	for i := range s.nodes {
-		m, err := c.open(i, i == 0)
+		m, err := c.open(i)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +104,7 @@ func (c *cluster) settle(ctx context.Context) error {
 	return nil
 }
 
-func (c *cluster) leader() *member { return c.members[0] }
+func (c *cluster) leader() *node.Node { return c.members[0] }
 
 // inMemory names the log store that persists nothing, and so needs no guard.
 const inMemory = "inmem"
@@ -132,15 +126,14 @@ func openStore(open logstore.Opener, dir string, durable bool, onFail func(error
 }
 
 // open opens node i, and adds it to the members.
-func (c *cluster) open(i int, founds bool) (*member, error) {
+func (c *cluster) open(i int) (*node.Node, error) {
 	home := filepath.Join(c.dir, fmt.Sprintf("node%d", i))
-	open, counts := count(c.plugs.LogStores[c.store])
 	logs := filepath.Join(home, "log")
 	if err := os.MkdirAll(logs, 0o700); err != nil {
 		return nil, err
 	}
 	onFail := func(err error) { c.fail(fmt.Errorf("node %d: %w", i, err)) }
-	store, err := openStore(open, logs, c.store != inMemory, onFail)
+	store, err := openStore(c.plugs.LogStores[c.store], logs, c.store != inMemory, onFail)
 	if err != nil {
 		return nil, err
 	}
@@ -158,15 +151,14 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 		ID: t.ID, RaftAddr: string(trans.LocalAddr()), HTTPAddr: t.Bind, ClusterID: t.ClusterID,
 		Store: store, Snapshots: snapshots, Transport: trans,
 		Incarnation: rand.Uint64(), LogStoreName: c.store, TransportName: c.transport,
-		Bootstrap: founds, OnFail: onFail,
+		Bootstrap: i == 0, OnFail: onFail,
 	})
 	if err != nil {
 		return nil, err
 	}
 	c.closers = append(c.closers, n.Close)
-	m := &member{n, counts}
-	c.members = append(c.members, m)
-	return m, nil
+	c.members = append(c.members, n)
+	return n, nil
 }
 
 // lead waits until the first node is the leader.
@@ -181,15 +173,6 @@ func (c *cluster) lead(ctx context.Context) error {
 		case <-time.After(time.Millisecond):
 		}
 	}
-}
-
-func (c *cluster) stored() (all stored) {
-	for _, n := range c.members {
-		one := n.counts()
-		all.appends += one.appends
-		all.entries += one.entries
-	}
-	return all
 }
 
 // close stops the cluster. After a node has failed, it reports no errors, and leaves behind the
@@ -237,50 +220,4 @@ func (c *cluster) certificates() (*tls.Config, error) {
 	}
 	c.closers = append(c.closers, source.Close)
 	return source.TLS(), nil
-}
-
-// counted is a log store that counts appends and entries.
-type counted struct {
-	logstore.Store
-	appends, entries atomic.Int64
-}
-
-// stored holds the number of appends and entries that log stores received.
-type stored struct{ appends, entries int64 }
-
-func (s stored) since(before stored) stored {
-	return stored{s.appends - before.appends, s.entries - before.entries}
-}
-
-func (c *counted) counts() stored { return stored{c.appends.Load(), c.entries.Load()} }
-
-func (c *counted) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
-
-func (c *counted) StoreLogs(logs []*raft.Log) error {
-	c.appends.Add(1)
-	c.entries.Add(int64(len(logs)))
-	return c.Store.StoreLogs(logs)
-}
-
-// countedMonotonic is counted for a store that rejects gaps. Raft checks for the presence
-// of the method.
-type countedMonotonic struct {
-	*counted
-	raft.MonotonicLogStore
-}
-
-// count wraps open and returns the counters of the store that it opens.
-func count(open logstore.Opener) (logstore.Opener, *counted) {
-	c := new(counted)
-	return func(dir string, o logstore.Options) (logstore.Store, error) {
-		store, err := open(dir, o)
-		if err != nil {
-			return nil, err
-		}
-		c.Store = store
-		if m, ok := store.(raft.MonotonicLogStore); ok {
-			return countedMonotonic{c, m}, nil
-		}
-		return c, nil
-	}, c
 }

@@ -10,6 +10,6 @@
 // The clusters run in this process, and talk over real TCP connections with a delay. Their data is
 // written to TMPDIR, which should be on the disk to be measured, not in memory.
 //
-// The build tag long adds the benchmarks of backups, recovery, failures and large states. The
-// Makefile has targets for them.
+// The build tag long adds BenchmarkBackup, which make bench-backup runs, and BenchmarkLogFloor, which
+// compares the log store wal with the fastest store possible.
 package bench

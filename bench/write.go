@@ -20,8 +20,6 @@ const keys = 10_000
 type measured struct {
 	latencies []time.Duration // sorted
 	took, cpu time.Duration
-	stored
-	leader stored
 }
 
 func (m measured) percentile(thousandths int) time.Duration {
@@ -42,7 +40,7 @@ func times(n int) func() bool {
 
 // write makes the clients write to the leader for as long as more returns true.
 func (c *cluster) write(more func() bool) (m measured, err error) {
-	before, leaderBefore, cpu := c.stored(), c.leader().counts(), fleet.CPUOf(os.Getpid())
+	cpu := fleet.CPUOf(os.Getpid())
 	due := make(chan int)
 	perClient := make([][]time.Duration, c.clients)
 	errs := make(chan error, c.clients)
@@ -80,7 +78,6 @@ func (c *cluster) write(more func() bool) (m measured, err error) {
 	m.latencies = slices.Concat(perClient...)
 	slices.Sort(m.latencies)
 	m.cpu = fleet.CPUOf(os.Getpid()) - cpu
-	m.stored, m.leader = c.stored().since(before), c.leader().counts().since(leaderBefore)
 	return m, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"time"
 
 	"go.etcd.io/etcd/client/v3"
@@ -16,16 +15,15 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/load"
 )
 
-// etcd returns a peer that runs etcd with its defaults. Its clients either share one
-// connection, like goroutines of one program, or have one each, like separate programs.
-// They connect to the leader when that is faster.
-func etcd(name, program string, shared bool) Peer {
+// etcd returns a peer that runs etcd with its defaults. Its clients share one connection, like
+// goroutines of one program, and connect to the leader, because both are faster.
+func etcd(name, program string) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {
 		members, err := fleet.EtcdMembers(dir, nodes, false)
 		if err != nil {
 			return nil, err
 		}
-		c := &etcdCluster{shared: shared}
+		c := new(etcdCluster)
 		for _, m := range members {
 			p, err := fleet.Start(m.Log, program, m.Flags...)
 			if err != nil {
@@ -43,7 +41,6 @@ func etcd(name, program string, shared bool) Peer {
 type etcdCluster struct {
 	endpoints []string
 	nodes     []*fleet.Process
-	shared    bool
 }
 
 func (c *etcdCluster) CPU() (all time.Duration) {
@@ -103,79 +100,22 @@ func (c *etcdCluster) Connect(clients int, u Use) ([]load.Conn, error) {
 	// A client uses its endpoints round-robin, and a follower forwards what it cannot
 	// serve.
 	endpoints := c.endpoints
-	if u.Reads != Stale && !u.Failover {
+	if !u.Failover {
 		endpoints = []string{c.endpoints[leader]}
 	}
+	shared, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	if err != nil {
+		return nil, err
+	}
 	conns := make([]load.Conn, clients)
-	var cli *clientv3.Client
 	for i := range conns {
-		owner := i == 0 || !c.shared
-		if owner {
-			if cli, err = clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()}); err != nil {
-				return nil, err
-			}
-		}
-		conns[i] = &etcdConn{cli, u.Reads, owner}
+		conns[i] = &etcdConn{shared, i == 0}
 	}
 	return conns, nil
 }
 
-// Pair implements Cluster.
-func (c *etcdCluster) Pair(ctx context.Context) (Pair, error) {
-	leader, err := c.leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p := new(etcdPair)
-	if p.leader, err = clientv3.New(clientv3.Config{Endpoints: c.endpoints[leader : leader+1], Logger: zap.NewNop()}); err != nil {
-		return nil, err
-	}
-	follower := (leader + 1) % len(c.endpoints)
-	if p.follower, err = clientv3.New(clientv3.Config{Endpoints: c.endpoints[follower : follower+1], Logger: zap.NewNop()}); err != nil {
-		return nil, errors.Join(err, p.leader.Close())
-	}
-	return p, nil
-}
-
-type etcdPair struct{ leader, follower *clientv3.Client }
-
-func (p *etcdPair) Put(ctx context.Context, key string, value []byte) (uint64, error) {
-	resp, err := p.leader.Put(ctx, key, string(value))
-	if err != nil {
-		return 0, err
-	}
-	return uint64(resp.Header.Revision), nil
-}
-
-func (p *etcdPair) Get(ctx context.Context, key string, level Level) (uint64, error) {
-	resp, err := p.follower.Get(ctx, key, readOptions(level)...)
-	if err != nil || len(resp.Kvs) == 0 {
-		return 0, err
-	}
-	return uint64(resp.Kvs[0].ModRevision), nil
-}
-
-func (p *etcdPair) Watch(ctx context.Context, key string, from uint64) iter.Seq2[uint64, error] {
-	return func(yield func(uint64, error) bool) {
-		for resp := range p.follower.Watch(ctx, key, clientv3.WithRev(int64(from))) {
-			if err := resp.Err(); err != nil {
-				yield(0, err)
-				return
-			}
-			for _, e := range resp.Events {
-				if !yield(uint64(e.Kv.ModRevision), nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (p *etcdPair) Close() error { return errors.Join(p.leader.Close(), p.follower.Close()) }
-
 type etcdConn struct {
 	client *clientv3.Client
-	level  Level
 	owner  bool
 }
 
@@ -192,18 +132,11 @@ func (c *etcdConn) Put(ctx context.Context, key string, value []byte) error {
 func (c *etcdConn) Get(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	resp, err := c.client.Get(ctx, key, readOptions(c.level)...)
+	resp, err := c.client.Get(ctx, key)
 	if err == nil && len(resp.Kvs) == 0 {
 		return errors.New("key not found")
 	}
 	return kindOf(err)
-}
-
-func readOptions(l Level) []clientv3.OpOption {
-	if l == Stale {
-		return []clientv3.OpOption{clientv3.WithSerializable()}
-	}
-	return nil
 }
 
 func (c *etcdConn) Close() error {

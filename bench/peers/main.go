@@ -22,26 +22,16 @@ func main() {
 	flag.StringVar(&programs.Keyval, "keyval", "../../bin/keyval", "`path` of the keyval program")
 	flag.StringVar(&programs.Etcd, "etcd", "etcd", "`path` of the etcd program")
 	flag.StringVar(&p.tool, "etcd-benchmark", "benchmark", "`path` of etcd's benchmark tool")
-	flag.IntVar(&p.rounds, "rounds", 3, "number of turns per peer")
+	flag.IntVar(&p.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&p.duration, "duration", 2*time.Second, "how long each case is measured in a turn")
 	flag.StringVar(&p.dir, "dir", "", "where the clusters keep their data (default: the temporary directory)")
-	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write/nodes=3")
+	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write")
 	names := flag.String("peers", "", "run only these peers, such as keyval,etcd")
-	millions := flag.Int("millions", 0, "instead of the cases, measure one node of etcd and of keyval with this many `keys`")
-	serve := flag.String("serve-nothing", "", "run the server of the peer 'nothing' at this `address`")
-	serveEtcd := flag.String("serve-nothing-etcd", "", "run the server of the peer 'nothing-etcd-api' at this `address`")
+	millions := flag.Int("millions", 0, "instead of the cases, measure one keyval node with this many `keys`")
 	flag.Parse()
-	if *serveEtcd != "" {
-		fmt.Fprintln(os.Stderr, "peers:", serveNothingEtcd(*serveEtcd))
-		os.Exit(1)
-	}
-	if *serve != "" {
-		fmt.Fprintln(os.Stderr, "peers:", serveNothing(*serve))
-		os.Exit(1)
-	}
 	err := p.choose(table(programs), *names, *which)
 	if err == nil && *millions > 0 {
-		err = p.measureMillions(ctx, programs, *millions)
+		err = p.measureMillions(ctx, programs.Keyval, *millions)
 	} else if err == nil {
 		err = p.run(ctx)
 	}
@@ -80,50 +70,38 @@ func (p *plan) choose(peers []Peer, names, which string) error {
 	return nil
 }
 
-// run runs the peers in turns, smallest clusters first.
+// run runs the peers in alternating rounds.
 func (p plan) run(ctx context.Context) error {
-	var sizes []int
-	for _, c := range p.cases {
-		if !slices.Contains(sizes, c.Nodes) {
-			sizes = append(sizes, c.Nodes)
-		}
-	}
-	var all []Measurement
-	for _, nodes := range sizes {
-		selected := slices.DeleteFunc(slices.Clone(p.cases), func(c Case) bool { return c.Nodes != nodes })
-		for round := range p.rounds {
-			for _, peer := range p.peers {
-				if !slices.ContainsFunc(selected, peer.has) {
-					continue
-				}
-				fmt.Fprintf(os.Stderr, "%s, %d nodes, turn %d of %d\n", peer.Name, nodes, round+1, p.rounds)
-				measured, err := p.turn(ctx, peer, nodes, selected)
-				if err != nil {
-					return fmt.Errorf("%s: %w", peer.Name, err)
-				}
-				all = append(all, measured...)
+	for round := range p.rounds {
+		for _, peer := range p.peers {
+			if !slices.ContainsFunc(p.cases, peer.has) {
+				continue
+			}
+			fmt.Fprintf(os.Stderr, "%s, round %d of %d\n", peer.Name, round+1, p.rounds)
+			if err := p.turn(ctx, peer); err != nil {
+				return fmt.Errorf("%s: %w", peer.Name, err)
 			}
 		}
 	}
-	return compare(os.Stdout, p.peers, p.cases, all)
+	return nil
 }
 
 // turn starts a new cluster of a peer, measures the cases and stops it.
-func (p plan) turn(ctx context.Context, peer Peer, nodes int, cases []Case) (all []Measurement, err error) {
+func (p plan) turn(ctx context.Context, peer Peer) (err error) {
 	dir, err := os.MkdirTemp(p.dir, "keyval-peers-")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	c, err := peer.Start(ctx, dir, nodes)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
 	if err := fill(ctx, c); err != nil {
-		return nil, err
+		return err
 	}
-	for _, one := range cases {
+	for _, one := range p.cases {
 		if !peer.has(one) {
 			continue
 		}
@@ -134,13 +112,11 @@ func (p plan) turn(ctx context.Context, peer Peer, nodes int, cases []Case) (all
 			m, err = one.measure(ctx, c, p.duration)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", one, err)
+			return fmt.Errorf("%s: %w", one, err)
 		}
-		m.Peer = peer.Name
 		fmt.Printf("BenchmarkPeers/%s/peer=%s\t%d\t%s\n", one, peer.Name, m.Reads.Count+m.Writes.Count, m.metrics())
-		all = append(all, m)
 	}
-	return all, nil
+	return nil
 }
 
 // fill writes the keys, which also warms the cluster up.

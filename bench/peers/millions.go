@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,12 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -25,81 +24,68 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/load"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 const (
 	largeValue = 1000     // bytes
 	largeQuota = 16 << 30 // bytes
-	largePage  = 10_000   // keys; the largest page that Kubernetes asks for
-	largeRate  = 300      // puts a second
-	// largeRange is the number of keys in a Range without a limit. A gRPC message cannot exceed
-	// 2 GiB, so it cannot have all.
-	largeRange = 200_000
+	largeBatch = 100      // keys per transaction
 )
 
 // large is a single node with millions of keys.
 type large struct {
 	load.Work
-	name, dir, addr string
-	command         []string
-	process         *fleet.Process
-	// Lists have their own connection, so that puts do not queue behind their responses.
-	writer, reader *clientv3.Client
+	dir, addr string
+	command   []string
+	process   *fleet.Process
+	writer    *clientv3.Client
+	admin     *client.Client
 }
 
-// measureMillions fills one node of each store with keys, and measures its writes during long
-// lists, its memory and disk, and its start after a crash.
-func (p plan) measureMillions(ctx context.Context, programs Programs, keys int) error {
-	for _, name := range []string{"etcd", "keyval"} {
-		if !slices.ContainsFunc(p.peers, func(p Peer) bool { return p.Name == name }) {
-			continue
-		}
+// measureMillions fills a node with keys, and measures what the sizing of a machine depends on: its
+// memory, its disk, and its start after a crash.
+func (p plan) measureMillions(ctx context.Context, program string, keys int) error {
+	for round := range p.rounds {
+		fmt.Fprintf(os.Stderr, "round %d of %d\n", round+1, p.rounds)
 		dir, err := os.MkdirTemp(p.dir, "keyval-millions-")
 		if err != nil {
 			return err
 		}
-		l := &large{name: name, dir: dir, Work: load.Work{
-			Duration: 5 * p.duration, Rate: largeRate, Keys: keys, Prefix: "/registry/large/", ValueSize: largeValue,
-		}}
-		if err = l.open(ctx, programs); err == nil {
+		l := &large{dir: dir, Work: load.Work{Keys: keys, Prefix: "/registry/large/"}}
+		if err = l.open(ctx, program); err == nil {
 			err = l.measure(ctx)
 		}
 		if err = errors.Join(err, l.close()); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return err
 		}
 	}
 	return nil
 }
 
 // open starts the node and connects to it.
-func (l *large) open(ctx context.Context, programs Programs) error {
+func (l *large) open(ctx context.Context, program string) error {
 	addrs, err := fleet.FreeAddrs(2)
 	if err != nil {
 		return err
 	}
-	data, url, peer := filepath.Join(l.dir, "data"), "http://"+addrs[0], "http://"+addrs[1]
 	l.addr = addrs[0]
-	l.command = []string{programs.Keyval, "-id", "large", "-haddr", addrs[0], "-raddr", addrs[1], "-log-store=wal", data}
-	if l.name == "etcd" {
-		l.command = []string{
-			programs.Etcd, "--data-dir", data, "--log-level", "warn", "--quota-backend-bytes", fmt.Sprint(largeQuota),
-			"--listen-client-urls", url, "--advertise-client-urls", url,
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer,
-		}
-	}
+	l.command = []string{program, "-id", "large", "-haddr", addrs[0], "-raddr", addrs[1], "-log-store=wal", filepath.Join(l.dir, "data")}
 	// By default gRPC waits up to two minutes before it reconnects, which would count as start time.
 	often := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: 20 * time.Millisecond}, MinConnectTimeout: time.Minute,
 	})
-	for _, c := range []**clientv3.Client{&l.writer, &l.reader} {
-		if *c, err = clientv3.New(clientv3.Config{Endpoints: addrs[:1], Logger: zap.NewNop(), DialOptions: []grpc.DialOption{often}}); err != nil {
-			return err
-		}
-	}
-	if err := l.start(ctx); err != nil || l.name == "etcd" {
+	if l.writer, err = clientv3.New(clientv3.Config{Endpoints: addrs[:1], Logger: zap.NewNop(), DialOptions: []grpc.DialOption{often}}); err != nil {
 		return err
 	}
-	return l.request(ctx, http.MethodPatch, "/settings", fmt.Sprintf(`{"quota_bytes":%d}`, largeQuota))
+	if l.admin, err = client.New(addrs[:1], client.Options{Timeout: 5 * time.Minute}); err != nil {
+		return err
+	}
+	if err := l.start(ctx); err != nil {
+		return err
+	}
+	_, err = l.admin.ChangeSettings(ctx, api.Settings{QuotaBytes: new(uint64(largeQuota))})
+	return err
 }
 
 // start starts the node, and returns when it has answered a linearizable read.
@@ -126,10 +112,11 @@ func (l *large) start(ctx context.Context) (err error) {
 }
 
 func (l *large) close() error {
-	for _, c := range []*clientv3.Client{l.writer, l.reader} {
-		if c != nil {
-			_ = c.Close() // its calls have ended
-		}
+	if l.writer != nil {
+		_ = l.writer.Close() // its calls have ended
+	}
+	if l.admin != nil {
+		l.admin.Close()
 	}
 	if l.process != nil {
 		l.process.Kill()
@@ -138,78 +125,103 @@ func (l *large) close() error {
 }
 
 func (l *large) report(what string, value float64) {
-	fmt.Printf("BenchmarkMillions/keys=%d/what=%s/peer=%s\t1\t%.4g value\n", l.Keys, what, l.name, value)
+	fmt.Printf("BenchmarkMillions/keys=%d/what=%s/peer=keyval\t1\t%.4g value\n", l.Keys, what, value)
 }
 
-func (l *large) reportMemory(when string) {
-	l.report("peak-memory-"+when+"-GB", float64(l.process.Memory())/1e9)
-}
-
+// measure reports the results. A ratio is to the size that the quota counts, and a peak covers
+// everything since the node last started.
 func (l *large) measure(ctx context.Context) error {
 	if err := l.fill(ctx); err != nil {
 		return fmt.Errorf("fill: %w", err)
 	}
-	l.reportMemory("while-filled")
-	// This crash comes when snapshots have fallen behind the writes, so the log is long.
-	if err := l.restart(ctx, "start-after-fill"); err != nil {
+	status, err := l.admin.Status(ctx, l.addr)
+	if err != nil {
 		return err
 	}
+	state := float64(status.Usage.StateBytes)
+	l.report("state-GB", state/1e9)
+	l.report("peak-memory-while-filled-GB", float64(l.process.Memory())/1e9)
+
+	// This crash comes when snapshots have fallen behind the writes, so the log is long.
+	l.process.Kill()
+	began := time.Now()
+	if err := l.start(ctx); err != nil {
+		return fmt.Errorf("restart: %w", err)
+	}
+	l.report("start-after-fill-s", time.Since(began).Seconds())
 	if err := l.await(ctx); err != nil {
 		return err
 	}
-	type step struct {
-		name string
-		list func(context.Context) error
+
+	if err := l.overwrite(ctx); err != nil {
+		return fmt.Errorf("overwrite: %w", err)
 	}
-	steps := []step{{"alone", nil}, {"during-paged-Range", l.pages}, {"during-RangeStream", l.stream}, {"during-backup", l.backup}}
-	if l.name == "keyval" {
-		steps = append(steps, step{"during-GET-keys", l.getKeys})
-	}
-	for _, s := range append(steps, step{"during-unlimited-Range", l.unlimited}) {
-		p99, err := l.putsDuring(ctx, s.list)
-		if err != nil {
-			return fmt.Errorf("puts %s: %w", s.name, err)
-		}
-		l.report("put-p99-"+s.name+"-ms", p99.Seconds()*1e3)
-	}
-	l.reportMemory("after-lists")
+	l.report("peak-memory-while-overwritten-ratio", float64(l.process.Memory())/state)
 	disk, err := sizeOf(filepath.Join(l.dir, "data"))
 	if err != nil {
 		return err
 	}
 	l.report("disk-GB", float64(disk)/1e9)
-	return l.restart(ctx, "start-after-lists")
-}
 
-// restart kills the node, and measures its start.
-func (l *large) restart(ctx context.Context, name string) error {
-	l.process.Kill()
-	began := time.Now()
-	if err := l.start(ctx); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+	if err := l.restore(ctx); err != nil {
+		return fmt.Errorf("restore: %w", err)
 	}
-	l.report(name+"-s", time.Since(began).Seconds())
-	l.report(name+"-CPU-s", l.process.CPU().Seconds())
-	l.reportMemory("at-" + name)
+	l.report("peak-memory-while-restored-ratio", float64(l.process.Memory())/state)
 	return nil
 }
 
-// fill writes all keys with random values, which do not compress.
+// fill writes all keys.
 func (l *large) fill(ctx context.Context) error {
-	const writers, batch = 4, 100
 	var next atomic.Int64
+	return l.write(ctx, func() (int, bool) {
+		from := int(next.Add(largeBatch)) - largeBatch
+		return from, from < l.Keys
+	})
+}
+
+// overwrite overwrites keys at full speed, until the node has finished a snapshot that it began
+// meanwhile. That keeps the old values in memory along with the new ones.
+func (l *large) overwrite(ctx context.Context) error {
+	before, err := l.admin.Status(ctx, l.addr)
+	if err != nil {
+		return err
+	}
+	var done atomic.Bool
+	defer done.Store(true)
+	written := make(chan error, 1)
+	go func() { written <- l.write(ctx, func() (int, bool) { return rand.N(l.Keys), !done.Load() }) }()
+	for {
+		select {
+		case err := <-written:
+			return err
+		case <-time.After(500 * time.Millisecond):
+		}
+		index, err := l.snapshotIndex(ctx)
+		if err != nil {
+			return err
+		}
+		if index > before.AppliedIndex {
+			done.Store(true)
+		}
+	}
+}
+
+// write writes batches of keys, each from the key that next returns, until there are no more or a
+// write fails. The values are random, so they do not compress.
+func (l *large) write(ctx context.Context, next func() (from int, more bool)) error {
+	const writers = 4
 	errs := make([]error, writers)
-	var filling sync.WaitGroup
+	var writing sync.WaitGroup
 	for w := range writers {
-		filling.Go(func() {
-			random, value := rand.NewChaCha8([32]byte{byte(w)}), make([]byte, largeValue)
+		writing.Go(func() {
+			random, value := rand.NewChaCha8([32]byte{byte(w), byte(rand.Uint32())}), make([]byte, largeValue)
 			for errs[w] == nil {
-				from := int(next.Add(batch)) - batch
-				if from >= l.Keys {
+				from, more := next()
+				if !more {
 					return
 				}
 				var puts []clientv3.Op
-				for i := from; i < min(from+batch, l.Keys); i++ {
+				for i := from; i < min(from+largeBatch, l.Keys); i++ {
 					_, _ = random.Read(value) // never fails
 					puts = append(puts, clientv3.OpPut(l.Key(i), string(value)))
 				}
@@ -217,7 +229,7 @@ func (l *large) fill(ctx context.Context) error {
 			}
 		})
 	}
-	filling.Wait()
+	writing.Wait()
 	return errors.Join(errs...)
 }
 
@@ -236,98 +248,43 @@ func (l *large) await(ctx context.Context) error {
 	}
 }
 
-// putsDuring returns the p99 of puts while list runs again and again. list may be nil.
-func (l *large) putsDuring(ctx context.Context, list func(context.Context) error) (time.Duration, error) {
-	listing, stop := context.WithCancel(ctx)
-	defer stop()
-	failed := make(chan error, 1)
-	go func() {
-		for list != nil && listing.Err() == nil {
-			if err := list(listing); err != nil && listing.Err() == nil {
-				failed <- err
-				return
-			}
-		}
-		failed <- nil
-	}()
-	r, err := load.Run(ctx, slices.Repeat([]load.Conn{&etcdConn{client: l.writer}}, 32), l.Work, nil)
-	if err == nil && r.Failed() > 0 {
-		err = fmt.Errorf("failed puts: %v", r.Failures)
+// restore restores a backup of the node. Like a member that installs a snapshot, the node then holds
+// two copies of the state.
+func (l *large) restore(ctx context.Context) error {
+	backup, err := os.Create(filepath.Join(l.dir, "backup"))
+	if err != nil {
+		return err
 	}
-	stop()
-	return r.Writes.P99, errors.Join(err, <-failed)
-}
-
-// pages lists all keys at one revision, as Kubernetes does.
-func (l *large) pages(ctx context.Context) error {
-	for from, revision := l.Prefix, int64(0); ; {
-		page, err := l.reader.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(largePage), clientv3.WithRev(revision))
-		if err != nil || !page.More {
-			return err
-		}
-		if from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"; revision == 0 {
-			revision = page.Header.Revision
-		}
+	defer backup.Close() //nolint:errcheck // it is temporary
+	if _, err := l.admin.Backup(ctx, backup); err != nil {
+		return err
 	}
-}
-
-func (l *large) unlimited(ctx context.Context) error {
-	_, err := l.reader.Get(ctx, l.Prefix, clientv3.WithRange(l.Key(largeRange)))
+	if _, err := backup.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	_, err = l.admin.Restore(ctx, backup, client.RestoreOptions{})
 	return err
 }
 
-func (l *large) stream(ctx context.Context) error {
-	all := &pb.RangeRequest{Key: []byte(l.Prefix), RangeEnd: []byte{0}}
-	parts, err := pb.NewKVClient(l.reader.ActiveConnection()).RangeStream(ctx, all, grpc.MaxCallRecvMsgSize(1<<30))
-	for err == nil {
-		_, err = parts.Recv()
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
-}
-
-func (l *large) getKeys(ctx context.Context) error {
-	c, err := client.New([]string{l.addr}, client.Options{})
+// snapshotIndex returns the index of the node's newest snapshot, or 0.
+func (l *large) snapshotIndex(ctx context.Context) (uint64, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+l.addr+"/diagnostics", nil)
 	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for _, err := range c.List(ctx, client.Prefix(l.Prefix), client.PageSize(largePage)) {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *large) backup(ctx context.Context) error {
-	if l.name == "keyval" {
-		return l.request(ctx, http.MethodGet, "/backup", "")
-	}
-	r, err := l.reader.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, r)
-	return errors.Join(err, r.Close())
-}
-
-// request sends a request to keyval's HTTP API, and discards the response.
-func (l *large) request(ctx context.Context, method, path, body string) error {
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+l.addr+path, strings.NewReader(body))
-	if err != nil {
-		return err
+		return 0, err
 	}
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if _, err = io.Copy(io.Discard, response.Body); response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s %s: %s", method, path, response.Status)
+	defer response.Body.Close() //nolint:errcheck // it was only read
+	if response.StatusCode != http.StatusOK {
+		return 0, fmt.Errorf("GET /diagnostics: %s", response.Status)
 	}
-	return errors.Join(err, response.Body.Close())
+	var d api.Diagnostics
+	if err := json.NewDecoder(response.Body).Decode(&d); err != nil || d.Snapshot == nil {
+		return 0, err
+	}
+	return d.Snapshot.Index, nil
 }
 
 // sizeOf returns the bytes of the files below dir. Hard links count once.

@@ -29,10 +29,8 @@ func (p Peer) has(c Case) bool { return !slices.Contains(p.Lacks, c.Op) }
 
 // Cluster is a running store.
 type Cluster interface {
-	// Connect returns the given number of clients.
+	// Connect returns the given number of clients, whose reads are linearizable.
 	Connect(clients int, u Use) ([]load.Conn, error)
-	// Pair returns a client of the leader and one of a follower.
-	Pair(ctx context.Context) (Pair, error)
 	// CPU returns the CPU time that the servers have used.
 	CPU() time.Duration
 	// KillLeader kills the leader, as a crash would.
@@ -42,32 +40,18 @@ type Cluster interface {
 
 // Use describes how clients will be used.
 type Use struct {
-	Reads    Level
 	Failover bool // the leader will be killed during the run
 }
-
-// Level is a read consistency level.
-type Level string
-
-// The levels that both keyval and its peers support.
-const (
-	Stale        Level = "stale"        // a past state, from any node
-	Linearizable Level = "linearizable" // every write acknowledged before the read
-)
 
 // Programs holds the paths of the peers' executables.
 type Programs struct{ Keyval, Etcd string }
 
-// table returns all peers. The first is the baseline for the others.
+// table returns all peers.
 func table(p Programs) []Peer {
 	return []Peer{
-		etcd("etcd", p.Etcd, true),
-		etcd("etcd-apart", p.Etcd, false).without(append(shownOps(), toolOps()...)...),
-		keyval("keyval", p.Keyval, false, "-log-store=wal").without(toolOps()...),
-		keyval("keyval-unshared", p.Keyval, false, "-log-store=bolt", "-entry-commands=1").without(append(shownOps(), toolOps()...)...),
-		keyval("keyval-go-client", p.Keyval, true, "-log-store=wal").without(append(shownOps(), toolOps()...)...),
-		byEtcdAPI("keyval-etcd-api", p.Keyval, true, "-log-store=wal"),
-		nothing().without(toolOps()...),
-		nothingByEtcdAPI(),
+		etcd("etcd", p.Etcd),
+		keyval("keyval", p.Keyval, false).without(toolOps()...),
+		keyval("keyval-go-client", p.Keyval, true).without(toolOps()...),
+		byEtcdAPI("keyval-etcd-api", p.Keyval).without(write, read, leaderKilled),
 	}
 }

@@ -22,35 +22,30 @@ func (c *etcdCluster) EtcdEndpoints() []string { return c.endpoints }
 // EtcdEndpoints implements speaksEtcd.
 func (c etcdAPICluster) EtcdEndpoints() []string { return c.clients.endpoints }
 
-// toolCases lists the tool's measurements, with their arguments and the number of
-// operations per client.
+// toolCases lists the tool's measurements. Each takes a few seconds.
 var toolCases = []struct {
-	name    string
-	clients []int
-	total   int // operations per client, counting at most 64 clients
-	args    []string
+	Case
+	total int // operations
+	args  []string
 }{
-	{"put", []int{1, 64, 1000}, 1000, []string{"put", "--key-size=16", "--val-size=128", "--key-space-size=10000"}},
-	{"range-linearizable", []int{64}, 2000, []string{"range", "a", "--consistency=l"}},
-	{"range-serializable", []int{64}, 2000, []string{"range", "a", "--consistency=s"}},
-	{"txn-put", []int{64}, 500, []string{"txn-put", "--txn-ops=4", "--key-size=16", "--val-size=128", "--key-space-size=10000"}},
-	{"lease-keepalive", []int{64}, 500, []string{"lease-keepalive"}},
-	{"watch-latency", []int{1}, 1000, []string{"watch-latency", "--put-rate=500"}},
+	{Case{viaTool + "put", 1}, 2000, toolPut},
+	{Case{viaTool + "put", 64}, 30_000, toolPut},
+	{Case{viaTool + "range-linearizable", 64}, 50_000, []string{"range", "a", "--consistency=l"}},
+	{Case{viaTool + "watch-latency", 1}, 1000, []string{"watch-latency", "--put-rate=500"}},
 }
 
-// casesOfTool returns the tool's cases, all with three nodes.
+var toolPut = []string{"put", "--key-size=16", "--val-size=128", "--key-space-size=10000"}
+
 func casesOfTool() (all []Case) {
 	for _, one := range toolCases {
-		for _, clients := range one.clients {
-			all = append(all, Case{viaTool + one.name, 3, clients})
-		}
+		all = append(all, one.Case)
 	}
 	return all
 }
 
 func toolOps() (all []string) {
 	for _, one := range toolCases {
-		all = append(all, viaTool+one.name)
+		all = append(all, one.Op)
 	}
 	return all
 }
@@ -65,16 +60,16 @@ func (c Case) measureTool(ctx context.Context, on Cluster, program string) (m Me
 	}
 	args := []string{
 		"--endpoints=" + strings.Join(speaks.EtcdEndpoints(), ","),
-		fmt.Sprint("--clients=", c.Clients), fmt.Sprint("--conns=", min(c.Clients, 64)),
+		fmt.Sprint("--clients=", c.Clients), fmt.Sprint("--conns=", c.Clients),
 	}
 	total := 0
 	for _, one := range toolCases {
-		if viaTool+one.name != c.Op {
+		if one.Case != c {
 			continue
 		}
-		total = one.total * min(c.Clients, 64)
+		total = one.total
 		args = append(args, one.args...)
-		if one.name == "watch-latency" {
+		if one.args[0] == "watch-latency" {
 			args = append(args, fmt.Sprint("--put-total=", total))
 		} else {
 			args = append(args, fmt.Sprint("--total=", total))

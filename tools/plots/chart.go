@@ -14,7 +14,7 @@ import (
 func drawPeers(f *results, to string) error {
 	writes := selection{"Peers", "op=write nodes=3"}
 	p := plot.New()
-	p.Title.Text = fmt.Sprintf("Durable writes on three nodes (make bench-peers, %s CPUs)", f.header["cpus"])
+	p.Title.Text = fmt.Sprintf("Durable writes on three nodes (make bench-peers, %s CPUs)", f.headers[0]["cpus"])
 	p.Title.Padding = vg.Points(8)
 	p.X.Label.Text, p.Y.Label.Text = "concurrent clients", "writes per second"
 	p.X.Scale, p.Y.Min = plot.LogScale{}, 0

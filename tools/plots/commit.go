@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"image/color"
@@ -19,7 +18,7 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 )
 
-// commitTable is the table that ends the commit benchmark, with the medians of its rounds.
+// commitTable is the table that ends the commit benchmark, with the figures of all rounds.
 type commitTable struct {
 	stores []string
 	rows   []commitRow
@@ -27,21 +26,13 @@ type commitTable struct {
 
 type commitRow struct {
 	network, nodes, clients string
-	limit                   figure
+	limit                   sample
 	cells                   []commitCell // by store
 }
 
 type commitCell struct {
-	p50, p99 figure
+	p50, p99 sample
 	shared   bool // most rounds say that sharing the machine dominates
-}
-
-// A figure is a number as the benchmark printed it.
-type figure string
-
-func (f figure) value() float64 {
-	v, _ := strconv.ParseFloat(string(f), 64)
-	return v
 }
 
 // readCommitTable merges the tables of all rounds, which follow each other in text.
@@ -65,24 +56,24 @@ func readCommitTable(text string) (t commitTable, err error) {
 	}
 	for _, key := range order {
 		all := rounds[key]
-		row := commitRow{network: all[0][0], nodes: all[0][1], clients: all[0][2], limit: medianFigure(all, 3, 0)}
+		row := commitRow{network: all[0][0], nodes: all[0][1], clients: all[0][2], limit: sampleOf(all, 3, 0)}
 		for i := firstStore; i < firstStore+len(t.stores); i++ {
 			shared := slices.DeleteFunc(slices.Clone(all), func(round []string) bool { return !strings.HasSuffix(round[i], "*") })
-			row.cells = append(row.cells, commitCell{medianFigure(all, i, 0), medianFigure(all, i, 1), 2*len(shared) > len(all)})
+			row.cells = append(row.cells, commitCell{sampleOf(all, i, 0), sampleOf(all, i, 1), 2*len(shared) > len(all)})
 		}
 		t.rows = append(t.rows, row)
 	}
 	return t, nil
 }
 
-// medianFigure returns the median of one part of a column whose cells look like "0.39/1.20*".
-func medianFigure(rounds [][]string, column, part int) figure {
-	var all []figure
+// sampleOf returns one part of a column whose cells look like "0.39/1.20*".
+func sampleOf(rounds [][]string, column, part int) (s sample) {
 	for _, round := range rounds {
-		all = append(all, figure(strings.Split(strings.TrimSuffix(round[column], "*"), "/")[part]))
+		v, _ := strconv.ParseFloat(strings.Split(strings.TrimSuffix(round[column], "*"), "/")[part], 64)
+		s = append(s, v)
 	}
-	slices.SortFunc(all, func(a, b figure) int { return cmp.Compare(a.value(), b.value()) })
-	return all[len(all)/2]
+	slices.Sort(s)
+	return s
 }
 
 // text returns the rows for a number of clients in Markdown, with the durable stores.
@@ -103,7 +94,7 @@ func (t commitTable) text(clients string) string {
 		if r.clients != clients {
 			continue
 		}
-		line(r.network, r.nodes, string(r.limit), func(i int) string {
+		line(r.network, r.nodes, number(r.limit.median()), func(i int) string {
 			text := fmt.Sprintf("%s / %s", r.cells[i].p50, r.cells[i].p99)
 			if r.cells[i].shared {
 				text += ` \*`
@@ -156,7 +147,7 @@ func (t commitTable) panel(rows []commitRow, legend bool) (*plot.Plot, error) {
 	for i, store := range t.stores {
 		var values plotter.Values
 		for _, r := range rows {
-			values = append(values, r.cells[i].p50.value())
+			values = append(values, r.cells[i].p50.median())
 		}
 		bars, err := plotter.NewBarChart(values, width)
 		if err != nil {
@@ -171,7 +162,7 @@ func (t commitTable) panel(rows []commitRow, legend bool) (*plot.Plot, error) {
 	var sizes []string
 	for i, r := range rows {
 		sizes = append(sizes, r.nodes+" nodes")
-		line, err := plotter.NewLine(plotter.XYs{{X: float64(i) - 0.4, Y: r.limit.value()}, {X: float64(i) + 0.4, Y: r.limit.value()}})
+		line, err := plotter.NewLine(plotter.XYs{{X: float64(i) - 0.4, Y: r.limit.median()}, {X: float64(i) + 0.4, Y: r.limit.median()}})
 		if err != nil {
 			return nil, err
 		}

@@ -31,20 +31,25 @@ func load(dir string) (p published, err error) {
 
 // pages returns the up-to-date text of each page, by its path.
 func (p published) pages(root string) (map[string]string, error) {
-	performance := map[string]string{"commit.txt": p.commit.text("64") + "\n" + p.files["commit.txt"].caption()}
+	parts := map[string]map[string]string{
+		"README.md":                        {"commit.txt": p.commit.text("1"), "kubernetes": p.kubernetesSummary()},
+		filepath.Join("docs", performance): {"commit.txt": p.commit.text("64") + "\n" + p.files["commit.txt"].caption()},
+	}
 	for _, t := range tables {
 		text, err := t.text(p.files[t.from])
 		if err != nil {
 			return nil, err
 		}
-		performance[t.from] = text + "\n" + p.files[t.from].caption()
+		page := filepath.Join("docs", t.page)
+		if parts[page] == nil {
+			parts[page] = make(map[string]string)
+		}
+		parts[page][t.from] = text + "\n" + p.files[t.from].caption()
 	}
 	texts := make(map[string]string)
-	for name, parts := range map[string]map[string]string{
-		filepath.Join(root, "docs", "performance.md"): performance,
-		filepath.Join(root, "README.md"):              {"commit.txt": p.commit.text("1"), "kubernetes": p.kubernetesSummary()},
-	} {
-		text, err := fill(name, parts)
+	for page := range parts {
+		name := filepath.Join(root, page)
+		text, err := fill(name, parts[page])
 		if err != nil {
 			return nil, err
 		}
@@ -53,8 +58,8 @@ func (p published) pages(root string) (map[string]string, error) {
 	return texts, nil
 }
 
-// kubernetesSummary returns the README's paragraph on Kubernetes. Its ranges cover the runs with and
-// without TLS.
+// kubernetesSummary returns the README's paragraph on Kubernetes. It has ratios of medians: one with
+// TLS and one without, if both were measured.
 func (p published) kubernetesSummary() string {
 	plane, nodes := p.files["kubernetes.txt"], p.files["kubernetes-nodes.txt"]
 	ratios := func(unit string) string {

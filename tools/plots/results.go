@@ -14,10 +14,10 @@ import (
 
 // results holds the contents of a file in Go's benchmark format.
 type results struct {
-	all    []result
-	header map[string]string // what scripts/measured.sh wrote: date, command, cpu and cpus
-	rounds int               // how often the most frequent benchmark was run
-	tables map[string]string // Markdown tables in the file, by their first cell
+	all     []result
+	headers []map[string]string // what scripts/measured.sh wrote above each run: date, commit, command, cpu and cpus
+	rounds  int                 // how often the most frequent benchmark was run
+	tables  map[string]string   // Markdown tables in the file, by their first cell
 }
 
 // result is one benchmark line: the parts of its name, and its figures by unit.
@@ -32,11 +32,11 @@ func read(name string) (*results, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &results{header: make(map[string]string), tables: tablesIn(string(data))}
-	header, _, _ := strings.Cut(string(data), "\n\n")
-	for line := range strings.Lines(header) {
-		key, value, _ := strings.Cut(line, ":")
-		f.header[key] = strings.Join(strings.Fields(value), " ")
+	f := &results{tables: tablesIn(string(data))}
+	for block := range strings.SplitSeq(string(data), "\n\n") {
+		if strings.HasPrefix(block, "date:") {
+			f.headers = append(f.headers, parseHeader(block))
+		}
 	}
 	runs := make(map[string]int)
 	reader := benchfmt.NewReader(bytes.NewReader(data), name)
@@ -50,10 +50,19 @@ func read(name string) (*results, error) {
 			return nil, r
 		}
 	}
-	if len(f.all) == 0 {
-		return nil, fmt.Errorf("%s has no results", name)
+	if len(f.all) == 0 || len(f.headers) == 0 {
+		return nil, fmt.Errorf("%s has no results or no header", name)
 	}
 	return f, reader.Err()
+}
+
+func parseHeader(text string) map[string]string {
+	header := make(map[string]string)
+	for line := range strings.Lines(text) {
+		key, value, _ := strings.Cut(line, ":")
+		header[key] = strings.Join(strings.Fields(value), " ")
+	}
+	return header
 }
 
 func tablesIn(text string) map[string]string {
@@ -77,9 +86,8 @@ func newResult(r *benchfmt.Result) result {
 	what, rest := r.Name.Parts()
 	out := result{what: string(what), parts: make(map[string]string), figures: make(map[string]float64)}
 	for _, part := range rest {
-		if key, value, ok := strings.Cut(strings.TrimPrefix(string(part), "/"), "="); ok {
-			out.parts[key] = value
-		}
+		key, value, _ := strings.Cut(strings.TrimPrefix(string(part), "/"), "=")
+		out.parts[key] = value
 	}
 	for _, v := range r.Values {
 		if v.OrigUnit != "" {
@@ -97,7 +105,15 @@ func (rs *results) caption() string {
 	if rs.rounds > 1 {
 		rounds = fmt.Sprintf("%d rounds", rs.rounds)
 	}
-	return fmt.Sprintf("`%s`: %s on %s, %s, %s CPUs.\n", rs.header["command"], rounds, rs.header["date"], rs.header["cpu"], rs.header["cpus"])
+	var runs []string
+	for _, h := range rs.headers {
+		when := h["date"]
+		if h["commit"] != "" {
+			when += " at " + h["commit"]
+		}
+		runs = append(runs, fmt.Sprintf("`%s`: %s on %s, %s, %s CPUs.", h["command"], rounds, when, h["cpu"], h["cpus"]))
+	}
+	return strings.Join(runs, " ") + "\n"
 }
 
 // selection matches the results that have the given name parts, such as "nodes=3
@@ -106,7 +122,8 @@ type selection struct{ what, parts string }
 
 func (s selection) has(r result) bool {
 	for part := range strings.FieldsSeq(s.parts) {
-		if key, value, _ := strings.Cut(part, "="); r.parts[key] != value {
+		key, want, _ := strings.Cut(part, "=")
+		if got, ok := r.parts[key]; !ok || got != want {
 			return false
 		}
 	}
@@ -131,9 +148,9 @@ func (s sample) median() float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// String returns the median, and the range if there are several rounds.
+// String returns the median, and the range if the rounds differ.
 func (s sample) String() string {
-	if len(s) == 1 {
+	if number(s[0]) == number(s[len(s)-1]) {
 		return number(s[0])
 	}
 	return fmt.Sprintf("%s (%s–%s)", number(s.median()), number(s[0]), number(s[len(s)-1]))

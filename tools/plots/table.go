@@ -2,15 +2,17 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// A table shows the results of one file in docs/performance.md.
+// A table shows the results of one file.
 type table struct {
-	from    string
-	columns []column
-	rows    []row
+	from, page string // in docs/bench and in docs
+	columns    []column
+	rows       []row
+	optional   []row // shown only where they were measured
 }
 
 // A column has the results with the given name parts.
@@ -28,85 +30,142 @@ var (
 	stores = []column{{"etcd", "store=etcd"}, {"keyval", "store=keyval"}}
 )
 
+const performance = "performance.md"
+
+func degraded(name string) selection { return selection{"Degraded", "case=" + name} }
+
+func millions(what string) selection { return selection{"Millions", "what=" + what} }
+
 var tables = []table{
-	{"peers.txt", peers, []row{
+	{from: "log-stores.txt", page: performance, columns: []column{
+		{"append 1 KiB", "append entries=1"},
+		{"append 64 × 1 KiB", "append entries=64"},
+		{"read an entry", "read any"},
+		{"delete half of 1,000 entries", "cut-half"},
+		{"open 10,000 entries", "reopen"},
+	}, rows: []row{
+		{"bolt", selection{what: "Stores"}, "bolt-p50-µs"},
+		{"pebble", selection{what: "Stores"}, "pebble-p50-µs"},
+		{"wal", selection{what: "Stores"}, "wal-p50-µs"},
+		{"sqlite", selection{what: "Stores"}, "sqlite-p50-µs"},
+	}},
+	{from: "peers.txt", page: performance, columns: peers, rows: []row{
 		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
 		{"writes/s, 256 clients", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"},
 		{"linearizable reads/s, 256 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=256"}, "reads/s"},
 		{"failover, ms", selection{"Peers", "op=leader-killed nodes=3"}, "ms-without-writes"},
 	}},
-	{"etcd.txt", []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval-etcd-api"}}, []row{
+	{from: "etcd.txt", page: performance, columns: []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval-etcd-api"}}, rows: []row{
 		{"puts/s, 1 client", selection{"Peers", "op=benchmark-put clients=1"}, "writes/s"},
 		{"puts/s, 64 clients", selection{"Peers", "op=benchmark-put clients=64"}, "writes/s"},
 		{"linearizable reads/s, 64 clients", selection{"Peers", "op=benchmark-range-linearizable clients=64"}, "writes/s"},
 		{"watch latency, p50 in µs", selection{"Peers", "op=benchmark-watch-latency"}, "p50-µs"},
 	}},
-	{"kubernetes.txt", []column{
+	{from: "kubernetes.txt", page: performance, columns: []column{
 		{"etcd", "store=etcd tls=false"},
 		{"keyval", "store=keyval tls=false"},
 		{"etcd, TLS", "store=etcd tls=true"},
 		{"keyval, TLS", "store=keyval tls=true"},
-	}, []row{
+	}, rows: []row{
 		{"CPU, s", selection{what: "Rollout"}, "CPU-s"},
 		{"update latency, ms", selection{what: "Rollout"}, "update-ms"},
 		{"memory, MB", selection{what: "Rollout"}, "peak-MB"},
 		{"CPU when idle, ms/s", selection{what: "Idle"}, "CPU-ms/s"},
 	}},
-	{"kubernetes-nodes.txt", stores, []row{
+	{from: "kubernetes-nodes.txt", page: performance, columns: stores, rows: []row{
 		{"simulated nodes", selection{what: "Nodes"}, "nodes"},
 		{"memory at that size, MB", selection{what: "Nodes"}, "peak-MB"},
 	}},
-	{"millions.txt", []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval"}}, []row{
-		{"peak memory with {keys} keys, GB", selection{"Millions", "what=peak-memory-after-lists-GB"}, "value"},
-		{"disk, GB", selection{"Millions", "what=disk-GB"}, "value"},
-		{"restart, s", selection{"Millions", "what=start-after-fill-s"}, "value"},
+	{from: "millions.txt", page: performance, columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
+		{"peak memory while {keys} keys are written, GB", millions("peak-memory-while-filled-GB"), "value"},
+		{"disk, GB", millions("disk-GB"), "value"},
+		{"restart, s", millions("start-after-fill-s"), "value"},
+	}, optional: []row{
+		{"data size, which the quota counts, GB", millions("state-GB"), "value"},
+		{"peak memory / data size, with overwrites during a snapshot", millions("peak-memory-while-overwritten-ratio"), "value"},
+		{"peak memory / data size, during a restore", millions("peak-memory-while-restored-ratio"), "value"},
 	}},
-	{"backup.txt", []column{{"keyval", "keys=1000000"}}, []row{
+	{from: "backup.txt", page: performance, columns: []column{{"keyval", "keys=1000000"}}, rows: []row{
 		{"write p99 without a backup, µs", selection{"Backup", "during=nothing"}, "p99-µs"},
 		{"write p99 during backups, µs", selection{"Backup", "during=backup"}, "p99-µs"},
 		{"one backup, s", selection{"Backup", "during=backup"}, "s"},
 		{"one restore, s", selection{"Backup", "during=restore"}, "s"},
+	}},
+	{from: "degraded.txt", page: "reliability.md", columns: stores, rows: []row{
+		{"the leader's disk takes 4 s per sync, for 30 s: until latency is normal, s", degraded("leader-disk-4s"), "s-to-normal"},
+		{"leases lost meanwhile, of 20", degraded("leader-disk-4s"), "leases-lost"},
+		{"the same at 200 ms per sync: until latency is normal, s", degraded("leader-disk-200ms"), "s-to-normal"},
+		{"leases lost meanwhile, of 20", degraded("leader-disk-200ms"), "leases-lost"},
+		{"all disks pause for 7 s: from its end to the next write, s", degraded("pause"), "s-to-write"},
+		{"a member catches up on 3 MiB at 1 Mbit/s: % of the link's rate", degraded("catch-up-1"), "%-of-link"},
+		{"the same on 50 MiB at 32 Mbit/s", degraded("catch-up-32"), "%-of-link"},
+		{"the same on 150 MiB at 100 Mbit/s", degraded("catch-up-100"), "%-of-link"},
+		{"a snapshot of 30 MB crosses 16 Mbit/s during writes: bytes sent per byte of data", degraded("snapshot"), "snapshots"},
+		{"until that member has caught up, s", degraded("snapshot"), "s"},
+		{"100 ms round trips: p50 at 100 writes/s, ms", degraded("far-quorum"), "p50-ms-at-100"},
+		{"the same at 2,000 writes/s", degraded("far-quorum"), "p50-ms-at-2000"},
+		{"a non-voter 250 ms away, 1,000 writes/s: lag after 15 s, ms", degraded("far-nonvoter"), "ms-behind"},
+		{"one entry changes 600,000 keys: elections", degraded("slow-apply"), "elections"},
+	}, optional: []row{
+		{"a follower's link is 2.5 s late: outdated reads with `max_stale=500ms`", degraded("late-link"), "outdated-reads"},
+	}},
+	{from: "flood.txt", page: "quotas.md", columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
+		{"other writes that fail, %", selection{"Degraded", "store=keyval"}, "%-others-failed"},
+		{"the same on etcd", selection{"Degraded", "store=etcd"}, "%-others-failed"},
+		{"p99 of the other writes, ms", selection{"Degraded", "store=keyval"}, "others-p99-ms"},
+		{"p99 of the flood's accepted writes, ms", selection{"Degraded", "store=keyval"}, "flood-p99-ms"},
 	}},
 }
 
 // text returns the table in Markdown. It omits a column that was not measured, and fails for one
 // that was measured in part.
 func (t table) text(f *results) (string, error) {
-	lines := []string{"| |", "|---|"}
-	for _, r := range t.rows {
-		label := r.label
-		for _, keys := range f.values(r.selection, "keys") {
-			n, _ := strconv.ParseFloat(keys, 64)
-			label = strings.ReplaceAll(label, "{keys}", number(n))
-		}
-		lines = append(lines, "| "+label+" |")
-	}
-	for _, c := range t.columns {
-		cells := []string{" " + c.head + " |", "---:|"}
-		for _, r := range t.rows {
-			if s := f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit); len(s) > 0 {
-				cells = append(cells, " "+s.String()+" |")
-			}
-		}
-		if len(cells) == 2 {
-			continue
-		}
-		if len(cells) < len(lines) {
-			return "", fmt.Errorf("%s lacks some results for the column %q", t.from, c.head)
-		}
-		for i, cell := range cells {
-			lines[i] += cell
-		}
-	}
-	if lines[0] == "| |" {
+	sampleAt := func(r row, c column) sample { return f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit) }
+	columns := slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool {
+		return !slices.ContainsFunc(t.rows, func(r row) bool { return len(sampleAt(r, c)) > 0 })
+	})
+	if len(columns) == 0 {
 		return "", fmt.Errorf("%s has no results for its table", t.from)
 	}
+	head := "| |"
+	for _, c := range columns {
+		head += " " + c.head + " |"
+	}
+	lines := []string{head, "|---|" + strings.Repeat("---:|", len(columns))}
+	for i, r := range slices.Concat(t.rows, t.optional) {
+		line, measured := "| "+r.labelIn(f)+" |", false
+		for _, c := range columns {
+			switch s := sampleAt(r, c); {
+			case len(s) > 0:
+				line, measured = line+" "+s.String()+" |", true
+			case i < len(t.rows):
+				return "", fmt.Errorf("%s lacks the result %q for the column %q", t.from, r.label, c.head)
+			default:
+				line += " |"
+			}
+		}
+		if measured {
+			lines = append(lines, line)
+		}
+	}
 	return strings.Join(lines, "\n") + "\n", nil
+}
+
+// labelIn returns the label with the number of keys that f has.
+func (r row) labelIn(f *results) string {
+	label := r.label
+	for _, keys := range f.values(r.selection, "keys") {
+		n, _ := strconv.ParseFloat(keys, 64)
+		label = strings.ReplaceAll(label, "{keys}", number(n))
+	}
+	return label
 }
 
 // number formats v with three significant digits, or as a whole number with thousands separators.
 func number(v float64) string {
 	switch {
+	case v == 0:
+		return "0"
 	case v < 10:
 		return fmt.Sprintf("%.2f", v)
 	case v < 100:

@@ -30,13 +30,14 @@ type controlPlaneBenchmark struct {
 	idle                  time.Duration
 }
 
-func (b *controlPlaneBenchmark) register(f *flag.FlagSet, _ *plan) {
+func (b *controlPlaneBenchmark) register(f *flag.FlagSet, p *plan) {
+	p.tls = "on" // as kubeadm sets it up
 	f.StringVar(&b.bin, "kubernetes", "../../bin/tools/kubernetes/bin", "`directory` of kube-apiserver, kube-controller-manager and kube-scheduler")
 	f.StringVar(&b.kwok, "kwok", "kwok", "`path` of the kwok program")
 	f.StringVar(&b.kwokModule, "kwok-module", "", "`directory` of the Go module sigs.k8s.io/kwok, which has its stages")
 	f.IntVar(&b.nodes, "nodes", 150, "number of nodes")
 	f.IntVar(&b.pods, "pods", 600, "number of pods")
-	f.DurationVar(&b.idle, "idle", 20*time.Second, "how long the idle cluster is measured")
+	f.DurationVar(&b.idle, "idle", leasePeriod, "how long the idle cluster is measured")
 }
 
 func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []result, err error) {

@@ -1,8 +1,6 @@
 // Command kubernetes measures keyval and etcd as the store of Kubernetes.
 //
 //	kubernetes control-plane  a real control plane creates nodes and pods
-//	kubernetes writes         conditional writes arrive at random, at fixed rates
-//	kubernetes puts           etcd's benchmark tool, with few clients and with mutual TLS
 //	kubernetes nodes          a search for the most nodes that the store carries
 //	kubernetes degraded       slow disks, thin links and long distances; needs strace
 //	kubernetes flood          other writes while one prefix sends five times the capacity

@@ -108,11 +108,10 @@ func TestReport(t *testing.T) {
 func TestBadArguments(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                 "usage",
-		"writes -rounds 0":                 "-rounds must be positive",
-		"writes -rates 20,x":               "-rates",
+		"nodes -rounds 0":                  "-rounds must be positive",
 		"nodes -tls maybe":                 "-tls",
 		"nodes -duration -1s":              "-duration must be positive",
-		"puts -stores consul":              "unknown store",
+		"nodes -stores consul":             "unknown store",
 		"control-plane -nodes 1 -pods 111": "-pods is too large",
 	} {
 		if err := run(t.Context(), strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {

@@ -40,22 +40,20 @@ type plan struct {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	benchmarks := map[string]benchmark{
 		"control-plane": new(controlPlaneBenchmark),
-		"writes":        new(writesBenchmark),
-		"puts":          new(putsBenchmark),
 		"nodes":         new(nodesBenchmark),
 		"degraded":      &degradedBenchmark{cases: degradedCases()},
 		"flood":         &degradedBenchmark{cases: floodCases()},
 	}
 	if len(args) == 0 || benchmarks[args[0]] == nil {
-		return errors.New("usage: kubernetes control-plane|writes|puts|nodes|degraded|flood [flags]")
+		return errors.New("usage: kubernetes control-plane|nodes|degraded|flood [flags]")
 	}
 	b, f := benchmarks[args[0]], flag.NewFlagSet(args[0], flag.ContinueOnError)
-	p := plan{stores: "etcd,keyval,keyval-inmem", tls: "off,on", rounds: 3}
+	p := plan{stores: "etcd,keyval", tls: "off", rounds: 3}
 	b.register(f, &p)
 	f.StringVar(&p.keyval, "keyval", "../../bin/keyval", "`path` of the keyval program")
 	f.StringVar(&p.etcd, "etcd", "etcd", "`path` of the etcd program")
 	f.StringVar(&p.dir, "dir", "", "where the clusters keep their data (default: the temporary directory)")
-	f.StringVar(&p.stores, "stores", p.stores, "any of etcd, keyval and keyval-inmem; ratios are relative to the first")
+	f.StringVar(&p.stores, "stores", p.stores, "etcd, keyval, or both; ratios are relative to the first")
 	f.StringVar(&p.tls, "tls", p.tls, "mutual TLS for clients and members: off, on, or off,on")
 	f.IntVar(&p.rounds, "rounds", p.rounds, "number of turns per store")
 	if err := f.Parse(args[1:]); err != nil {
@@ -93,9 +91,8 @@ func requirePositive(f *flag.FlagSet) (err error) {
 // turns returns the stores of one round, in order.
 func (p plan) turns() (all []store, err error) {
 	commands := map[string][]string{
-		"etcd":         {p.etcd},
-		"keyval":       {p.keyval, "-log-store=wal", "etcd"},
-		"keyval-inmem": {p.keyval, "-log-store=inmem", "etcd"},
+		"etcd":   {p.etcd},
+		"keyval": {p.keyval, "-log-store=wal", "etcd"},
 	}
 	for tls := range strings.SplitSeq(p.tls, ",") {
 		if tls != "off" && tls != "on" {
@@ -103,7 +100,7 @@ func (p plan) turns() (all []store, err error) {
 		}
 		for name := range strings.SplitSeq(p.stores, ",") {
 			if commands[name] == nil {
-				return nil, fmt.Errorf("unknown store %q: want etcd, keyval or keyval-inmem", name)
+				return nil, fmt.Errorf("unknown store %q: want etcd or keyval", name)
 			}
 			all = append(all, store{name: name, command: commands[name], tls: tls == "on", parent: p.dir})
 		}

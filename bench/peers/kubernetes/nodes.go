@@ -18,11 +18,10 @@ type nodesBenchmark struct {
 	duration    time.Duration
 }
 
-func (b *nodesBenchmark) register(f *flag.FlagSet, p *plan) {
-	p.stores, p.tls = "etcd,keyval", "off"
-	f.IntVar(&b.first, "first", 10_000, "number of nodes to try first")
+func (b *nodesBenchmark) register(f *flag.FlagSet, _ *plan) {
+	f.IntVar(&b.first, "first", 20_000, "number of nodes to try first")
 	f.IntVar(&b.most, "most", 160_000, "largest number of nodes to try")
-	f.IntVar(&b.percent, "precision", 10, "stop when a number that fails is within this `percentage` of one that passes")
+	f.IntVar(&b.percent, "precision", 15, "stop when a number that fails is within this `percentage` of one that passes")
 	f.IntVar(&b.podsPerNode, "pods-per-node", 0, "pods that are stored for each node and never change")
 	f.DurationVar(&b.limit, "p99", 50*time.Millisecond, "limit of the 99th percentile of request latency")
 	f.DurationVar(&b.duration, "duration", leasePeriod, "how long each number of nodes is measured")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/robustness/process"
+	totals "github.com/forkbikash/keyval/robustness/report"
 )
 
 var (
@@ -114,6 +115,7 @@ func TestFaults(t *testing.T) {
 		r := round{number: number, workload: workloads[number%uint64(len(workloads))], length: 8 * time.Second}
 		reports, broken := r.run(t, dir)
 		unique := r.workload.traffic.ExpectUniqueRevision()
+		outcome := ""
 		switch err := judge(reports, unique); {
 		case errors.Is(err, errUndecided):
 			t.Logf("round %d: %v", number, err)
@@ -122,17 +124,28 @@ func TestFaults(t *testing.T) {
 			fallthrough
 		default:
 			decided++
+			outcome = "good"
 		}
 		if len(broken) > 0 {
+			outcome = "broken"
 			t.Errorf("round %d: %q\nits files are in %s", number, broken, dir)
 			err = save(filepath.Join(dir, "history"), reports, unique)
 		} else {
 			err = os.RemoveAll(dir)
 		}
-		if err != nil {
+		if err := errors.Join(err, count(outcome)); err != nil {
 			t.Error(err)
 		}
 	}
+}
+
+// count adds a round to the totals of a long run. An undecided round has no outcome, and is left out.
+func count(outcome string) error {
+	file := os.Getenv(totals.FiguresEnv)
+	if file == "" || outcome == "" {
+		return nil
+	}
+	return totals.AddFigures(file, []totals.Figure{{What: "rounds of etcd's robustness checker", Outcome: outcome, N: 1}})
 }
 
 // The checker notices each bug of a proxy, and nothing behind a proxy without one.

@@ -18,7 +18,6 @@ import (
 const (
 	resultsFile = "results.json"
 	pageFile    = "../../../docs/bench/log-stores.md"
-	pictureFile = "../../../docs/bench/log-stores.svg"
 )
 
 func main() {
@@ -40,7 +39,6 @@ func publish(dir string) error {
 	}
 	return errors.Join(
 		copyFile(filepath.Join(dir, "scorecard.json"), resultsFile),
-		copyFile(filepath.Join(dir, "speed.svg"), pictureFile),
 		os.WriteFile(pageFile, []byte(page(c)), 0o644), //nolint:gosec // docs are public
 	)
 }

@@ -18,7 +18,6 @@ func page(c logstoretest.Card) string {
 	verdicts(&b, c)
 	b.WriteString(faultsIntro)
 	faults(&b, c)
-	speeds(&b, c)
 	return b.String()
 }
 
@@ -53,30 +52,6 @@ func faults(b *strings.Builder, c logstoretest.Card) {
 	}
 }
 
-func speeds(b *strings.Builder, c logstoretest.Card) {
-	operations := c.Operations()
-	if len(operations) == 0 {
-		return
-	}
-	b.WriteString(speedsIntro)
-	row(b, append([]string{"store"}, operations...)...)
-	b.WriteString("|---" + strings.Repeat("|---", len(operations)) + "|\n")
-	for _, s := range c.Stores {
-		if len(s.Speeds) == 0 || !slices.Contains(shipped, s.Name) {
-			continue
-		}
-		cells := []string{title(s)}
-		for _, o := range operations {
-			cell := "–"
-			if speed, ok := s.SpeedOf(o); ok {
-				cell = speed.String()
-			}
-			cells = append(cells, cell)
-		}
-		row(b, cells...)
-	}
-}
-
 func title(s logstoretest.Verdict) string {
 	if slices.Contains(shipped, s.Name) {
 		return "**`" + s.Name + "`**"
@@ -90,7 +65,7 @@ const intro = `# Log store scorecard
 
 Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. The [full results](../../robustness/stores/page/results.json) have every rule and example failures.
 
-A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. The simulated disk keeps only what POSIX promises.
+A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. The simulated disk keeps only what POSIX promises. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares their speed.
 
 `
 
@@ -101,13 +76,4 @@ Lesser findings, which Raft tolerates, are [listed with their fixes](../../robus
 
 | store | fault | in keyval |
 |---|---|---|
-`
-
-const speedsIntro = `
-## Speed
-
-Time relative to the fastest store, and the median, from alternating rounds. A store that skips syncs looks fast, so check its faults first.
-
-![How long each log store takes for each operation](log-stores.svg)
-
 `
