@@ -82,8 +82,11 @@ func writeAtRandom(ctx context.Context, n *node, requests int) {
 	kv, leases := pb.NewKVClient(conn), pb.NewLeaseClient(conn)
 	key := func() []byte { return []byte{'a' + byte(rand.IntN(12))} }
 	end := func() []byte { return [][]byte{nil, nil, nil, nil, nil, nil, key(), {0}}[rand.IntN(8)] }
+	// etcd 3.7 crashes if a transaction deletes all keys from one on, and then puts one of them with
+	// IgnoreValue or IgnoreLease. So each transaction may do only one or the other.
+	mayIgnore := true
 	put := func() *pb.PutRequest {
-		p := &pb.PutRequest{Key: key(), IgnoreValue: rand.IntN(8) == 0, IgnoreLease: rand.IntN(8) == 0}
+		p := &pb.PutRequest{Key: key(), IgnoreValue: mayIgnore && rand.IntN(8) == 0, IgnoreLease: mayIgnore && rand.IntN(8) == 0}
 		if !p.IgnoreValue {
 			p.Value = key()
 		}
@@ -98,7 +101,11 @@ func writeAtRandom(ctx context.Context, n *node, requests int) {
 			op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put()}}
 			switch rand.IntN(8) {
 			case 0:
-				op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key(), RangeEnd: end()}}
+				d := &pb.DeleteRangeRequest{Key: key(), RangeEnd: end()}
+				if mayIgnore && string(d.GetRangeEnd()) == "\x00" {
+					d.RangeEnd = nil
+				}
+				op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: d}
 			case 1:
 				op.Request = &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key(), Revision: rand.Int64N(int64(requests))}}
 			case 2:
@@ -120,7 +127,9 @@ func writeAtRandom(ctx context.Context, n *node, requests int) {
 		return &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: ops(), Failure: ops()}
 	}
 	for range requests {
-		switch n := rand.IntN(20); {
+		n := rand.IntN(20)
+		mayIgnore = n < 12
+		switch {
 		case n < 7:
 			_, _ = kv.Put(ctx, put())
 		case n < 16:
