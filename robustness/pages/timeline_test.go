@@ -75,7 +75,7 @@ func TestIncident(t *testing.T) {
 	p.sees(fmt.Sprintf("The records of node%d are missing", leader))
 	p.sees("raise <i>pool</i> size")
 	p.picture("timeline without a quorum")
-	p.until("the writes of the dead leader are unknown", `/Latency[^]*no data\s+Lag/.test(document.querySelector('.tracks').innerText)`)
+	p.until("the writes of the dead leader are unknown", `/no data\s+\d+ rejected[^]*Latency[^]*no data\s+Lag/.test(document.querySelector('.tracks').innerText)`)
 	for _, i := range []int{leader, other} {
 		if err := c.Restart(t.Context(), i); err != nil {
 			t.Fatal(err)

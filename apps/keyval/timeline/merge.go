@@ -259,10 +259,10 @@ func markIncomplete(t *api.Timeline, seen []api.TimelineEvent, gaps []api.Outage
 		member string
 		step   int64
 	}
-	has := map[recorded]bool{}
+	has, measured := map[recorded]bool{}, map[int64]bool{}
 	for _, m := range t.Members {
 		for _, p := range m.Points {
-			has[recorded{m.ID, p.At.Unix()}] = true
+			has[recorded{m.ID, p.At.Unix()}], measured[p.At.Unix()] = true, true
 		}
 	}
 	step, terms := time.Duration(t.StepSeconds)*time.Second, leaderships(seen)
@@ -277,10 +277,16 @@ func markIncomplete(t *api.Timeline, seen []api.TimelineEvent, gaps []api.Outage
 		if j := slices.IndexFunc(gaps, func(o api.Outage) bool { return !o.Since.Before(l.since) }); j >= 0 {
 			until = earlier(until, gaps[j].Since)
 		}
+		// The end of a step may count in the next one, so that a member that has just started has no
+		// point for it. The next point then stands for both.
+		covered := until
+		if last := until.Unix() / t.StepSeconds * t.StepSeconds; !measured[last] && until.After(t.Since) {
+			covered = time.Unix(last, 0).Add(2 * step)
+		}
 		for j := range t.Points {
 			p := &t.Points[j]
 			end := p.At.Add(step)
-			if p.At.Before(until) && end.After(l.since) && (crashed && until.Sub(end) < readingInterval || !has[recorded{l.leader, p.At.Unix()}]) {
+			if p.At.Before(covered) && end.After(l.since) && (crashed && until.Sub(end) < readingInterval || !has[recorded{l.leader, p.At.Unix()}]) {
 				p.Incomplete, t.Total.Incomplete = true, true
 			}
 		}

@@ -159,6 +159,28 @@ func TestPointsWithoutLeaderRecordsAreIncomplete(t *testing.T) {
 	}
 }
 
+// No other member has a point in the step in which the leader died: the last second of that step counts
+// in their next one.
+func TestLeadershipWithoutPointsIsIncomplete(t *testing.T) {
+	b := load("b", "")
+	b.Observe(node.Event{Kind: node.LeaderFound, Member: "a", Term: 1, At: second(9.1)})
+	b.Observe(node.Event{Kind: node.LeaderLost, Member: "a", Term: 1, At: second(9.9)})
+	for at := 9.0; at < 30; at += 5 {
+		b.sampleAt(second(at), Reading{})
+	}
+	for since, want := range map[float64][]bool{0: {true, false}, 10: {false, false}} {
+		q := api.TimelineQuery{Since: second(since), Until: second(30), Points: 360}
+		merged := Merge(q, []api.Timeline{Missing("a", "timed out"), b.Local(q)})
+		var got []bool
+		for _, p := range merged.Points {
+			got = append(got, p.Incomplete)
+		}
+		if !slices.Equal(got, want) || merged.Total.Incomplete != want[0] {
+			t.Errorf("since second %v: got %v and the total %v, want %v", since, got, merged.Total.Incomplete, want)
+		}
+	}
+}
+
 func TestDurationText(t *testing.T) {
 	for seconds, want := range map[float64]string{0.35: "0.4 s", 9.96: "10 s", 59.6: "1 min", 114: "1 min 54 s", 3599.7: "1 h", 7290: "2 h 2 min"} {
 		if got := durationText(time.Duration(seconds * 1e9)); got != want {

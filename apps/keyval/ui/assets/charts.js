@@ -127,13 +127,14 @@ function writes({ period, focus, timeline }, all) {
   const known = (/** @type {Step} */ s) => (isUnknown(s) ? undefined : done(s))
   const seen = within(all, focus)
   const counted = seen.filter((s) => !isUnknown(s))
+  const written = total(counted, (s) => s.writes)
   return chart('tall', 'Writes', perSecond(top), [
     curve('area failed', period, all, (s) => (s.failed > 0 ? done(s) + share(s, s.refused) + share(s, s.failed) : undefined)),
     curve('area refused', period, all, (s) => (s.refused > 0 ? done(s) + share(s, s.refused) : undefined)),
     curve('area written', period, all, known),
     curve('line written', period, all, known),
   ], seen.length === 0 ? 'no data' : [
-    legend('written', counted.length === 0 ? 'no data' : `${perSecond(total(counted, (s) => s.writes) / Math.max(1, total(counted, (s) => s.seconds)))} written`),
+    legend('written', written === 0 && seen.some(isUnknown) ? 'no data' : `${perSecond(written / Math.max(1, total(counted, (s) => s.seconds)))} written`),
     legend('refused', `${number(total(seen, (s) => s.refused))} rejected`),
     legend('failed', `${number(total(seen, (s) => s.failed))} failed`),
   ])
