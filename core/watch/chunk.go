@@ -73,6 +73,9 @@ func (c *Chunks) ReadUpTo(w *Watch, after fsm.Position, revision uint64) *Chunk 
 
 // Read returns the chunk of w's changes after a position.
 func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
+	if w.topic.watches.Load() == 1 { // no other watch would read it
+		return c.ReadUpTo(w, after, math.MaxUint64)
+	}
 	key := chunkKey{w.keys, after}
 	c.mu.Lock()
 	chunk := c.cache[key]

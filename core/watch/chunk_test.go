@@ -54,6 +54,24 @@ func TestChunksAreShared(t *testing.T) {
 	}
 }
 
+// Kubernetes has one watch for each range.
+func TestChunksOfOneWatchAreNotKept(t *testing.T) {
+	n := feedtest.New()
+	h := NewHub(n, 10)
+	lines := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return fmt.Appendln(b, e.Key), nil })
+	n.Put(t, "a", "b")
+	for _, key := range []string{"a", "b"} {
+		w := join(t, h, fsm.Prefix(key))
+		defer w.Leave()
+		if c := lines.Read(w, w.At()); c.Err != nil || string(c.Text) != key+"\n" {
+			t.Errorf("the watch of %s got %q, %v", key, c.Text, c.Err)
+		}
+	}
+	if len(lines.cache) != 0 {
+		t.Errorf("%d chunks are kept, which no other watch can read", len(lines.cache))
+	}
+}
+
 // Chunks respect their size limit, and the next one continues with the next event.
 func TestChunksFollowEachOther(t *testing.T) {
 	n := feedtest.New()

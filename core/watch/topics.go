@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"math/rand/v2"
+	"sync/atomic"
 
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -12,7 +13,7 @@ import (
 // balanced as a heap of random priorities. Nil is the empty tree.
 type topic struct {
 	keys    fsm.Range
-	watches int
+	watches atomic.Int64 // Chunks reads it without the lock of the hub
 	quiet   *quietPeriod // the ongoing period, if a watch has asked for it
 
 	left, right *topic
@@ -30,12 +31,13 @@ func compareRanges(a, b fsm.Range) int {
 // join adds a watch of r. It returns the new root, and the topic of r.
 func (t *topic) join(r fsm.Range) (root, joined *topic) {
 	if t == nil {
-		t = &topic{keys: r, watches: 1, priority: rand.Uint32(), end: r.To}
+		t = &topic{keys: r, priority: rand.Uint32(), end: r.To}
+		t.watches.Store(1)
 		return t, t
 	}
 	switch c := compareRanges(r, t.keys); {
 	case c == 0:
-		t.watches++
+		t.watches.Add(1)
 		return t, t
 	case c < 0:
 		t.left, joined = t.left.join(r)
@@ -61,7 +63,7 @@ func (t *topic) leave(r fsm.Range) (root *topic) {
 	case c > 0:
 		t.right = t.right.leave(r)
 	default:
-		if t.watches--; t.watches == 0 {
+		if t.watches.Add(-1) == 0 {
 			root, t.left, t.right = merge(t.left, t.right), nil, nil
 			return root
 		}

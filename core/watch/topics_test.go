@@ -26,7 +26,7 @@ func TestTopicsMatchModel(t *testing.T) {
 			model = append(model, keys)
 		}
 		changed, got, want := key(), map[fsm.Range]int{}, map[fsm.Range]int{}
-		root.with(changed, func(t *topic) { got[t.keys] += t.watches })
+		root.with(changed, func(t *topic) { got[t.keys] += int(t.watches.Load()) })
 		for _, keys := range model {
 			if keys.Contains(changed) {
 				want[keys]++
@@ -37,7 +37,7 @@ func TestTopicsMatchModel(t *testing.T) {
 		}
 	}
 	watches := 0
-	if root.each(func(t *topic) { watches += t.watches }); watches != len(model) {
+	if root.each(func(t *topic) { watches += int(t.watches.Load()) }); watches != len(model) {
 		t.Errorf("got %d watches, want %d", watches, len(model))
 	}
 }

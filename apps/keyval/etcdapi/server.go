@@ -149,6 +149,10 @@ const (
 	// not grow again. Additional concurrent calls get their own goroutines.
 	workers = 256
 
+	// readBuffer is what each connection reads at once, in bytes. An API server of Kubernetes has
+	// about 60 connections to each member. Longer messages bypass the buffer.
+	readBuffer = 8 << 10
+
 	// The flow control windows, in bytes. If they are not fixed, gRPC estimates them by sending a
 	// ping for each request that arrives alone. Only streamWindow limits what is buffered.
 	streamWindow = 1 << 20
@@ -194,16 +198,16 @@ func (s *Server) newGRPCServers() {
 		return grpc.NewServer(append(more,
 			grpc.MaxRecvMsgSize(maxValue+maxOverhead), grpc.MaxSendMsgSize(1<<31-1),
 			grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
-			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec(s.Meter)), grpc.NumStreamWorkers(workers),
+			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec(s.Meter)), grpc.ReadBufferSize(readBuffer),
 			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 		)...)
 	}
 	alive := s.Keepalive.parameters()
-	s.http2 = newServer()
-	s.grpc = newServer(grpc.KeepaliveParams(alive), grpc.KeepaliveEnforcementPolicy(s.Keepalive.policy()))
+	s.http2 = newServer() // few calls arrive through net/http, so it has no workers
+	s.grpc = newServer(grpc.NumStreamWorkers(workers), grpc.KeepaliveParams(alive), grpc.KeepaliveEnforcementPolicy(s.Keepalive.policy()))
 	alive.MaxConnectionIdle = idleTimeout
 	s.tls = newServer(
-		grpc.KeepaliveParams(alive), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes),
+		grpc.NumStreamWorkers(workers), grpc.KeepaliveParams(alive), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes),
 		// Like net/http, it does not limit pings. Zero would mean the default.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
 	)
