@@ -215,7 +215,10 @@ func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: c.key}}},
 		{Request: &pb.RequestOp_RequestRange{RequestRange: oldestIn(c.queue)}},
 	}}
-	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) { return subcall(ctx, s, pb.KV_Txn_FullMethodName, t, s.Txn) })
+	// If the client gives up meanwhile, the result is still needed to remove its key.
+	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) {
+		return subcall(context.WithoutCancel(ctx), s, pb.KV_Txn_FullMethodName, t, s.Txn)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -245,7 +248,7 @@ func endOf(prefix []byte) []byte {
 // wait blocks until no key is ahead of c. It returns first as false if c has lost its place in
 // the meantime. After an error, c leaves the queue.
 func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first bool, err error) {
-	if c.first {
+	if c.first && (ctx.Err() == nil || c.place.Version > 1) { // an earlier call may have won this place
 		return c.header, true, nil
 	}
 	ctx, end := whileAllowed(ctx, c.mayWait)
@@ -255,6 +258,9 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 			c.leave(ctx)
 		}
 	}()
+	if ctx.Err() != nil {
+		return nil, false, context.Cause(ctx)
+	}
 	before := &pb.RangeRequest{
 		Key: c.queue, RangeEnd: endOf(c.queue), Limit: 1, KeysOnly: true, MaxCreateRevision: c.place.CreateRevision - 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,

@@ -115,6 +115,32 @@ func TestLockEndsWithLease(t *testing.T) {
 	})
 }
 
+// A client that gives up while its key is being written must not stay in the queue, where it would
+// hold the lock without knowing.
+func TestClientCanceledWhileItJoinsLeavesQueue(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+		n := w.follower()
+		first, second := grant(t, n, 0, 600).ID, grant(t, n, 0, 600).ID
+		w.slowDisks.Store(true)
+		giveUp := func(who string, lease, wantQueued int64) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), slowWrite/2)
+			defer cancel()
+			wantCode(t, lock(ctx, n, lease), codes.DeadlineExceeded)
+			time.Sleep(time.Second)
+			if got := w.queued(n, "l/"); got != wantQueued {
+				t.Errorf("after %s gave up, the queue has %d keys, want %d", who, got, wantQueued)
+			}
+		}
+		giveUp("the only client", first, 0)
+		if err := <-lock(t.Context(), n, first); err != nil {
+			t.Fatal(err)
+		}
+		giveUp("a second client", second, 1)
+		giveUp("the holder, which locked again,", first, 1)
+	})
+}
+
 // A canceled waiter leaves the queue, unless the same client has retried at another node.
 func TestCanceledWaiterLeavesQueue(t *testing.T) {
 	virtual(t, 3, func(t *testing.T, w *virtualCluster) {

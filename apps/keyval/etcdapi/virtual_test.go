@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,6 +32,22 @@ type virtualCluster struct {
 
 	secured bool // nodes authenticate each other, and users can log in
 	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
+
+	slowDisks atomic.Bool // each write to a log takes slowWrite
+}
+
+const slowWrite = 20 * time.Millisecond
+
+type virtualLog struct {
+	*raft.InmemStore
+	slow *atomic.Bool
+}
+
+func (l virtualLog) StoreLogs(entries []*raft.Log) error {
+	if l.slow.Load() {
+		time.Sleep(slowWrite)
+	}
+	return l.InmemStore.StoreLogs(entries)
 }
 
 type virtualNode struct {
@@ -113,7 +130,7 @@ func (w *virtualCluster) start(id string, bootstrap bool) {
 	w.t.Helper()
 	n := w.open(node.Config{
 		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: bootstrap,
-		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots),
+		Store: virtualLog{raft.NewInmemStore(), &w.slowDisks}, Snapshots: new(node.MemorySnapshots),
 	})
 	if !bootstrap {
 		if _, err := w.leader().Join(w.t.Context(), n.Record()); err != nil {
