@@ -305,7 +305,11 @@ func (b *batcher) awaitTurn(longest *time.Timer) {
 	if b.maxCommands == 1 || b.pending.Load() == 0 {
 		return
 	}
-	longest.Reset(maxBatchDelay)
+	delay := b.batchDelay()
+	if delay <= 0 {
+		return
+	}
+	longest.Reset(delay)
 	for b.pending.Load() > 0 {
 		select {
 		case <-b.done:
@@ -313,6 +317,18 @@ func (b *batcher) awaitTurn(longest *time.Timer) {
 			return
 		}
 	}
+}
+
+// batchDelay returns how long the next entry may wait. While answers are late, as from a distant
+// quorum, the next one will hardly arrive in that time. The delay then only spaces the entries, and
+// counts from the previous one.
+func (b *batcher) batchDelay() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if n := len(b.inFlight); n > 0 && time.Since(b.inFlight[0].sent) >= lateAfter {
+		return maxBatchDelay - time.Since(b.inFlight[n-1].sent)
+	}
+	return maxBatchDelay
 }
 
 // suspend stops sending until release is called. It returns once the entries in flight are

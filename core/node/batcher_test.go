@@ -176,6 +176,28 @@ func TestBatcherGathersWhileEntryInFlight(t *testing.T) {
 	}
 }
 
+// With a distant quorum, an entry is nearly always in flight, and waiting for it gains nothing.
+func TestSparseProposalsDoNotWaitForDistantQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fakeLog{state: fsm.New(), round: 100 * time.Millisecond}
+		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
+		log.applied = b.applied
+		defer closeBatcher(t, b)
+		var wg sync.WaitGroup
+		for i := range 20 {
+			wg.Go(func() {
+				time.Sleep(time.Duration(i) * 30 * time.Millisecond)
+				start := time.Now()
+				_, err := b.propose(t.Context(), put("k", 1))
+				if took := time.Since(start); err != nil || took != log.round {
+					t.Errorf("proposal %d took %v, want %v: %v", i, took, log.round, err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
 func TestBatcherBoundsAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), delay: time.Millisecond}
