@@ -95,8 +95,8 @@ func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
 			return err
 		}
 	}
-	for _, gap := range timelineGaps(t) {
-		if err := s.line(gap); err != nil {
+	for _, note := range append(lagNote(t), timelineGaps(t)...) {
+		if err := s.line(note); err != nil {
 			return err
 		}
 	}
@@ -126,12 +126,12 @@ func eventRows(t api.Timeline) [][]string {
 
 // metricRows summarizes each member's points, and the cluster's.
 func metricRows(t api.Timeline) [][]string {
-	rows := [][]string{{"NODE", "WRITES", "REJECTED", "FAILED", "WORST P50", "WORST P99", "MAX LAG", "MAX DISK", "MAX MEMORY"}}
+	rows := [][]string{{"NODE", "WRITES", "REJECTED", "FAILED", "WORST P50", "WORST P99", "MAX DISK", "MAX MEMORY"}}
 	add := func(name string, points []api.Point) {
 		var sum api.Point
 		for _, p := range points {
 			sum.Writes, sum.Refused, sum.Failed = sum.Writes+p.Writes, sum.Refused+p.Refused, sum.Failed+p.Failed
-			sum.P50MS, sum.P99MS, sum.LagEntries = max(sum.P50MS, p.P50MS), max(sum.P99MS, p.P99MS), max(sum.LagEntries, p.LagEntries)
+			sum.P50MS, sum.P99MS = max(sum.P50MS, p.P50MS), max(sum.P99MS, p.P99MS)
 			sum.DiskBytes, sum.MemoryBytes = max(sum.DiskBytes, p.DiskBytes), max(sum.MemoryBytes, p.MemoryBytes)
 		}
 		count := func(n uint64) string { return strconv.FormatUint(n, 10) }
@@ -145,7 +145,7 @@ func metricRows(t api.Timeline) [][]string {
 		if len(points) > 0 {
 			rows = append(rows, []string{
 				oneLine(name), count(sum.Writes), count(sum.Refused), count(sum.Failed),
-				latency(sum.P50MS), latency(sum.P99MS), count(sum.LagEntries), size(sum.DiskBytes), size(sum.MemoryBytes),
+				latency(sum.P50MS), latency(sum.P99MS), size(sum.DiskBytes), size(sum.MemoryBytes),
 			})
 		}
 	}
@@ -156,6 +156,19 @@ func metricRows(t api.Timeline) [][]string {
 		add("all", t.Points)
 	}
 	return rows
+}
+
+// lagNote reports the highest lag, if there was any. It has no column, because a leader records the
+// lag of the slowest member as its own.
+func lagNote(t api.Timeline) []string {
+	if t.Total == nil || t.Total.LagEntries == 0 {
+		return nil
+	}
+	entries := "entries"
+	if t.Total.LagEntries == 1 {
+		entries = "entry"
+	}
+	return []string{fmt.Sprintf("the slowest member was up to %d log %s behind", t.Total.LagEntries, entries)}
 }
 
 // timelineGaps says what a timeline lacks, and why.
