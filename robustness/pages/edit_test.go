@@ -50,6 +50,11 @@ func TestNewKeyDoesNotOverwrite(t *testing.T) {
 	if first, second := value(t, node, "first"), value(t, node, "second"); first != "1" || second != "2" {
 		t.Errorf("the keys have the values %q and %q, want 1 and 2", first, second)
 	}
+	p.sees("Press Create again to replace its value")
+
+	p.enter("dialog input", strings.Repeat("x", 5000))
+	p.click("Create")
+	p.until("the error is about the key", `/^The key .*keyval settings/.test(document.querySelector('dialog .problem').innerText)`)
 }
 
 // Saving again after a conflict keeps what the other person changed elsewhere in the value.

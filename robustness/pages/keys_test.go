@@ -46,6 +46,7 @@ func TestHostileKeys(t *testing.T) {
 		"no text \xff\xfe":                   `no text \xff\xfe`,
 		"?key=x#y&z":                         "?key=x#y&z",
 		"filler\u3164":                       `filler\u{3164}`,
+		" a  b ":                             `\u{20}a \u{20}b\u{20}`,
 		"ключ 🔑":                             "ключ 🔑",
 	}
 	for name := range names {
@@ -58,6 +59,36 @@ func TestHostileKeys(t *testing.T) {
 		p.until("with its value", "document.querySelector('.content')?.innerText.trim() === "+quote(value))
 		if p.eval("window.pwned") != nil {
 			t.Fatalf("%q was run", name)
+		}
+	}
+
+	long := "begin" + strings.Repeat("x", 3000) + "end"
+	ask(t, "PUT", node+"/key/"+long, "1")
+	p.click(long[:120] + "…" + long[len(long)-60:])
+	p.until("a long key is whole above its value", "document.querySelector('#key')?.innerText === "+quote(long))
+}
+
+// Values that differ never look alike.
+func TestInvisibleDifferences(t *testing.T) {
+	c := start(t, 1)
+	p := open(t, page(c, 0, "keys"))
+	for i, test := range []struct{ before, after, value, diff string }{
+		{"admin", "ad\u200bmin", `ad\u{200b}min`, `+ ad\u{200b}min`},
+		{`["a"]`, "[\"a\u202e\"]", "[\n  \"a\\u{202e}\"\n]", `"a\u{202e}"`},
+		{"a\n\tb", "a\r\n\tb", "a\\u{d}\n\tb", `+ a\u{d}`},
+		{`{"a":1}`, `{"a":1} `, "{\n  \"a\": 1\n}", "Only white space differs."},
+		{`\u{ad}`, "\u00ad", `\u{ad}`, "c2 ad"},
+	} {
+		key := fmt.Sprint("key", i)
+		ask(t, "PUT", c.Endpoints()[0]+"/key/"+key, test.before)
+		ask(t, "PUT", c.Endpoints()[0]+"/key/"+key, test.after)
+		p.click(key)
+		p.sees(fmt.Sprint("Revert to revision ", 2*i+1))
+		if got := p.eval("document.querySelector('.content').innerText"); got != test.value {
+			t.Errorf("%q is shown as %q, want %q", test.after, got, test.value)
+		}
+		if got := p.eval("document.querySelector('.diff')?.innerText ?? ''").(string); !strings.Contains(got, test.diff) {
+			t.Errorf("%q to %q: got the diff %q, want one with %q", test.before, test.after, got, test.diff)
 		}
 	}
 }
@@ -202,6 +233,19 @@ func TestWatch(t *testing.T) {
 		ask(t, "PUT", node+"/key/job/long", strings.Repeat("x", cut)+strings.Repeat("語", 50))
 		p.sees(strings.Repeat("x", cut) + strings.Repeat("語", (120-cut)/3) + "…")
 	}
+	p.sees("Changes during the pause are not shown.")
+
+	_, backup := askOnce(t, "GET", node+"/backup", "")
+	ask(t, "PUT", node+"/key/job/2", "before")
+	p.sees("before")
+	restore(t, node, backup)
+	p.sees("Live · 6 changes · some changes were missed")
+	ask(t, "PUT", node+"/key/job/2", "after")
+	p.until("the gap is between the changes", `/after[^]*Changes were missed[^]*before/.test(document.querySelector('tbody').innerText)`)
+	p.checkAccess("a gap")
+	p.picture("watch with a gap")
+	p.click("Clear")
+	p.lacks("missed")
 }
 
 // A user goes through the versions of a key with the keyboard, while others write it.
@@ -245,9 +289,20 @@ func TestLeaseKeys(t *testing.T) {
 	p.sees("No keys are attached.")
 	ask(t, "PUT", node+"/key/worker?lease="+lease, "at work")
 	p.sees("worker")
+
+	for range 1000 {
+		ask(t, "PUT", node+"/key/counter", "1")
+	}
+	ask(t, "PUT", node+"/key/_locks/deploy/"+lease+"?lease="+lease, "ann")
+	p.sees("1002") // the fencing token: revisions have no commas, so that commands accept them
+	for _, view := range []string{"cluster", "keys/_locks%2F?key=_locks%2Fdeploy%2F" + lease} {
+		p.eval("location.hash = " + quote("#/"+view))
+		p.until(view+" shows the revision", `/revision\s1002/i.test(document.body.innerText)`)
+		p.lacks("1,002")
+	}
 }
 
-// A watch resumes after its node restarts, and misses no change.
+// A watch resumes after its node restarts, and misses no change. Meanwhile, it says why it waits.
 func TestWatchResumes(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
@@ -257,7 +312,14 @@ func TestWatchResumes(t *testing.T) {
 	p.sees("Live · 1 change")
 	p.eval("window.online = fetch; window.fetch = () => Promise.reject(new TypeError('offline')); 0")
 	c.Kill(0)
-	p.sees("Reconnecting")
+	p.sees("The node is not responding. Reconnecting")
+	for reason, response := range map[string]string{ // the two ways in which a node refuses a watch for now
+		"No leader. Reconnecting": `'event: error\ndata: {"detail":"no leader"}\n\n'`,
+		"Too busy. Reconnecting":  `'{"detail":"too busy"}', {status: 503}`,
+	} {
+		p.eval("window.fetch = (url) => url.pathname === '/watch' ? Promise.resolve(new Response(" + response + ")) : Promise.reject(new TypeError('offline')); 0")
+		p.sees(reason)
+	}
 	if err := c.Restart(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}

@@ -137,7 +137,7 @@ func checkLimitedUser(p *tab, asRoot func(args ...string) string) {
 		{"timeline?prefix=web%2F", "by root", "", nil},
 		{"timeline?prefix=app%2Fown%2F", "app/own/b/c", "", []string{"Revert", "Revert all"}},
 		{"timeline?prefix=secret", "You do not have permission to read keys with this prefix.", "", nil},
-		{"leases", "There are no leases.", "", nil},
+		{"leases", "You have no leases.", "", nil},
 		{"watch", "Live", "", nil},
 	} {
 		p.eval("location.hash = " + quote("#/"+c.address))

@@ -150,10 +150,17 @@ func TestDrainedRestartIsNoIncident(t *testing.T) {
 	p := open(t, page(c, leader, "timeline?range=3m"))
 	p.emulate(1280, "light")
 	p.sees("All 3 members are healthy")
+	p.click("Cluster")
+	card := "document.querySelector('[data-key=" + id + "]')?.innerText"
+	p.until("a drained member cannot be made the leader", "/Drained/.test("+card+") && !/Make leader/.test("+card+")")
+	p.eval("history.back()")
 	c.Stop(drained)
 	p.sees(id + " became unreachable")
 	p.until("the stop is drawn", "document.querySelector('.tracks .planned')")
 	p.lacks(id + " has been")
+	ask(t, "PUT", c.Endpoints()[leader]+"/key/missed", "1")
+	p.until("the lag is not the leader's", `/\d+ entr\w+\s+on the slowest member/.test(document.querySelector('.tracks').innerText)`)
+	p.picture("lag")
 	if err := c.Restart(t.Context(), drained); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +170,8 @@ func TestDrainedRestartIsNoIncident(t *testing.T) {
 	p.picture("drained restart")
 }
 
-// The length of an outage decides how alarming it looks, and is written as in the node's texts.
+// The length of an outage decides how alarming it looks, and is written as in the node's texts. The text
+// of an incident accounts for all the writes in its title.
 func TestOutageGrades(t *testing.T) {
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for seconds, want := range map[float64]string{1.5: "warn: A failover took 1.5 s", 114: "bad: Writes were unavailable for 1 min 54 s"} {
@@ -176,6 +184,16 @@ func TestOutageGrades(t *testing.T) {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+
+	got := p.eval(`import('./incidents.js').then(({ recentIncidents }) => {
+		const at = new Date().toISOString()
+		const events = ['a', 'b'].map((node) => ({ at, kind: 'writes_refused', node, count: 2, message: node + ' rejected 2 writes' }))
+		const [{ title, text }] = recentIncidents(undefined, { at, outages: [], events, members: [] }, [])
+		return title + ': ' + text
+	})`)
+	if want := "4 writes were rejected: a rejected 2 writes. b rejected 2 writes."; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -216,14 +234,19 @@ func TestRevertPrefix(t *testing.T) {
 	}
 }
 
+func restore(t *testing.T, node, backup string) {
+	t.Helper()
+	ask(t, "PUT", node+"/restore/1?offset=0", backup)
+	ask(t, "POST", node+"/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
+}
+
 // The list of changes shows a restore.
 func TestRestoreIsListed(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/app/k", "old")
 	_, backup := askOnce(t, "GET", node+"/backup", "")
-	ask(t, "PUT", node+"/restore/1?offset=0", backup)
-	ask(t, "POST", node+"/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
+	restore(t, node, backup)
 	open(t, page(c, 0, "timeline")).sees("a restore or recovery continued from the keys of")
 }
 

@@ -30,7 +30,7 @@ func TestViews(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := open(t, page(c, 1, view.address))
 			p.sees(view.shows)
-			for _, width := range []int64{390, 820, 1440} {
+			for _, width := range []int64{360, 820, 1440} {
 				for _, theme := range []string{"light", "dark"} {
 					what := fmt.Sprintf("%s %d %s", name, width, theme)
 					p.emulate(width, theme)
@@ -85,6 +85,10 @@ func TestClusterDies(t *testing.T) {
 	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Healthy/.test(m.innerText))")
 	p.checkAccess("a dead member")
 	p.picture("dead member")
+	p.until("there is a question", fmt.Sprintf(`(document.querySelector('[aria-label="Remove node%d"]')?.click(), document.querySelector('dialog'))`, other))
+	p.sees("2 voters will remain, of which 1 is not responding, so the cluster would have no quorum")
+	p.click("Cancel")
+	p.until("the question is gone", "!document.querySelector('dialog')")
 	c.Kill(other)
 	p.sees(fmt.Sprintf("node%d cannot reach any other member", watched))
 	p.until("one banner says what to do", "!document.querySelector('.findings .bad') && /What to do:.*docs.recovery.md/.test(document.querySelector('.verdict').innerText)")

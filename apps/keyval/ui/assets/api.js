@@ -13,7 +13,8 @@ export class Problem extends Error {
    * @param {string} [fallback]
    */
   constructor(details, fallback = '') {
-    super(details.detail || fallback)
+    // The page's user sees neither the steps of a transaction nor HTTP.
+    super(details.detail?.replace(/^\w+\[0\]: /, '').replace('PATCH /settings', 'keyval settings') || fallback)
     this.status = details.status ?? 0 // 0 if there was no response
     this.code = details.code ?? ''
     this.unknown = details.outcome === 'unknown'

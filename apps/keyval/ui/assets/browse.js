@@ -1,7 +1,7 @@
 // @ts-check
 // The key list: the folders and keys under a prefix, or the keys whose names contain a text.
 import { messageOf, sleep } from './api.js'
-import { escape, fromText, name, toText, unescape } from './bytes.js'
+import { escape, fromText, name, shortName, toText, unescape } from './bytes.js'
 import { el, show } from './dom.js'
 import { edit } from './edit.js'
 import { historyFailure, scanChanges } from './history.js'
@@ -219,7 +219,7 @@ async function findDeleted({ prefix, find }, signal) {
 const deletedView = (q, { changes, note }, selected) => [
   el('ul.entries', null, changes.map(({ key, at }) => el('li', { 'data-key': escape(key) },
     el('a', { href: addressOf(q.prefix, key, q.find), 'aria-current': key === selected && 'true' },
-      name(key.slice(folderOf(q.prefix).length)) || name(key), !!at && el('span.muted', null, `deleted at ${time(at)}`))))),
+      shortName(key.slice(folderOf(q.prefix).length) || key), !!at && el('span.muted', null, `deleted at ${time(at)}`))))),
   note && el('p.muted', null, note),
 ]
 
@@ -255,7 +255,7 @@ function listView(q, { entries, more, total, scanned }, selected, showMore) {
   return [
     el('ul.entries', null, entries.map(({ folder, key }) => el('li', { 'data-key': escape(key) },
       el('a', { href: folder ? addressOf(key, selected) : addressOf(q.prefix, key, q.find), class: folder && 'folder', 'aria-current': key === selected && 'true' },
-        name(key.slice(folderOf(q.prefix).length)) || name(key))))),
+        shortName(key.slice(folderOf(q.prefix).length) || key))))),
     el('p.body.row', { 'data-key': 'summary' },
       el('span.muted.grow', null, summary),
       more && (q.pages < maxPages ? el('button', { type: 'button', onclick: showMore }, q.find ? 'Search further' : 'Show more') : 'Enter a longer prefix to see the rest.')),
@@ -278,5 +278,5 @@ function breadcrumbs(prefix) {
   const parts = folderOf(prefix).split('/').slice(0, -1)
   if (parts.length === 0) return null
   return el('nav.crumbs', { 'aria-label': 'Breadcrumbs' }, el('a', { href: addressOf('') }, 'All keys'),
-    parts.map((part, i) => el('a', { href: addressOf(`${parts.slice(0, i + 1).join('/')}/`) }, `${name(part)}/`)))
+    parts.map((part, i) => el('a', { href: addressOf(`${parts.slice(0, i + 1).join('/')}/`) }, `${shortName(part)}/`)))
 }

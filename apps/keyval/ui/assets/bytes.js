@@ -73,20 +73,32 @@ export function truncate(bytes, limit) {
   return /[\x80-\xbf]/.test(bytes.charAt(limit)) ? cut.replace(/[\xc0-\xff][\x80-\xbf]{0,2}$/, '') : cut
 }
 
-/**
- * Formats a key so that invisible characters cannot make two keys look alike.
- * @param {Bytes} bytes
- */
-export const name = (bytes) => oneLine(bytes.replaceAll('\\', '\\\\'))
+/** @param {string} c */
+const codePoint = (c) => `\\u{${(c.codePointAt(0) ?? 0).toString(16)}}`
 
 /**
- * Escapes invisible and bidirectional control characters.
+ * Formats a key so that invisible characters and spaces cannot make two keys look alike.
+ * @param {Bytes} bytes
+ */
+export const name = (bytes) => oneLine(bytes.replaceAll('\\', '\\\\')).replace(/^ | $|(?<= ) /g, codePoint)
+
+/** Like name, without the middle of a long key. @param {Bytes} bytes */
+export const shortName = (bytes) => name(bytes).replace(/^(.{120}).{20,}(.{60})$/u, '$1…$2')
+
+/**
+ * Escapes invisible and bidirectional control characters, except line feeds and tabs.
+ * @param {string} text
+ */
+export const visible = (text) => text.replace(/(?![ \n\t])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/gu, codePoint)
+
+/**
+ * Like visible, for any bytes and on one line.
  * @param {Bytes} bytes
  */
 export function oneLine(bytes) {
   const text = toText(bytes)
   if (text === null) return bytes.replace(/[^ -~]/g, (c) => `\\x${c.charCodeAt(0).toString(16).padStart(2, '0')}`)
-  return text.replace(/[\p{C}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}\u2800]|(?! )\p{Zs}/gu, (c) => `\\u{${(c.codePointAt(0) ?? 0).toString(16)}}`)
+  return visible(text).replace(/[\n\t]/g, codePoint)
 }
 
 /**

@@ -2,14 +2,14 @@
 // The keys that changed in a span of time, with their authors, messages and diffs.
 import { sleep } from './api.js'
 import { keyAddress } from './browse.js'
-import { escape, fromText, name, oneLine, toText } from './bytes.js'
+import { escape, fromText, name, oneLine, shortName, toText } from './bytes.js'
 import { valueDiff } from './diff.js'
 import { el, show } from './dom.js'
 import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, unrecorded, withValues } from './history.js'
 import { stamp } from './period.js'
 import { canReadAll, canWrite, canWriteAll, permissionList, readableIn } from './permissions.js'
 import { revertChange, revertPrefix } from './revert.js'
-import { count, number, time } from './text.js'
+import { count, time } from './text.js'
 
 /** @import {Bytes} from './bytes.js' */
 /** @import {Change, Group, Moment, Restore, Scan} from './history.js' */
@@ -81,7 +81,7 @@ export const actionBadge = (change) => el('span', { class: `badge ${grades[actio
 export function beginning({ begin, complete }) {
   if (!begin?.time) return unrecorded
   const thinned = complete && complete.revision > begin.revision
-  const since = complete?.time ? time(complete.time) : `revision ${number(complete?.revision ?? 0)}`
+  const since = complete?.time ? time(complete.time) : `revision ${complete?.revision ?? 0}`
   return `The history begins at ${time(begin.time)}.${thinned ? ` Before ${since}, it may lack changes, mostly those of busy keys.` : ''}`
 }
 
@@ -157,7 +157,7 @@ export function changeList(panel, timeline, signal) {
     const id = `${group.keys ? `folder ${busy}` : 'key'} ${escape(group.name)}`
     if (group.keys) return el('li', { 'data-key': id }, folderView(group, timeline.address))
     const open = expanded.get(id) ?? false
-    const title = el('a.mono', { href: keyAddress(group.name) }, name(group.name))
+    const title = el('a.mono', { href: keyAddress(group.name) }, shortName(group.name))
     return el('li', { 'data-key': id },
       changeView(changes[0], !busy && i < openDiffs(), title),
       changes.length > 1 && toggle(id, open, `${cut ? 'At least ' : ''}${count(changes.length - 1, 'earlier change')}`),
@@ -202,7 +202,7 @@ export function changeList(panel, timeline, signal) {
 
 /** @param {Restore} restore */
 function restoreView(restore) {
-  const when = (/** @type {Moment} */ m) => (m.time ? time(m.time) : `revision ${number(m.revision)}`)
+  const when = (/** @type {Moment} */ m) => (m.time ? time(m.time) : `revision ${m.revision}`)
   return el('p.notice.warn', { 'data-key': `restore ${restore.revision}` },
     `At ${when(restore)}, a restore or recovery continued from the keys of ${when(restore.backup)}. The history lacks any changes in between.`)
 }
@@ -213,7 +213,7 @@ function restoreView(restore) {
  */
 function folderView({ name: folder, keys = 0, changes, cut }, address) {
   const total = `${cut ? 'at least ' : ''}${count(changes.length, 'change')} of ${count(keys, 'key')}`
-  return el('p.row.what', null, el('a.mono', { href: address(folder) }, `${name(folder)}…`), el('span.badge', null, total), el('span.muted', null, 'last'), origin(changes[0]))
+  return el('p.row.what', null, el('a.mono', { href: address(folder) }, `${shortName(folder)}…`), el('span.badge', null, total), el('span.muted', null, 'last'), origin(changes[0]))
 }
 
 /**

@@ -169,7 +169,7 @@ function memberChart({ period, focus }, members, { title, field, least, base, sc
   const [worst] = members.map((m) => ({ ...m, seen: within(m.steps, focus) })).filter((m) => m.seen.length > 0)
     .map((m) => ({ ...m, most: highest(m.seen, (s) => s[field]) })).sort((a, b) => b.most - a.most)
   return chart('', title, scale(top), members.map((m) => curve(`line ${m.color}`, period, m.steps, (s) => s[field] / top)),
-    worst ? [legend(worst.color, `${worst.seen.length > 1 && worst.most > 0 ? 'up to ' : ''}${format(worst.most)}`), el('span.sr-only', null, ` on ${worst.id}`)] : 'no data')
+    worst ? [legend(worst.color, `${worst.seen.length > 1 && worst.most > 0 ? 'up to ' : ''}${format(worst.most)}`), el('span', { class: field !== 'lag_entries' && 'sr-only' }, ` on ${worst.id}`)] : 'no data')
 }
 
 /** Severities differ in shape as well as in color. */
@@ -259,8 +259,10 @@ export function tracks(scene) {
   const chosen = members.find((m) => m.id === scene.member)
   const combined = chosen?.steps ?? steps(timeline.points, timeline)
   const absent = absences(timeline, scene.drained)
-  const [lag, ...resources] = gauges.map((gauge) => memberChart(scene, chosen ? [chosen] : members, gauge))
-  const labels = ticks(period).filter(({ at }) => Math.abs(percent(period, at) - 50) < 48)
+  // A leader records the lag of the slowest member, so that line has no member's color.
+  const slowest = { id: chosen ? 'it or its followers' : 'the slowest member', color: 'p99', steps: combined }
+  const [lag, ...resources] = gauges.map((gauge, i) => memberChart(scene, i === 0 ? [slowest] : chosen ? [chosen] : members, gauge))
+  const labels = ticks(period).filter(({ at }) => Math.abs(percent(period, at) - 48) < 46) // so that they fit on a phone
     .map(({ at, label, minor }) => svg('text', { x: `${percent(period, at)}%`, y: 16, class: minor && 'minor' }, label))
   return [
     ...clusterLanes(scene),

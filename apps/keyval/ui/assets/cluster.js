@@ -132,7 +132,7 @@ function summary(o, before) {
   const facts = [
     ['Leader', leader?.id ?? 'none'],
     ['Term', number(term)],
-    ['Revision', number(newest(o))],
+    ['Revision', newest(o)],
     ['Writes per second', rate > 0 && rate < 10 ? rate.toFixed(1) : number(Math.round(rate))],
     ['Keys', known?.status ? number(known.status.keys) : 'unknown'],
   ]

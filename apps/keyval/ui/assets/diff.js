@@ -111,6 +111,7 @@ export function valueDiff(a, b, title = 'Diff') {
     else if (i === 0 || near[i - 1]) shown.push(el('span.muted', null, '⋯\n'))
   }
   const rest = lines.slice(i).filter(([kind]) => kind !== ' ').length
-  return el('pre.diff', { tabindex: '0', role: 'region', 'aria-label': title }, shown,
+  const [p, q] = [a, b].map((value) => value?.replace(/[\t\n\r ]/g, ''))
+  return el('pre.diff', { tabindex: '0', role: 'region', 'aria-label': title }, p === q && el('span.muted', null, 'Only white space differs.\n'), shown,
     rest > 0 && el('span.muted', null, `⋯ ${count(rest, 'more line differs', 'more lines differ')}\n`))
 }

@@ -1,6 +1,6 @@
 // @ts-check
 // Creates, edits and deletes keys. Concurrent changes are shown instead of overwritten.
-import { fromHex, fromText, name, toHex, toText } from './bytes.js'
+import { fromHex, fromText, name, shortName, toHex, toText } from './bytes.js'
 import { valueDiff } from './diff.js'
 import { openDialog } from './dialog.js'
 import { announce, el } from './dom.js'
@@ -47,13 +47,15 @@ export function edit({ item, prefix = '', done }) {
   const value = /** @type {HTMLTextAreaElement} */ (el('textarea', { rows: 14, spellcheck: 'false' }))
   value.value = form.typed
   const message = messageField()
+  const action = item ? 'Save' : 'Create'
+  const again = `Press ${action} again to`
   let stored = item // the stored value that this dialog last saw
   /** @type {string | undefined} */
   let accepted // a text that may be stored although it is not valid JSON
 
-  openDialog(item ? `Edit ${name(item.key)}` : 'New key', ({ fail }) => ({
+  openDialog(item ? `Edit ${shortName(item.key)}` : 'New key', ({ fail }) => ({
     wide: true,
-    action: item ? 'Save' : 'Create',
+    action,
     body: [!item && el('label.field', null, el('span', null, 'Key'), key), el('label.field', null, el('span', null, form.kind), value), message.field],
     typed: () => JSON.stringify([key.value, value.value, message.input.value]),
     submit: async () => {
@@ -63,7 +65,7 @@ export function edit({ item, prefix = '', done }) {
       const invalid = syntaxError(value.value, form.typed, target)
       if (invalid && accepted !== value.value) {
         accepted = value.value
-        fail(el('strong', null, 'This is not valid JSON.'), el('p', null, `${invalid}. Nothing was written. Save again to store it anyway.`))
+        fail(el('strong', null, 'This is not valid JSON.'), el('p', null, `${invalid}. Nothing was written. ${again} store it anyway.`))
         return false
       }
       const result = await replace(target, stored?.key === target ? stored.revision : 0, written, message.text())
@@ -74,15 +76,15 @@ export function edit({ item, prefix = '', done }) {
       }
       const before = stored?.key === target ? stored : undefined
       stored = result.item
-      if (!stored) fail(el('strong', null, 'This key was deleted while you were editing it.'), el('p', null, 'Save again to recreate it.'))
-      else if (!before) conflict(fail, 'This key already exists.', 'Save again to replace its value with yours.', stored, written)
+      if (!stored) fail(el('strong', null, 'This key was deleted while you were editing it.'), el('p', null, `${again} recreate it.`))
+      else if (!before) conflict(fail, 'This key already exists.', `${again} replace its value with yours.`, stored, written)
       else {
         const [old, theirs] = [asTyped(before.value), asTyped(stored.value)]
         const merged = form.read !== fromHex && old.kind === form.kind && theirs.kind === form.kind && merge(old.typed, value.value, theirs.typed)
         if (merged) value.value = merged.text
-        const remedy = !merged ? 'Save again to replace its value with yours.'
-          : merged.conflict ? 'Both changes affect the same lines. Save again to keep yours.'
-            : 'Your text now has both changes. Save again to store it.'
+        const remedy = !merged ? `${again} replace its value with yours.`
+          : merged.conflict ? `Both changes affect the same lines. ${again} keep yours.`
+            : `Your text now has both changes. ${again} store it.`
         conflict(fail, 'This key was changed while you were editing it.', remedy, stored, form.read(value.value) ?? written)
       }
       return false

@@ -8,7 +8,8 @@ const reconnectAfter = 1000 // ms
 
 /**
  * Delivers the events of a stream until the signal aborts it. When the stream ends it delivers a message of
- * type disconnect, and resumes after the last event. It throws a Problem if the node refuses the request.
+ * type disconnect, whose data is the node's reason if it gave one, and resumes after the last event.
+ * It throws a Problem if the node refuses the request.
  * @param {string} path with its query
  * @param {AbortSignal} signal
  * @param {(message: Message) => void} deliver
@@ -16,18 +17,21 @@ const reconnectAfter = 1000 // ms
 export async function follow(path, signal, deliver) {
   let id = ''
   while (!signal.aborted) {
+    let reason = ''
     try {
       const response = await send(path, { signal, headers: { Accept: 'text/event-stream', ...(id && { 'Last-Event-ID': id }) } })
       for await (const message of messages(response)) {
         if (signal.aborted) return
         id = message.id || id
-        deliver(message)
+        if (message.type === 'error') reason = new Problem(JSON.parse(message.data)).message
+        else deliver(message)
       }
     } catch (err) {
       if (err instanceof Problem && err.status < 500 && !signal.aborted) throw err
+      if (err instanceof Problem) reason = err.message
     }
     if (signal.aborted) return
-    deliver({ type: 'disconnect', id, data: '' })
+    deliver({ type: 'disconnect', id, data: reason })
     await sleep(reconnectAfter, signal)
   }
 }

@@ -110,7 +110,8 @@ function incidents(timeline, drained) {
   }
   const explained = new Set(all.flatMap(during))
   for (const burst of bursts(losses.filter((e) => !explained.has(e)))) {
-    all.push({ ...burst, open: false, subject: 'writes', grade: 'warn', title: lostWrites(burst.events), text: statement(burst.events[0].message) })
+    const text = burst.events.slice(0, 3).map((e) => statement(e.message)).join(' ') + (burst.events.length > 3 ? ' The events list the others.' : '')
+    all.push({ ...burst, open: false, subject: 'writes', grade: 'warn', title: lostWrites(burst.events), text })
   }
   return all
 }

@@ -2,9 +2,9 @@
 // The leases view: locks and elections with their holders, and leases with their keys.
 import { call, messageOf, sleep } from './api.js'
 import { addressOf } from './browse.js'
-import { name, oneLine, unescape } from './bytes.js'
+import { oneLine, shortName, unescape } from './bytes.js'
 import { el, show } from './dom.js'
-import { readableIn } from './permissions.js'
+import { canReadAll, isUnrestricted, readableIn } from './permissions.js'
 import { query } from './ranges.js'
 import { itemOf } from './store.js'
 import { count, duration, number } from './text.js'
@@ -103,7 +103,7 @@ function holders(queued) {
     const byName = Map.groupBy(queued[i], (item) => item.key.slice(prefix.length).split('/')[0])
     return [...byName].map(([escaped, items]) => {
       const [first, ...others] = items.toSorted((a, b) => a.created - b.created)
-      return { kind, label: name(unescape(escaped)), first, waiting: others.length }
+      return { kind, label: shortName(unescape(escaped)), first, waiting: others.length }
     })
   })
 }
@@ -113,13 +113,13 @@ function locks(held) {
   const columns = ['Name', 'Kind', 'Held by', 'Fencing token', 'Waiting']
   return el('section.panel', { 'aria-labelledby': 'locks' },
     el('header', null, el('h2', { id: 'locks' }, 'Locks and elections')),
-    held.length === 0 ? el('p.empty', null, 'No locks are held. To acquire one, run ', el('code', null, 'keyval lock NAME COMMAND'), '.')
+    held.length === 0 ? el('p.empty', null, `No locks ${Object.values(queues).every(canReadAll) ? '' : 'that you can read '}are held. To acquire one, run `, el('code', null, 'keyval lock NAME COMMAND'), '.')
       : el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of locks' }, el('table', null,
         el('thead', null, el('tr', null, columns.map((c) => el('th', { scope: 'col' }, c)))),
-        el('tbody', null, held.map(({ kind, label, first, waiting }) => el('tr', { 'data-key': `${kind} ${label}` },
+        el('tbody', null, held.map(({ kind, label, first, waiting }) => el('tr', { 'data-key': first.key },
           el('th.long', { scope: 'row' }, label), el('td', null, kind),
           el('td.long', null, el('a', { href: addressOf(first.key.slice(0, first.key.lastIndexOf('/') + 1), first.key) }, oneLine(first.value) || 'unnamed client')),
-          el('td', null, number(first.created)), el('td', null, number(waiting))))),
+          el('td', null, first.created), el('td', null, number(waiting))))),
       )),
   )
 }
@@ -131,10 +131,11 @@ function locks(held) {
  * @param {(id: string, isOpen: boolean) => void} toggle
  */
 function leases(all, labels, expanded, toggle) {
-  const label = (/** @type {Item | undefined} */ first) => first && [' · ', el('code', null, name(first.key))]
+  const label = (/** @type {Item | undefined} */ first) => first && [' · ', el('code', null, shortName(first.key))]
   return el('section.panel', { 'aria-labelledby': 'leases' },
-    el('header', null, el('h2', { id: 'leases' }, 'Leases'), el('span.muted', null, all.length > 0 && number(all.length))),
-    all.length === 0 && el('p.empty', null, 'There are no leases. Keys attached to a lease are deleted when it expires.'),
+    el('header', null, el('h2', { id: 'leases' }, 'Leases'), el('span.muted', null, all.length > 0 && number(all.length)),
+      !isUnrestricted() && el('span.muted', null, 'Those of other users are hidden.')),
+    all.length === 0 && el('p.empty', null, `${isUnrestricted() ? 'There are' : 'You have'} no leases. Keys attached to a lease are deleted when it expires.`),
     el('ul.leases', null, all.slice(0, maxShown).map((lease) => el('li', { 'data-key': lease.id }, el('details', {
       ontoggle: (/** @type {Event} */ e) => toggle(lease.id, /** @type {HTMLDetailsElement} */ (e.target).open),
     },
@@ -146,7 +147,7 @@ function leases(all, labels, expanded, toggle) {
 /** @param {Item[] | undefined} keys */
 function keysOf(keys) {
   if (!keys) return el('p.muted', null, 'Loading…')
-  if (keys.length === 0) return el('p.muted', null, 'No keys are attached.')
+  if (keys.length === 0) return el('p.muted', null, `No keys ${canReadAll('') ? '' : 'that you can read '}are attached.`)
   return el('div', null, el('p.muted', null, count(keys.length, 'key')),
-    el('ul.entries', null, keys.slice(0, maxShown).map((k) => el('li', null, el('a', { href: addressOf('', k.key) }, name(k.key))))))
+    el('ul.entries', null, keys.slice(0, maxShown).map((k) => el('li', null, el('a', { href: addressOf('', k.key) }, shortName(k.key))))))
 }

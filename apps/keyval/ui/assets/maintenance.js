@@ -16,17 +16,24 @@ export const confirmTransfer = (id) => openDialog(`Make ${id} the leader?`, () =
   },
 }))
 
+/** @param {number} voters @param {number} up */
+function remaining(voters, up) {
+  const spare = up - Math.floor(voters / 2) - 1
+  const effect = spare < 0 ? 'would have no quorum, and will refuse this' : spare === 0 ? 'will not tolerate any failure' : `will tolerate ${count(spare, 'failure')}`
+  return `${count(voters, 'voter')} will remain${up < voters ? `, of which ${count(voters - up, 'is', 'are')} not responding` : ''}, so the cluster ${effect}.`
+}
+
 /**
  * @param {string} id
  * @param {number} voters the number of remaining voters
+ * @param {number} up how many of them respond
  */
-export const confirmRemove = (id, voters) => openDialog(`Remove ${id} from the cluster?`, () => ({
+export const confirmRemove = (id, voters, up) => openDialog(`Remove ${id} from the cluster?`, () => ({
   action: `Remove ${id}`,
   danger: true,
   body: [
     el('p', null, 'The node will stop, and can rejoin only with an empty data directory.'),
-    el('p', null, voters < 3 ? `${count(voters, 'voter')} will remain, so the cluster will not tolerate any failure.`
-      : `${voters} voters will remain, so the cluster will tolerate ${count(Math.floor((voters - 1) / 2), 'failure')}.`),
+    el('p', null, remaining(voters, up)),
   ],
   submit: async () => {
     await call(`/cluster/${escape(fromText(id))}`, { method: 'DELETE', timeout: 60_000 })

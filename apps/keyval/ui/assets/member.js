@@ -38,10 +38,11 @@ export function memberCard(o, member, newest, lastSeen) {
  */
 function actions(o, member, report) {
   if (!hasRight('members') || !hasLeader(o)) return []
-  const voters = o.cluster.members.filter((m) => m.role !== 'nonvoter' && m.id !== member.id).length
+  const voters = o.cluster.members.filter((m) => m.role !== 'nonvoter' && m.id !== member.id)
+  const up = voters.filter((v) => o.members.some((m) => m.id === v.id && m.status)).length
   return [
-    report.status?.node.state === 'follower' && member.role !== 'nonvoter' && el('button', { type: 'button', onclick: () => confirmTransfer(member.id) }, 'Make leader'),
-    o.members.length > 1 && el('button.danger', { type: 'button', 'aria-label': `Remove ${member.id}`, onclick: () => confirmRemove(member.id, voters) }, 'Remove'),
+    report.status?.node.state === 'follower' && member.role !== 'nonvoter' && !member.drained && el('button', { type: 'button', onclick: () => confirmTransfer(member.id) }, 'Make leader'),
+    o.members.length > 1 && el('button.danger', { type: 'button', 'aria-label': `Remove ${member.id}`, onclick: () => confirmRemove(member.id, voters.length, up) }, 'Remove'),
   ]
 }
 
@@ -71,7 +72,7 @@ function* facts(o, member, report, newest, lastSeen) {
   const isLeader = s?.node.state === 'leader'
   if (s) {
     const lag = newest - s.applied_index
-    yield ['Lag', lag > 0 ? `${count(lag, 'entry', 'entries')} behind` : 'none', isLeader ? `entry ${number(s.commit_index)} is committed` : lastContact !== null && `last contact with the leader ${ago(lastContact)}`]
+    yield ['Lag', lag > 0 ? `${count(lag, 'entry', 'entries')} behind` : 'none', isLeader ? `entry ${s.commit_index} is committed` : lastContact !== null && `last contact with the leader ${ago(lastContact)}`]
     yield ['Log store', s.log_store, report.appends ? writes(report.appends) : false, ...shadow(s)]
   } else {
     yield ['Last seen', lastContact !== null ? `${ago(lastContact)} by the leader` : lastSeen ? time(lastSeen) : byLeader ? 'not since the last election' : 'unknown']

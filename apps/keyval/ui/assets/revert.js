@@ -1,7 +1,7 @@
 // @ts-check
 // Reverts keys to an earlier state. The dialog shows a dry run, and reverts only if the keys are still as it saw them.
 import { call, messageOf, Problem } from './api.js'
-import { escape, fromWire, name } from './bytes.js'
+import { escape, fromWire, name, shortName } from './bytes.js'
 import { openDialog } from './dialog.js'
 import { valueDiff } from './diff.js'
 import { announce, el, show } from './dom.js'
@@ -28,8 +28,8 @@ const shownKeys = 20
  * @param {(result: Result) => void} done
  */
 export function revertChange(change, done) {
-  const when = change.at ? `the change at ${time(change.at)}` : `revision ${number(change.revision)}`
-  confirmRevert(`Revert ${name(change.key)}?`, `The key returns to its state before ${when}.`,
+  const when = change.at ? `the change at ${time(change.at)}` : `revision ${change.revision}`
+  confirmRevert(`Revert ${shortName(change.key)}?`, `The key returns to its state before ${when}.`,
     `key=${escape(change.key)}`, { to_revision: change.revision - 1 }, done)
 }
 
@@ -74,7 +74,7 @@ function confirmRevert(title, text, keys, target, done) {
       try {
         const body = { ...plan.target, expected_revision: plan.revision, partial: Boolean(plan.incomplete) }
         const outcome = await call(`/revert?${keys}`, { method: 'POST', body, message: message.text(), timeout: 60_000 })
-        const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${number(outcome.revision)}.${plan.incomplete ? ' Keys with an incomplete history were left out.' : ''}`
+        const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${outcome.revision}.${plan.incomplete ? ' Keys with an incomplete history were left out.' : ''}`
         announce(result)
         done({ text: result, after: plan.incomplete ? Infinity : plan.to_last || plan.to, before: outcome.revision })
         return true

@@ -2,7 +2,7 @@
 // The timeline view: incidents in words, charts and events on one time axis, and the keys that changed in a selected time.
 import { messageOf, Problem } from './api.js'
 import { brush, momentLength } from './brush.js'
-import { name } from './bytes.js'
+import { shortName } from './bytes.js'
 import { changeList, isNarrow } from './changes.js'
 import { backdrop, band, markerLegend, percent, tracks } from './charts.js'
 import { otherMembers } from './cluster.js'
@@ -170,7 +170,7 @@ function tooltipView(state, at, rows) {
 function marks({ timeline, inPeriod }) {
   const changes = inPeriod?.groups.filter((g) => !g.busy).flatMap((g) => g.changes) ?? []
   return [
-    ...changes.flatMap(({ at, key, after }) => (at ? { from: at, to: at, text: () => `${name(key)} was ${after ? 'written' : 'deleted'}` } : [])),
+    ...changes.flatMap(({ at, key, after }) => (at ? { from: at, to: at, text: () => `${shortName(key)} was ${after ? 'written' : 'deleted'}` } : [])),
     ...timeline?.events.map((e) => ({ ...spanOf(e), text: () => eventText(e) })) ?? [],
   ]
 }
@@ -238,7 +238,7 @@ function captionView(state, period) {
     : `${timeline ? `The charts end at ${time(now)}` : 'Cannot read the timeline'}: ${messageOf(failure)}.`)
   if (!timeline) return [problem || el('p.empty', null, 'Loading…')]
   const metrics = timeline.hidden?.includes('figures') ? 'Charts of writes, latency, lag, disk and memory require the metrics permission.'
-    : timeline.members.some((m) => m.id === place.member) ? `The metrics are only those of ${place.member}.`
+    : timeline.members.some((m) => m.id === place.member) ? `The metrics are only those of ${place.member}. A leader records the lag of the slowest member.`
       : period.from < now - day - hour && 'Members keep metrics for a day.'
   return [
     markerLegend(),

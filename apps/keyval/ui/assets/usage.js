@@ -1,7 +1,7 @@
 // @ts-check
 // The sizes and write rates of the prefixes in a folder, as keyval usage shows them.
 import { call } from './api.js'
-import { escape, fromWire, name } from './bytes.js'
+import { escape, fromWire, shortName } from './bytes.js'
 import { el } from './dom.js'
 import { number, size } from './text.js'
 
@@ -33,7 +33,7 @@ export function usageTable(report, address) {
   /** @param {Part} p */
   const row = (p) => {
     const prefix = fromWire(p.prefix, p.encoding)
-    return el('tr', { 'data-key': escape(prefix) }, el('th.long', { scope: 'row' }, el('a', { href: address(prefix, Boolean(p.is_key)) }, name(prefix))), figures(p))
+    return el('tr', { 'data-key': escape(prefix) }, el('th.long', { scope: 'row' }, el('a', { href: address(prefix, Boolean(p.is_key)) }, shortName(prefix))), figures(p))
   }
   return [
     el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of usage' }, el('table', null,

@@ -150,7 +150,7 @@ function valueView(item, state, draw) {
     el('div.row', null,
       el('div.row', { role: 'group', 'aria-label': 'Format' }, all.map(([k]) =>
         el('button', { type: 'button', 'aria-pressed': String(k === kind), onclick: () => { state.format = k; draw() } }, k))),
-      el('span.muted', null, `${size(item.value.length)} · revision ${number(item.revision)} · written ${item.version === 1 ? 'once' : `${number(item.version)} times`}`),
+      el('span.muted', null, `${size(item.value.length)} · revision ${item.revision} · written ${item.version === 1 ? 'once' : `${number(item.version)} times`}`),
       item.lease && el('a', { href: '#/leases' }, `attached to lease ${item.lease}`),
       copyButton('Copy value', () => (kind === 'Bytes' ? toHex(item.value) : toText(item.value) ?? '')),
     ),

@@ -2,15 +2,15 @@
 // The stream of changes under a prefix.
 import { messageOf } from './api.js'
 import { keyAddress } from './browse.js'
-import { escape, fromText, name, oneLine, toText, truncate, unescape } from './bytes.js'
+import { escape, fromText, name, oneLine, shortName, toText, truncate, unescape } from './bytes.js'
 import { el, show } from './dom.js'
 import { follow } from './events.js'
 import { permissionList, readableIn } from './permissions.js'
 import { query } from './ranges.js'
 import { itemOf } from './store.js'
-import { count, number, sentence, time } from './text.js'
+import { count, sentence, time } from './text.js'
 
-/** @typedef {{id: string, at: number, revision: number, action: 'created' | 'changed' | 'deleted', key: import('./bytes.js').Bytes, value: string}} Change value is formatted for display */
+/** @typedef {{id: string, at: number, revision: number, action: string, key?: import('./bytes.js').Bytes, value: string}} Change value is formatted for display; a row without a key is a gap */
 
 const maxRows = 200
 const maxStreams = 3 // a browser opens only six HTTP/1.1 connections to a node
@@ -21,6 +21,7 @@ export function open(main) {
   /** @type {import('./ranges.js').Range[]} the parts of the prefix that the user may read */
   let ranges = []
   let seen = 0
+  let missed = false
   let state = 'Connecting…'
   /** @type {Change[]} newest first */
   let changes = []
@@ -31,26 +32,31 @@ export function open(main) {
   const input = /** @type {HTMLInputElement} */ (el('input.grow', { type: 'search', placeholder: 'Key prefix, or empty for all keys', 'aria-label': 'Key prefix', autocomplete: 'off', spellcheck: 'false' }))
   input.onchange = () => location.replace(`#/watch/${escape(fromText(input.value))}`)
   const form = el('form.row', { onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); input.onchange?.(e) } }, input)
-  const pauseButton = el('button', { type: 'button', onclick: () => (source ? stop('Paused') : start()) }, 'Pause')
-  const clear = el('button', { type: 'button', onclick: () => { changes = []; seen = 0; draw() } }, 'Clear')
+  const pauseButton = el('button', { type: 'button', onclick: () => (source ? stop('Paused') : resume()) }, 'Pause')
+  const clear = el('button', { type: 'button', onclick: () => { forget(); draw() } }, 'Clear')
   const status = el('span.muted')
   const table = el('div')
   show(main, el('h1.sr-only', null, 'Watch'), el('section.panel.watch', { 'aria-label': 'Changes' }, el('header', null, el('div.grow', null, form), pauseButton, clear),
     permissionList((p) => `#/watch/${escape(p)}`), el('p.body', null, status), table))
 
+  const forget = () => {
+    changes = []
+    seen = 0
+    missed = false
+  }
   const draw = () => {
     timer = 0
-    show(status, state, seen > 0 && ` · ${count(seen, 'change')}${seen > maxRows ? `, showing the last ${maxRows}` : ''}`)
+    show(status, state, seen > 0 && ` · ${count(seen, 'change')}${seen > maxRows ? `, showing the last ${maxRows}` : ''}`, missed && ' · some changes were missed')
     pauseButton.hidden = clear.hidden = ranges.length === 0
     pauseButton.textContent = source ? 'Pause' : 'Resume'
     if (changes.length === 0) return show(table, el('p.empty', null, source ? 'No changes yet.' : ''))
     show(table, el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of changes' }, el('table', null,
       el('thead', null, el('tr', null, ['Time', 'Revision', 'Change', 'Key', 'Value'].map((c) => el('th', { scope: 'col' }, c)))),
       el('tbody', null, changes.map((c) => el('tr', { 'data-key': c.id },
-        el('td', null, time(c.at)), el('td', null, number(c.revision)),
-        el('td', null, el('span', { class: c.action === 'deleted' ? 'badge bad' : 'badge good' }, c.action)),
-        el('td.long', null, el('a.mono', { href: keyAddress(c.key) }, name(c.key))),
-        el('td.long.mono', null, c.value)))),
+        el('td', null, time(c.at)), el('td', null, c.revision || ''),
+        el('td', null, el('span', { class: `badge ${!c.key ? 'warn' : c.action === 'deleted' ? 'bad' : 'good'}` }, c.action)),
+        c.key ? [el('td.long', null, el('a.mono', { href: keyAddress(c.key) }, shortName(c.key))), el('td.long.mono', null, c.value)]
+          : el('td', { colspan: 2 }, c.value)))),
     )))
   }
   const scheduleDraw = () => { timer ||= setTimeout(draw, drawInterval) }
@@ -62,21 +68,32 @@ export function open(main) {
     state = reason
     scheduleDraw()
   }
+  /** @param {Omit<Change, 'at'>} row */
+  const add = (row) => {
+    changes.unshift({ ...row, at: Date.now() })
+    changes.length = Math.min(changes.length, maxRows)
+  }
+  /** @param {number} revision @param {string} value */
+  const gap = (revision, value) => {
+    const id = `gap ${revision || Date.now()}`
+    if (!changes.some((c) => c.id === id)) add({ id, revision, action: 'gap', value }) // each stream reports it
+  }
   /** @param {import('./events.js').Message} e @param {number} stream */
   const record = (e, stream) => {
     const { key, value, revision, version } = itemOf(JSON.parse(e.data))
     const action = e.type === 'delete' ? 'deleted' : version === 1 ? 'created' : 'changed'
-    changes.unshift({ id: `${stream} ${e.id}`, at: Date.now(), revision, action, key, value: action === 'deleted' ? '' : preview(value) })
-    changes.length = Math.min(changes.length, maxRows)
+    add({ id: `${stream} ${e.id}`, revision, action, key, value: action === 'deleted' ? '' : preview(value) })
     seen++
   }
   /** @param {import('./events.js').Message} e @param {number} stream */
   const receive = (e, stream) => {
     if (e.type === 'put' || e.type === 'delete') record(e, stream)
     else if (e.type === 'progress') state = ranges.length > maxStreams ? `Live, for the first ${maxStreams} of ${ranges.length} ranges that you can read. Enter a prefix to watch the others` : 'Live'
-    else if (e.type === 'reset') state = `Some changes were missed: ${JSON.parse(e.data).detail}`
-    else if (e.type === 'error') state = JSON.parse(e.data).detail
-    else if (e.type === 'disconnect') state = 'The node is not responding. Reconnecting…'
+    else if (e.type === 'disconnect') state = `${sentence(e.data || 'the node is not responding')}. Reconnecting…`
+    else if (e.type === 'reset') {
+      missed = true
+      gap(parseInt(e.id), 'Changes were missed: a backup was restored, or the history no longer has them.')
+    }
     scheduleDraw()
   }
   const start = () => {
@@ -88,6 +105,10 @@ export function open(main) {
     }
     scheduleDraw()
   }
+  const resume = () => {
+    gap(0, 'Changes during the pause are not shown.')
+    start()
+  }
 
   return {
     /** @param {string} rest */
@@ -95,8 +116,7 @@ export function open(main) {
       const prefix = unescape(rest)
       ranges = readableIn(prefix)
       if (document.activeElement !== input) input.value = toText(prefix) ?? name(prefix)
-      changes = []
-      seen = 0
+      forget()
       stop('')
       start()
     },
