@@ -132,8 +132,12 @@ func TestFirstVisit(t *testing.T) {
 	p.sees("Latency")
 	p.lacks("keyval put")
 	box := p.eval("document.querySelector('.brush').getBoundingClientRect().toJSON()").(map[string]any)
-	call(p, input.DispatchMouseEvent, input.DispatchMouseEventParams{Type: "mouseMoved", X: box["right"].(float64) - 20, Y: box["y"].(float64) + 10})
-	p.until("the values are next to the pointer", `/Memory: .* on node0/.test(document.querySelector('.tooltip').innerText)`)
+	eventually(t, "the values are next to the pointer", func() bool { // at first, it may point at a time before the first step
+		for _, left := range []float64{21, 20} {
+			call(p, input.DispatchMouseEvent, input.DispatchMouseEventParams{Type: "mouseMoved", X: box["right"].(float64) - left, Y: box["y"].(float64) + 10})
+		}
+		return p.eval(`/Memory: .* on node0/.test(document.querySelector('.tooltip').innerText)`) == true
+	})
 	p.picture("tooltip")
 }
 
