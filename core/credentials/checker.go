@@ -78,7 +78,7 @@ type Checker struct {
 	mu      sync.Mutex
 	correct map[[sha256.Size]byte]struct{} // by the id of the attempt
 	wrong   map[[sha256.Size]byte]uint64   // the same, with the Changes of the rules at that time
-	used    map[uint64]time.Time           // when Used was last called for each token
+	used    map[string]time.Time           // when Used was last called, by the hash of the secret: a restore reassigns ids
 }
 
 // maxChecked bounds each cache of passwords and of token uses.
@@ -98,7 +98,7 @@ func NewChecker(c Config) *Checker {
 		Config: c, key: key, seed: maphash.MakeSeed(), matches: matches,
 		pairs: newLimiter(perPair), addresses: newLimiter(perAddress), names: newLimiter(perName),
 		hashing: queue{capacity: hashingQueue, free: hashingSlots},
-		correct: map[[sha256.Size]byte]struct{}{}, wrong: map[[sha256.Size]byte]uint64{}, used: map[uint64]time.Time{},
+		correct: map[[sha256.Size]byte]struct{}{}, wrong: map[[sha256.Size]byte]uint64{}, used: map[string]time.Time{},
 	}
 }
 
@@ -144,23 +144,23 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 		return nil, ErrExpired
 	}
 	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // nodes share only the wall clock
-		c.reportUse(id, now)
+		c.reportUse(t, now)
 	}
 	return t, nil
 }
 
 // reportUse calls Used for a use that the rules do not record yet.
-func (c *Checker) reportUse(id uint64, now time.Time) {
+func (c *Checker) reportUse(t *pb.Token, now time.Time) {
 	c.mu.Lock()
-	reported, known := c.used[id]
+	reported, known := c.used[string(t.GetSecretHash())]
 	if report := !known || now.Sub(reported) >= time.Hour; !report {
 		c.mu.Unlock()
 		return
 	}
 	evictIfFull(c.used)
-	c.used[id] = now
+	c.used[string(t.GetSecretHash())] = now
 	c.mu.Unlock()
-	c.Used(id, now)
+	c.Used(t.GetId(), now)
 }
 
 // evictIfFull deletes an arbitrary entry if m is full.

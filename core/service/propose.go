@@ -80,19 +80,30 @@ type tokenUses struct {
 	s *Service
 
 	mu      sync.Mutex
-	waiting map[uint64]int64 // Unix milliseconds by token id; nil if nothing is queued
+	waiting map[tokenRef]int64 // Unix milliseconds; nil if nothing is queued
+}
+
+// tokenRef identifies a token across a restore, after which its id may be another token's.
+type tokenRef struct {
+	id   uint64
+	hash string // of its secret
+}
+
+func (u *tokenUses) ref(id uint64) tokenRef {
+	t, _ := u.s.rules().Token(id)
+	return tokenRef{id, string(t.GetSecretHash())}
 }
 
 // add queues a use of a token.
 func (u *tokenUses) add(token uint64, at time.Time) {
-	u.enqueue(map[uint64]int64{token: at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
+	u.enqueue(map[tokenRef]int64{u.ref(token): at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
 }
 
-func (u *tokenUses) enqueue(uses map[uint64]int64, d time.Duration) {
+func (u *tokenUses) enqueue(uses map[tokenRef]int64, d time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.waiting == nil {
-		u.waiting = map[uint64]int64{}
+		u.waiting = map[tokenRef]int64{}
 		u.s.background.after(d, u.send)
 	}
 	for token, at := range uses {
@@ -105,17 +116,36 @@ func (u *tokenUses) send(ctx context.Context) {
 	uses := u.waiting
 	u.waiting = nil
 	u.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, useLogTimeout)
-	defer cancel()
-	err := node.ErrNoLeader
-	if leader, known := u.s.cfg.Node.Leader(); known && leader.ID == u.s.cfg.Node.ID() {
-		err = u.s.RecordUses(ctx, uses)
-	} else if known {
-		err = u.s.cfg.Link.RecordUses(ctx, leader, uses)
-	}
-	if err != nil {
+	if u.record(ctx, uses) != nil {
 		u.enqueue(uses, useRetry)
 	}
+}
+
+// record has the leader propose the uses of the tokens that still exist.
+func (u *tokenUses) record(ctx context.Context, uses map[tokenRef]int64) error {
+	ctx, cancel := context.WithTimeout(ctx, useLogTimeout)
+	defer cancel()
+	leader, known := u.s.cfg.Node.Leader()
+	if !known {
+		return node.ErrNoLeader
+	}
+	// A restore may be committed, but not applied here yet.
+	if _, err := u.s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+		return err
+	}
+	byID := make(map[uint64]int64, len(uses))
+	for token, at := range uses {
+		if token == u.ref(token.id) {
+			byID[token.id] = at
+		}
+	}
+	switch {
+	case len(byID) == 0:
+		return nil
+	case leader.ID == u.s.cfg.Node.ID():
+		return u.s.RecordUses(ctx, byID)
+	}
+	return u.s.cfg.Link.RecordUses(ctx, leader, byID)
 }
 
 // RecordUses proposes when tokens were last used, in Unix milliseconds by token id.
