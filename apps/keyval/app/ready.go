@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,12 +17,17 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 const readyHead = `keyval ready exits with 0 if the local node is ready, and with 1 if it is not. Use it as a
 probe for containers and service managers: it needs no shell and no login. With -wait, it waits
 for a node that is starting, as during a rolling upgrade.
+
+It ignores KEYVAL_ENDPOINTS, so that a probe never depends on other nodes. A secured node tells
+only users why it is not ready: log in to its cluster, or set KEYVAL_TOKEN.
 
 Usage:
   keyval ready [flags]
@@ -34,11 +41,12 @@ type probe struct {
 	live    bool          // check only liveness
 	timeout time.Duration // for one check
 	wait    time.Duration // for all checks; 0 checks once
+	getenv  func(string) string
 }
 
 // readyCommand is keyval ready.
 func (p program) readyCommand() *cli.Command {
-	var ask probe
+	ask := probe{getenv: p.Getenv}
 	var addrs []string
 	var out output
 	haddr := &cmdline.Setting{
@@ -70,13 +78,16 @@ func (p program) readyCommand() *cli.Command {
 		run: func(ctx context.Context) (err error) {
 			if addrs == nil {
 				addrs = []string{ask.addr}
+				if !haddr.Chosen() && ask.ignoresEndpoints() {
+					_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: checking %s, not %s: name other nodes with -endpoints\n", ask.addr, cmdline.EndpointsVariable)
+				}
 			} else if haddr.Given() {
 				return cmdline.Usagef("-haddr and -endpoints are mutually exclusive")
 			}
 			var state string
 			for _, ask.addr = range addrs {
 				if state, err = ask.run(ctx); err != nil {
-					return err
+					return ask.explain(ctx, err)
 				}
 			}
 			_ = out.print(p.Stdout, state, map[string]any{"state": state}) // the exit code is the result
@@ -97,6 +108,13 @@ func probeAddrs(to *[]string) func(string) error {
 		}
 		return nil
 	}
+}
+
+// ignoresEndpoints reports whether other commands would go to nodes other than the one that p checks.
+func (p probe) ignoresEndpoints() bool {
+	var addrs []string
+	list := p.getenv(cmdline.EndpointsVariable)
+	return list != "" && (probeAddrs(&addrs)(list) != nil || !slices.Equal(addrs, []string{p.addr}))
 }
 
 // probeInterval is the pause between checks with -wait.
@@ -137,60 +155,131 @@ func (p probe) check(ctx context.Context) (string, error) {
 	if p.live {
 		state, path = "live", "/healthz"
 	}
-	status, body, err := p.get(ctx, path)
+	got, err := p.get(ctx, path)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("the node at %s did not answer within %v", p.addr, p.timeout)
 	case err != nil:
 		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with -haddr or KEYVAL_HADDR", p.addr, address.PlainError(err))
-	case status == http.StatusOK:
+	case got.status == http.StatusOK:
 		return state, nil
+	case got.Checks != nil && len(got.Checks) == 0:
+		return "", withheldError{p.addr, got.tls}
 	}
-	var answer api.Readiness
-	_ = json.Unmarshal(body, &answer) // a server that is not a node gives no reasons
+	return "", fmt.Errorf("the node at %s is not %s: %s", p.addr, state, cmp.Or(got.reasons(), fmt.Sprintf("GET %s returned %d", path, got.status)))
+}
+
+// withheldError means that a node is not ready, and gives its reasons only to users.
+type withheldError struct {
+	addr string
+	tls  *tls.ConnectionState // nil for plain HTTP
+}
+
+func (e withheldError) Error() string { return "the node at " + e.addr + " is not ready" }
+
+// explain adds the reasons that a node has withheld, by asking again as a user. That happens only
+// after the last check, so that the result depends on no credentials.
+func (p probe) explain(ctx context.Context, err error) error {
+	var withheld withheldError
+	if !errors.As(err, &withheld) {
+		return err
+	}
+	if withheld.tls == nil {
+		return fmt.Errorf("%w: it tells only users why, and a token is not sent over plain HTTP: see its log, or run keyval doctor", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	for _, l := range p.logins(*withheld.tls) {
+		conf, confErr := l.TLS() // verifies the node before the token is sent
+		if confErr != nil {
+			continue
+		}
+		got, _ := get(ctx, conf, "https://"+p.target()+"/readyz", l.Token) // a failure has no reasons
+		if got.status == http.StatusOK {
+			return fmt.Errorf("%w: it became ready only after the check", err)
+		}
+		if why := got.reasons(); why != "" {
+			return fmt.Errorf("%w: %s", err, why)
+		}
+	}
+	return fmt.Errorf("%w: it tells only users why: log in to its cluster with keyval login, or see its log", err)
+}
+
+// logins returns the credentials for the cluster of the node that presented shown. As in other
+// commands, a token in the environment replaces the saved logins.
+func (p probe) logins(shown tls.ConnectionState) []client.Login {
+	var all []client.Login
+	if text := p.getenv(cmdline.TokenVariable); text == "" {
+		all, _ = client.ReadLogins(p.getenv(client.LoginVariable)) // a probe needs none
+	} else if t, err := pinned.Parse(text); err == nil {
+		all = []client.Login{{Authority: t.Authority, Token: t.Secret}}
+	}
+	return slices.DeleteFunc(all, func(l client.Login) bool {
+		if l.Authority == "" { // an external CA also signs for other clusters
+			return !slices.Contains(l.Endpoints, "https://"+p.target())
+		}
+		_, err := pinned.Token{Authority: l.Authority}.Find(shown)
+		return err != nil
+	})
+}
+
+// target returns the address to dial.
+func (p probe) target() string {
+	if address.IsWildcard(p.addr) {
+		return "127.0.0.1" + p.addr[strings.LastIndexByte(p.addr, ':'):]
+	}
+	return p.addr
+}
+
+// probeAnswer is a node's response to a probe.
+type probeAnswer struct {
+	api.Readiness
+	status int
+	tls    *tls.ConnectionState
+}
+
+// reasons returns those of the failed checks.
+func (a probeAnswer) reasons() string {
 	var why []string
-	for _, c := range answer.Checks {
+	for _, c := range a.Checks {
 		if !c.OK {
 			why = append(why, c.Reason)
 		}
 	}
-	if len(why) == 0 {
-		why = []string{fmt.Sprintf("GET %s returned %d", path, status)}
-	}
-	return "", fmt.Errorf("the node at %s is not %s: %s", p.addr, state, strings.Join(why, "; "))
+	return strings.Join(why, "; ")
 }
 
 // get tries HTTPS first and falls back to plain HTTP. In the opposite order, a node that serves
 // HTTPS would log a failed handshake for every probe.
-func (p probe) get(ctx context.Context, path string) (status int, body []byte, err error) {
-	t := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
-		// The probe sends no secrets and reads only a status. The certificate may name a different
-		// host than the listen address.
-		InsecureSkipVerify: true, //nolint:gosec // as above
-	}}
-	addr := p.addr
-	if address.IsWildcard(addr) {
-		addr = "127.0.0.1" + addr[strings.LastIndexByte(addr, ':'):]
-	}
-	status, body, err = get(ctx, t, "https://"+addr+path)
+func (p probe) get(ctx context.Context, path string) (probeAnswer, error) {
+	// This request has no secrets and reads only a status. The certificate may name a different host
+	// than the listen address.
+	unverified := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // as above
+	got, err := get(ctx, unverified, "https://"+p.target()+path, "")
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP" {
-		return get(ctx, t, "http://"+addr+path)
+		return get(ctx, nil, "http://"+p.target()+path, "")
 	}
-	return status, body, err
+	return got, err
 }
 
-func get(ctx context.Context, t *http.Transport, url string) (status int, body []byte, err error) {
+// get sends one request, with token unless that is empty. It follows no redirects.
+func get(ctx context.Context, conf *tls.Config, url, token string) (probeAnswer, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return 0, nil, err
+		return probeAnswer{}, err
 	}
-	resp, err := t.RoundTrip(r)
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: conf}).RoundTrip(r)
 	if err != nil {
-		return 0, nil, err
+		return probeAnswer{}, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
 	const maxBody = 1 << 20 // bytes; far more than any response
-	body, err = io.ReadAll(io.LimitReader(resp.Body, maxBody))
-	return resp.StatusCode, body, err
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	got := probeAnswer{status: resp.StatusCode, tls: resp.TLS}
+	_ = json.Unmarshal(body, &got.Readiness) // a server that is not a node gives no reasons
+	return got, err
 }

@@ -2,16 +2,21 @@ package app
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // waiting answers like a node that is live but has no leader.
@@ -92,5 +97,64 @@ func TestReady(t *testing.T) {
 				t.Errorf("got %d %q, want %d and a line with %q", got.code, state, c.code, c.says)
 			}
 		})
+	}
+}
+
+// A secured node gives its reasons to a user, and no node gets the token of another cluster.
+func TestReadyAsksWithLogin(t *testing.T) {
+	var sent atomic.Value
+	secured := func(w http.ResponseWriter, r *http.Request) {
+		header := r.Header.Get("Authorization")
+		if header != "" {
+			sent.Store(header)
+		}
+		if header == "Bearer good" {
+			waiting(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(api.Readiness{Checks: []api.Check{}})
+	}
+	s := httptest.NewUnstartedServer(http.HandlerFunc(secured))
+	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
+	s.StartTLS()
+	defer s.Close()
+	node, plain := s.Listener.Addr().String(), probed(t, false, secured)
+	own, other := pinned.Fingerprint(s.Certificate()), strings.Repeat("a", 52)
+	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	const reason, withheld = "is not ready: there is no leader\n", "it tells only users why"
+	for _, c := range []struct {
+		name, args, token string
+		login             client.Login
+		says, sent        string
+	}{
+		{"a login", node, "", client.Login{Authority: own, Token: "good"}, reason, "Bearer good"},
+		{"a token in the environment", node, own + ".good", client.Login{Authority: own, Token: "saved"}, reason, "Bearer good"},
+		{"an external CA", node, "", client.Login{Endpoints: []string{s.URL}, CA: ca, Token: "good"}, reason, "Bearer good"},
+		{"a revoked login", node, "", client.Login{Authority: own, Token: "old"}, withheld, "Bearer old"},
+		{"another cluster at the same address", node, "", client.Login{Endpoints: []string{s.URL}, Authority: other, Token: "good"}, withheld, ""},
+		{"another cluster with the same external CA", node, "", client.Login{Endpoints: []string{"https://" + plain}, CA: ca, Token: "good"}, withheld, ""},
+		{"another cluster's token", node, other + ".good", client.Login{}, withheld, ""},
+		{"plain HTTP", plain, "", client.Login{Endpoints: []string{"https://" + plain}, Authority: own, Token: "good"}, withheld, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "login.json")
+			if _, err := logins.Save(file, c.login); err != nil {
+				t.Fatal(err)
+			}
+			sent.Store("")
+			got := invoke(map[string]string{"KEYVAL_LOGIN": file, "KEYVAL_TOKEN": c.token}, strings.Fields("ready -haddr "+c.args)...)
+			if got.code != 1 || !strings.Contains(got.stderr, c.says) || sent.Load() != c.sent {
+				t.Errorf("got %d %q after sending %q, want 1 and %q after sending %q", got.code, got.stderr, sent.Load(), c.says, c.sent)
+			}
+		})
+	}
+}
+
+func TestReadyNoticesOtherEndpoints(t *testing.T) {
+	for list, want := range map[string]bool{"": false, "https://a:1": false, "b:1": true, "a:1,b:1": true, "?": true} {
+		if got := (probe{addr: "a:1", getenv: func(string) string { return list }}).ignoresEndpoints(); got != want {
+			t.Errorf("KEYVAL_ENDPOINTS=%s: got %v, want %v", list, got, want)
+		}
 	}
 }
