@@ -23,14 +23,15 @@ import (
 
 // A Folder is the directory with a node's certificates and keys. Only its owner can read it.
 //
-//	ca.crt      the CAs for node certificates; only one, except during a rotation
-//	ca.key      the key of one of them; only on voters
-//	node.crt    this node's certificate, followed by its CA's
-//	node.key    its key, kept until the CA is rotated
-//	next.key    the key that replaces it then
-//	root.token  the administrator's token for a new cluster
-//	progress    the node's step between plaintext and TLS
-//	unfinished  exists until a cluster that is being secured requires authentication
+//	ca.crt       the CAs for node certificates; only one, except during a rotation
+//	ca.key       the key of one of them; only on voters
+//	node.crt     this node's certificate, followed by its CA's
+//	node.key     its key, kept until the CA is rotated
+//	next.key     the key that replaces it then
+//	root.token   the administrator's token for a new cluster
+//	progress     the node's step between plaintext and TLS
+//	unfinished   exists until a cluster that is being secured requires authentication
+//	provisional  exists until a node that was started with a token first becomes a member
 //
 // Each file is replaced atomically. ca.crt is written last: without it the node is not secured yet.
 type Folder string

@@ -42,6 +42,10 @@ type Client struct {
 	// nil.
 	BeforeTry func(ctx context.Context) error
 
+	// AfterTry is called with the errors of each round of [Client.Retry] that another will follow. It
+	// may be nil.
+	AfterTry func(errs []error)
+
 	// AuthAdvice explains why a cluster that requires authentication refuses this node. Empty means
 	// that the node has no certificate.
 	AuthAdvice string
@@ -86,6 +90,11 @@ func WasRemoved(err error) bool {
 	var r *Refusal
 	return errors.As(err, &r) && r.code == string(node.RefusedRemoved)
 }
+
+type noLeaderError struct{ error }
+
+// NoLeader reports whether err means that the other node cannot reach a leader.
+func NoLeader(err error) bool { return errors.As(err, new(noLeaderError)) }
 
 // NotKeyvalError means that the server at a join address is not a keyval node.
 type NotKeyvalError struct{ at, why string }
@@ -181,6 +190,8 @@ func problem(addr string, resp *http.Response, body []byte) error {
 		return fmt.Errorf("%s answered %s", addr, resp.Status)
 	case !isProblem:
 		return &NotKeyvalError{addr, "it answered " + resp.Status}
+	case resp.StatusCode >= 500 && p.Code == "no_leader":
+		return noLeaderError{fmt.Errorf("%s: %s", addr, p.Detail)}
 	case resp.StatusCode >= 500:
 		return fmt.Errorf("%s: %s", addr, p.Detail)
 	}

@@ -152,6 +152,7 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 		if len(found) == 0 {
 			c.Log.Warn("could not join yet, trying again", "via", addrs, "error", "the addresses resolve only to this node")
 		}
+		var errs []error
 		for _, addr := range found {
 			err := try(addr)
 			if err == nil {
@@ -176,6 +177,10 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 				return ctx.Err() // the node is stopping
 			}
 			c.Log.Warn("could not join yet, trying again", "via", addr, "error", err)
+			errs = append(errs, err)
+		}
+		if c.AfterTry != nil && len(errs) > 0 {
+			c.AfterTry(errs)
 		}
 		// Jitter keeps nodes that start together from retrying in lockstep.
 		wait := pause/2 + rand.N(pause/2+1) //nolint:gosec // spread, not secrecy

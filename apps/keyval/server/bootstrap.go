@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 
@@ -82,7 +84,44 @@ func greetPeers(ctx context.Context, peers *membership.Client, addrs []string, g
 		asking.Go(func() { answers[i] = greet(ctx, peers, addr, g) })
 	}
 	asking.Wait()
+	// The node reports the first error as its reason for waiting.
+	slices.SortStableFunc(answers, func(a, b bootstrap.Answer) int { return byRelevance(a.Err, b.Err) })
 	return answers
+}
+
+// errNoQuorum is why a node without data waits for a cluster that has no leader.
+var errNoQuorum = errors.New("no leader can be reached, and an empty node cannot restore a lost quorum: " +
+	"start the members that have their data or, if a majority is lost for good, see keyval recover -h")
+
+// plainJoinError returns what an operator needs to know of a failed request to another node.
+func plainJoinError(err error) error {
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		return address.PlainError(u.Err)
+	}
+	if membership.NoLeader(err) {
+		return errNoQuorum
+	}
+	return err
+}
+
+// byRelevance orders the errors of nodes that answered before those of the network: that one node is
+// down must not hide why another rejects this one.
+func byRelevance(a, b error) int {
+	rank := func(err error) int {
+		if errors.As(plainJoinError(err), new(net.Error)) {
+			return 1
+		}
+		return 0
+	}
+	return rank(a) - rank(b)
+}
+
+// joinFailed makes the errors of an attempt to join part of the reason why the node is not ready.
+func (s *server) joinFailed(errs []error) {
+	err := plainJoinError(slices.MinFunc(errs, byRelevance))
+	if s.gate.retry(err.Error()) && errors.Is(err, errNoQuorum) {
+		s.log.Info("this node is waiting to join", "reason", err)
+	}
 }
 
 func greet(ctx context.Context, peers *membership.Client, addr string, g bootstrap.Greeting) bootstrap.Answer {
@@ -91,9 +130,7 @@ func greet(ctx context.Context, peers *membership.Client, addr string, g bootstr
 	if errors.As(a.Err, new(*membership.Refusal)) { // the node is already serving, so it has no such path
 		a.Cluster, a.Err = peers.ClusterID(ctx, addr)
 	}
-	if u := (*url.Error)(nil); errors.As(a.Err, &u) {
-		a.Err = address.PlainError(u.Err)
-	}
+	a.Err = plainJoinError(a.Err)
 	return a
 }
 

@@ -21,6 +21,7 @@ import (
 type gate struct {
 	node    string
 	waiting atomic.Pointer[string]
+	failure atomic.Pointer[string] // why the last attempt at that failed; may be nil
 	forming atomic.Pointer[bootstrap.Node]
 	open    atomic.Pointer[http.Handler]
 	greets  func(*http.Request) bool // reports whether the sender may help form a cluster
@@ -34,8 +35,15 @@ func newGate(node string, greets func(*http.Request) bool) *gate {
 
 // wait records what the node is waiting for.
 func (g *gate) wait(reason string) {
+	g.failure.Store(nil)
 	g.waiting.Store(&reason)
 	notify("STATUS=" + reason)
+}
+
+// retry records why the node is still waiting, and reports whether that has changed.
+func (g *gate) retry(failure string) bool {
+	last := g.failure.Swap(&failure)
+	return last == nil || *last != failure
 }
 
 // form routes greetings from other bootstrapping nodes to n.
@@ -61,6 +69,9 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // refuse responds with the reason why the node is not serving yet.
 func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 	reason := *g.waiting.Load()
+	if failure := g.failure.Load(); failure != nil {
+		reason += ": " + *failure
+	}
 	switch r.URL.Path {
 	case "/healthz":
 		reply.JSON(w, http.StatusOK, api.Liveness{Live: true})

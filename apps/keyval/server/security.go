@@ -53,7 +53,7 @@ func (c Config) hosts() []string {
 func (s *server) openSecurity(context.Context) (err error) {
 	c, h := s.cfg, s.cfg.HTTPS
 	s.peers = membership.New(s.log)
-	s.peers.Heartbeat, s.peers.Locate = c.Raft.HeartbeatTimeout, s.locate
+	s.peers.Heartbeat, s.peers.Locate, s.peers.AfterTry = c.Raft.HeartbeatTimeout, s.locate, s.joinFailed
 	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr(), s.listener.Addr().String()}, c.AlsoHTTP...)
 	s.security, err = ports.Open(ports.Config{
 		Files: ports.Files{
@@ -82,7 +82,7 @@ func (id *identity) forPorts() ports.Identity {
 		Stateful: id.stateful, Founding: id.founding, Joining: id.joining, Store: id.store, Snapshots: id.snapshots,
 	}
 	if id.dir != nil {
-		p.Dir = id.dir.Path()
+		p.Dir, p.Member = id.dir.Path(), id.dir.Marker().Member
 	}
 	return p
 }

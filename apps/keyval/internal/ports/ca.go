@@ -71,9 +71,6 @@ func (c *clusterCA) open() (err error) {
 	if c.seed, err = authority.FromToken(c.cfg.JoinToken); err != nil {
 		return cmdline.Usagef("invalid join token: %w", err)
 	}
-	if c.seed != nil {
-		c.cfg.Peers.AuthAdvice = "it does not accept the secret of keyval token new, which keyval cert rotate revokes: create a token with keyval token join, and pass that with -join-token-file"
-	}
 	c.current.Store(int32(required))
 	c.interim, err = authority.InterimTLS()
 	return err
@@ -240,6 +237,12 @@ func (c *clusterCA) serve(w http.ResponseWriter, r *http.Request, next http.Hand
 			return
 		}
 	}
+	if c.withholdsReasons(r) {
+		w.Header().Set(api.HeaderNode, c.id.ID)
+		w.Header().Set("Cache-Control", "no-store")
+		reply.JSON(w, http.StatusServiceUnavailable, api.Readiness{Checks: []api.Check{}})
+		return
+	}
 	if !c.mayServe(r) {
 		c.api.Starting(w, r)
 		return
@@ -332,6 +335,21 @@ func (c *clusterCA) mayServe(r *http.Request) bool {
 	}
 	// Without a quorum it never catches up, but operators need its status. Its log has the rules.
 	return c.node.LoadAccess(r.Context()) == nil && c.admitsClients()
+}
+
+// withholdsReasons reports whether r asks why the node is not ready, before the node can tell users
+// from other clients. Only a request with credentials is worth reading the rules from the log.
+func (c *clusterCA) withholdsReasons(r *http.Request) bool {
+	if r.URL.Path != "/readyz" || c.admitsClients() {
+		return false
+	}
+	if q := r.URL.Query(); q.Has("verbose") || q.Has("exclude") { // etcd's checks
+		return false
+	}
+	if _, isNode := c.peerNode(r); isNode {
+		return false
+	}
+	return r.Header.Get("Authorization") == "" || c.node.LoadAccess(r.Context()) != nil
 }
 
 // admitsClients reports whether the node knows if authentication is required. It then stays true.

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
@@ -22,16 +24,76 @@ import (
 
 // ensureCertificate returns once both ports use a certificate for the node's current identity.
 func (c *clusterCA) ensureCertificate(ctx context.Context) error {
+	if c.https() == nil { // the first call of this start
+		if err := c.useToken(); err != nil {
+			return err
+		}
+	}
 	if err := c.ensureAuthority(); err != nil {
 		return err
 	}
 	if err := c.obtainCertificate(ctx); err != nil {
 		return err
 	}
+	c.cfg.Peers.AuthAdvice = c.authAdvice()
 	if c.https() != nil { // since greeting the others, the node has a new incarnation or became the founder
 		return c.useFiles(ctx)
 	}
 	return c.load()
+}
+
+// useToken makes a node that has never been a member follow the token that it has now, and not that of
+// an earlier start.
+func (c *clusterCA) useToken() error {
+	token := c.cfg.JoinToken
+	if c.id.Stateful || token.Secret == "" {
+		return nil
+	}
+	discarded, err := c.folder.Provision(token)
+	if discarded {
+		c.log.Info("the join token has changed, and this node has never been a member: discarded the certificates of the earlier token")
+	}
+	return err
+}
+
+// usesTokenCA reports whether the node has the CA that its token names.
+func (c *clusterCA) usesTokenCA() bool {
+	return c.cfg.JoinToken.Secret != "" && c.folder.Trusts(c.cfg.JoinToken.Authority)
+}
+
+// otherCAAdvice is for a node whose CA is neither its cluster's nor from its token.
+const otherCAAdvice = "this node keeps the certificates that were in its data directory: start it with an empty one, and with the cluster's secret or a token from keyval token join"
+
+// authAdvice explains why a cluster refuses the certificate that this node joins with.
+func (c *clusterCA) authAdvice() string {
+	if c.seed != nil && c.usesTokenCA() {
+		return "it does not accept the secret of keyval token new, which keyval cert rotate revokes: create a token with keyval token join, and pass that with -join-token-file"
+	}
+	return "it does not accept this node's certificate, and " + otherCAAdvice
+}
+
+// explainDial adds the cause and the remedy to err, if a node that is not a member yet has failed to
+// verify another.
+func (c *clusterCA) explainDial(err error) error {
+	var unknown x509.UnknownAuthorityError
+	if !errors.As(err, &unknown) || unknown.Cert == nil {
+		return err
+	}
+	if unknown.Cert.Subject.CommonName == pinned.NotReady {
+		return pinned.ErrNotReady
+	}
+	select {
+	case <-c.opened:
+		return err
+	default:
+	}
+	switch {
+	case c.hasState || !strings.HasPrefix(unknown.Cert.Issuer.CommonName, "keyval cluster "): // not a cluster's own CA
+		return err
+	case c.usesTokenCA():
+		return errors.New("its certificate is from another CA, so the secrets differ: restart the node that has the wrong one with the others' secret, or with a token from keyval token join")
+	}
+	return errors.New("its certificate is from another CA, and " + otherCAAdvice)
 }
 
 // ensureAuthority creates the CA of a new cluster, or of one that is being secured, and notes that
@@ -188,7 +250,7 @@ func (c *clusterCA) certificateClient() (*membership.Client, error) {
 		return nil, err
 	}
 	client := membership.New(c.log)
-	client.Self = c.cfg.Peers.Self
+	client.Self, client.AfterTry = c.cfg.Peers.Self, c.cfg.Peers.AfterTry
 	client.HTTP = membership.NewHTTP(dialer(conf))
 	client.HTTP.Transport = &bearer{token.Secret, client.HTTP.Transport}
 	return client, nil

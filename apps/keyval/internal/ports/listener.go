@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"regexp"
-	"strings"
 	"sync"
 	"time"
 
@@ -358,21 +356,4 @@ func (c *sniffConn) explain(host string) {
 	if half, ok := c.Conn.(*net.TCPConn); ok && err == nil && half.CloseWrite() == nil {
 		_, _ = io.CopyN(io.Discard, c.Conn, 1<<20)
 	}
-}
-
-// handshakeLog lowers the level of TLS handshake errors, many of which come from port checks.
-type handshakeLog struct{ slog.Handler }
-
-// Handle implements slog.Handler.
-func (h handshakeLog) Handle(ctx context.Context, r slog.Record) error {
-	if strings.Contains(r.Message, "TLS handshake error") {
-		r.Level = slog.LevelInfo
-		if strings.HasSuffix(r.Message, "EOF") || strings.HasSuffix(r.Message, "connection reset by peer") {
-			r.Level = slog.LevelDebug
-		}
-		if !h.Enabled(ctx, r.Level) {
-			return nil
-		}
-	}
-	return h.Handler.Handle(ctx, r)
 }

@@ -60,7 +60,11 @@ func (s *Security) dialWith(d *net.Dialer) func(ctx context.Context, network, ad
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if m := s.mode(); m.httpPort().step >= sent {
 			if h := m.https(); h != nil { // nil until the node has a certificate
-				return h.dial(ctx, network, addr)
+				conn, err := h.dial(ctx, network, addr)
+				if err != nil && s.cfg.Secured {
+					err = s.ca.explainDial(err)
+				}
+				return conn, err
 			}
 		}
 		return d.DialContext(ctx, network, addr)

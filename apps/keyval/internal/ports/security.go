@@ -43,6 +43,7 @@ type Config struct {
 type Identity struct {
 	nodecert.Node
 	Stateful, Founding, Joining bool
+	Member                      bool // by its marker, even if its log is gone
 
 	Dir       string // the data directory; empty for an in-memory node
 	Store     logstore.Store
@@ -105,6 +106,9 @@ func Open(cfg Config) (_ *Security, err error) {
 		if s.base, err = openFiles(m); err != nil {
 			return nil, err
 		}
+		if cfg.Files.forHTTP() && !cfg.PeerPort {
+			cfg.Peers.AuthAdvice = "it requires authentication, and does not accept this node as one of its own: give this node a certificate from the other nodes' CA, with -raft-ca, -raft-cert and -raft-key"
+		}
 	}
 	m.warnOfOpenPorts()
 	return s, nil
@@ -143,7 +147,7 @@ func (s *Security) ConfigureServer(web *http.Server, l, unencrypted net.Listener
 	if s.cfg.Files.verifiesClients() {
 		web.Handler = requireClientCert(web.Handler)
 	}
-	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
+	web.ErrorLog = slog.NewLogLogger(&handshakeLog{Handler: s.log.Handler()}, slog.LevelWarn)
 	etcdapi.RouteHTTP2(web, s.grpcRoutes())
 	s.steps.listener = newModeListener(l, s.id.ID, func() port { return s.mode().httpPort() })
 	return append(all, s.steps.listener, s.steps.listener.sorted)
@@ -194,7 +198,7 @@ func (s *Security) ConfigureNode(c *node.Config) {
 // UseNode makes certificate checks use the state of n from now on.
 func (s *Security) UseNode(n *node.Node, trail *audit.Trail) error {
 	if s.ca.inUse() {
-		if err := n.ReadAhead(); err != nil {
+		if err := errors.Join(s.ca.folder.Confirm(), n.ReadAhead()); err != nil {
 			return err
 		}
 	}

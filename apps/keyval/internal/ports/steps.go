@@ -45,6 +45,11 @@ func (s *steps) restore() (err error) {
 	if s.progress, err = s.folder.Progress(); err != nil {
 		return err
 	}
+	if s.id.Stateful || s.id.Member { // a crash or an older release may have left the folder provisional
+		if err := s.folder.Confirm(); err != nil {
+			return err
+		}
+	}
 	s.hasState = s.id.Stateful
 	s.ready.Store(s.progress.Step != required) // authentication is not required before that
 	s.current.Store(int32(s.progress.Step))
