@@ -164,7 +164,7 @@ func historyCommand() *command {
 			if f.until.given() {
 				options = append(options, client.Until(f.until.Moment))
 			}
-			if err := s.requireHistory(ctx, &f.since, &f.until); err != nil {
+			if err := s.checkMoments(ctx, keys, options, &f.since, &f.until); err != nil {
 				return err
 			}
 			return s.history(ctx, keys, f, options)
@@ -347,7 +347,7 @@ func diffCommand() *command {
 			case to.given():
 				options = append(options, client.Until(to.Moment))
 			}
-			if err := s.requireHistory(ctx, &from, &to); err != nil {
+			if err := s.checkMoments(ctx, keys, options, &from, &to); err != nil {
 				return err
 			}
 			incomplete, err := s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {

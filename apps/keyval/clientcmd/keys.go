@@ -42,7 +42,7 @@ func getCommand() *command {
 		case len(s.args) == 0:
 			return cmdline.Usagef("get needs KEY: use keyval get [flags] KEY")
 		}
-		options, err := s.readOptions(ctx, &f.readFlags)
+		options, err := s.readOptions(ctx, keys, &f.readFlags)
 		if err != nil {
 			return err
 		}
@@ -338,7 +338,7 @@ func listCommand() *command {
 }
 
 func (s *session) list(ctx context.Context, keys client.Range, f *listFlags) error {
-	options, err := s.readOptions(ctx, &f.readFlags)
+	options, err := s.readOptions(ctx, keys, &f.readFlags)
 	if err != nil {
 		return err
 	}
@@ -557,7 +557,7 @@ func (f *readFlags) options() ([]client.ReadOption, error) {
 }
 
 // readOptions returns the options of a command with [readFlags.pastSettings].
-func (s *session) readOptions(ctx context.Context, f *readFlags) ([]client.ReadOption, error) {
+func (s *session) readOptions(ctx context.Context, keys client.Range, f *readFlags) ([]client.ReadOption, error) {
 	options, err := f.options()
 	switch {
 	case err != nil || !f.at.given():
@@ -565,7 +565,7 @@ func (s *session) readOptions(ctx context.Context, f *readFlags) ([]client.ReadO
 	case f.revision > 0:
 		return nil, cmdline.Usagef("-at and -rev are mutually exclusive")
 	}
-	return append(options, client.At(f.at.Moment)), s.requireHistory(ctx, &f.at)
+	return append(options, client.At(f.at.Moment)), s.checkMoments(ctx, keys, options, &f.at)
 }
 
 // noLeaderCodes are the error codes of reads that need a leader and find none.

@@ -1,11 +1,13 @@
 package clientcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,6 +79,30 @@ func (s *session) noteBareRevisions(moments ...*momentFlag) {
 			s.note("reading %s as the revision r%d; a duration needs a unit, as in 15m", f.String(), f.revision)
 		}
 	}
+}
+
+// checkMoments prepares a read of the history of keys, whose options are given. Nodes read a revision
+// that does not exist yet as now, which would hide a typo or a revision of another cluster, so it warns.
+func (s *session) checkMoments(ctx context.Context, keys client.Range, options []client.ReadOption, moments ...*momentFlag) error {
+	if err := s.requireHistory(ctx, moments...); err != nil {
+		return err
+	}
+	for _, f := range moments {
+		if f.revision == 0 {
+			continue
+		}
+		// The period is empty. A node that lacks the revision catches up before it answers.
+		empty := append(slices.Clip(options), client.Since(f.Moment), client.Until(f.Moment))
+		for page, err := range s.History(ctx, keys, empty...) {
+			if err != nil {
+				return err
+			}
+			if page.Revision < f.revision {
+				s.note("warning: %s r%d does not exist yet, so it means now: the cluster is at r%d", f.Label(), f.revision, page.Revision)
+			}
+		}
+	}
+	return nil
 }
 
 // revisionNumber returns a parser for a revision, written as 123 or as r123.
