@@ -121,7 +121,7 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	case !gone:
 		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a live member at %s: choose another -id", r.ID, server.Address)}
 	case r.Incarnation == 0:
-		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a member at %s: remove it first (DELETE /cluster/%s)", r.ID, server.Address, r.ID)}
+		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a member at %s: remove it first (keyval members remove %s)", r.ID, server.Address, r.ID)}
 	}
 	// A different data directory under a member's id is not that member: it may have lost votes and
 	// entries that the member promised to keep.
@@ -160,7 +160,7 @@ func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
 			clash = r.HTTPAddr
 		}
 		if clash != "" {
-			return nil, &Refusal{RefusedAddressClash, fmt.Sprintf("address %s belongs to member %s: choose another, or remove that member first (DELETE /cluster/%s)", clash, s.ID, s.ID)}
+			return nil, &Refusal{RefusedAddressClash, fmt.Sprintf("address %s belongs to member %s: choose another, or remove that member first (keyval members remove %s)", clash, s.ID, s.ID)}
 		}
 	}
 	return found, nil

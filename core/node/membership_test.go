@@ -78,7 +78,7 @@ func TestJoinRefusals(t *testing.T) {
 		{"leader's id", func(r *JoinRequest) { r.ID = "n0" }, RefusedIDClash, "-id"},
 		{"living member's id and no incarnation", func(r *JoinRequest) { r.ID, r.Incarnation = "n1", 0 }, RefusedIDClash, "n1"},
 		{"living member's incarnation at another address", func(r *JoinRequest) { r.ID, r.Incarnation = "n1", 2 }, RefusedIDClash, "raft-n1"},
-		{"member's Raft address", func(r *JoinRequest) { r.RaftAddr = "raft-n1" }, RefusedAddressClash, "DELETE /cluster/n1"},
+		{"member's Raft address", func(r *JoinRequest) { r.RaftAddr = "raft-n1" }, RefusedAddressClash, "keyval members remove n1"},
 		{"member's HTTP address", func(r *JoinRequest) { r.HTTPAddr = "http-n1" }, RefusedAddressClash, "http-n1"},
 		{"nobody there", func(*JoinRequest) {}, RefusedUnreachable, "-raddr"},
 	}

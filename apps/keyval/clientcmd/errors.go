@@ -104,6 +104,30 @@ func cause(err error) string {
 	text = strings.TrimPrefix(text, "keyval: ")
 	if refused, ok := errors.AsType[*client.Error](err); ok { // it may be wrapped
 		text = strings.Replace(text, refused.Error(), refused.Detail, 1)
+		text = strings.Replace(text, refused.Detail, forCommandLine(refused.Detail), 1)
 	}
 	return strings.Replace(text, context.DeadlineExceeded.Error(), "no answer in time", 1)
+}
+
+// commandAdvice pairs the advice that nodes give to HTTP clients with its equivalent for commands.
+var commandAdvice = [][2]string{
+	{"PATCH /settings", "keyval settings"},
+	{"GET /settings", "keyval settings"},
+	{"GET /cluster", "keyval members"},
+	{"(POST /users)", "(keyval user add)"},
+	{"from POST /login. To revoke other tokens, use DELETE /tokens/ID", "from keyval login; to revoke other tokens, use keyval token revoke"},
+	{". Read without min_revision", ""},
+	// Only a stale read can be behind, and the client makes that wait for the revision.
+	{"is newer than the state of this node: give min_revision, too, to wait for it", "does not exist yet: keyval history lists the revisions"},
+}
+
+// forCommandLine rewrites the advice in a node's error. Advice follows any quoted text, which is the
+// user's and stays unchanged.
+func forCommandLine(detail string) string {
+	for _, advice := range commandAdvice {
+		if i := strings.LastIndex(detail, advice[0]); i > strings.LastIndex(detail, `"`) {
+			detail = detail[:i] + advice[1] + detail[i+len(advice[0]):]
+		}
+	}
+	return detail
 }

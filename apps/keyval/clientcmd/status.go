@@ -119,7 +119,7 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		wrong = append(wrong, "no answer from "+strings.Join(silent, ", "))
 	}
 	if len(diverged) > 0 {
-		wrong = append(wrong, "states differ: "+strings.Join(diverged, ", ")+": GET /readyz on each node shows which one to stop")
+		wrong = append(wrong, "states differ: "+strings.Join(diverged, ", ")+": keyval doctor shows which one to stop")
 	}
 	if len(wrong) > 0 {
 		return errors.New(strings.Join(wrong, "; "))

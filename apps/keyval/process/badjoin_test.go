@@ -36,7 +36,7 @@ func TestRefusedJoinsLeaveClusterUnchanged(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, addr, _ := strings.Cut(flag, "=")
-			n.expectRefused(t, addr, "DELETE /cluster/"+member.id)
+			n.expectRefused(t, addr, "keyval members remove "+member.id)
 		}
 		checkSameMembers(t, before, c.members(c.nodes[:3]...))
 

@@ -202,14 +202,14 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 func historyShortage(s *node.Status, memory uint64) string {
 	l, room := s.HistoryLimits, node.HistoryCapacity(memory, s.StateBytes+s.JournalBytes)
 	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
-	budget, remedy := l.Budget, "raise quota_bytes with PATCH /settings"
+	budget, remedy := l.Budget, "raise quota_bytes with keyval settings"
 	if l.Cap != 0 && l.Cap < budget {
 		budget, remedy = l.Cap, "give the nodes more memory"
 	}
 	switch {
 	case budget == 0:
 	case memory != 0 && budget > room+memory/20 && full(room): // the margin covers the leader's delay
-		return fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s: give it as much memory as the leader, or set history_bytes with PATCH /settings",
+		return fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s: give it as much memory as the leader, or set history_bytes with keyval settings",
 			sizeText(l.Bytes), sizeText(memory), sizeText(room))
 	case full(l.Bytes):
 		return fmt.Sprintf("the history is near its limit of %s, so watchers and listings may have to start over: %s, or compact more often", sizeText(l.Bytes), remedy)
@@ -281,10 +281,10 @@ func shortages(u *api.Usage) map[string]string {
 	switch used := 100 * float64(u.StateBytes) / float64(u.QuotaBytes); {
 	case u.QuotaBytes == 0 || used < warnPercent && forecast == "":
 	case used >= 99.9:
-		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; delete keys, or raise quota_bytes with PATCH /settings",
+		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; delete keys, or raise quota_bytes with keyval settings",
 			sizeText(u.QuotaBytes))
 	default:
-		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes), forecast)
+		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: delete keys, or raise quota_bytes with keyval settings", used, sizeText(u.QuotaBytes), forecast)
 	}
 	if needed := datadir.SpaceNeeded(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
 		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",
