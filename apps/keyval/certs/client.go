@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/moment"
 )
 
 // ForClient returns the TLS configuration for a client of nodes that serve HTTPS. Without CA, it
@@ -44,9 +46,9 @@ func ForClient(f Files) (*tls.Config, error) {
 func checkValidity(c *x509.Certificate) error {
 	switch now := time.Now(); {
 	case now.After(c.NotAfter):
-		return fmt.Errorf("the certificate expired on %s: issue a new one", c.NotAfter.Format(time.DateTime))
+		return fmt.Errorf("the certificate expired on %s: issue a new one", moment.Format(c.NotAfter.Local()))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("the certificate is not valid before %s: is this machine's clock correct?", c.NotBefore.Format(time.DateTime))
+		return fmt.Errorf("the certificate is not valid before %s: is this machine's clock correct?", moment.Format(c.NotBefore.Local()))
 	}
 	return nil
 }

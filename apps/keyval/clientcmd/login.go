@@ -268,12 +268,12 @@ func (s *session) listLogins() error {
 	return s.table(rows...)
 }
 
-// date formats t in local time, or "-" if it is nil.
+// date is like [zonedTime], but returns "-" for nil.
 func date(t *time.Time) string {
 	if t == nil {
 		return "-"
 	}
-	return t.Local().Format(time.DateTime)
+	return zonedTime(*t)
 }
 
 // logoutCommand is keyval logout.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 
@@ -55,15 +54,30 @@ func (s *session) result(f fields, words ...any) error {
 	return s.line(words...)
 }
 
+// maxColumn is the width up to which a cell widens its column. A longer one, such as a key, is printed
+// in full, and shifts only the rest of its own row.
+const maxColumn = 160
+
 // table prints rows in columns.
 func (s *session) table(rows ...[]string) error {
-	t := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
+	widths := map[int]int{}
 	for _, row := range rows {
-		if _, err := fmt.Fprintln(t, strings.Join(row, "\t")); err != nil {
+		for i, text := range row {
+			if n := utf8.RuneCountInString(text); n <= maxColumn && i < len(row)-1 {
+				widths[i] = max(widths[i], n)
+			}
+		}
+	}
+	for _, row := range rows {
+		padded := slices.Clone(row)
+		for i := range len(row) - 1 {
+			padded[i] = fmt.Sprintf("%-*s", widths[i], row[i])
+		}
+		if _, err := fmt.Fprintln(s.stdout, strings.Join(padded, "  ")); err != nil {
 			return err
 		}
 	}
-	return t.Flush()
+	return nil
 }
 
 // keyRows returns the table rows for keys, including their values if present.

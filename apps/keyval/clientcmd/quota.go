@@ -19,7 +19,7 @@ func usageCommand() *command {
 	return &command{
 		name: "usage", args: "[PREFIX]", summary: "show the largest and the busiest prefixes",
 		about: `Like du, it shows one level below PREFIX. Kubernetes' keys are grouped by resource. Sizes are exact.
-Rates cover the last minute, and ~ marks those that come from a sample. It needs no leader.
+Rates cover the last minute, and ~ marks estimates from a sample or a shorter time. It needs no leader.
 `,
 		formats:  []format{formatTable, formatJSON},
 		settings: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: cmdline.Count(&limit, 1, math.MaxInt64)}},
@@ -52,8 +52,11 @@ func usageRows(r api.UsageReport) [][]string {
 				growth = "-" + bytesize.Format(-perMinute)
 			}
 		}
-		if r.Estimated {
+		switch {
+		case r.Estimated:
 			writes, growth = "~"+writes, "~"+growth
+		case 0 < r.WindowSeconds && r.WindowSeconds < 60 && growth != "0": // extrapolated to a minute
+			growth = "~" + growth
 		}
 		return []string{name, strconv.FormatInt(p.Keys, 10), bytesize.Format(p.Bytes), writes, growth}
 	}

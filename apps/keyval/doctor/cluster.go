@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/moment"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -207,7 +208,7 @@ func (x *Examination) judgeHistoryTime(r *Report) {
 	}
 	if ahead := history.Sub(fastest); !fastest.IsZero() && ahead > maxClockSkew {
 		r.add("history-ahead", "", "the history is %v ahead of the members' clocks: changes carry the time %s until then",
-			ahead.Round(time.Second), history.UTC().Format(time.RFC3339))
+			ahead.Round(time.Second), moment.Format(history.Local()))
 	}
 }
 

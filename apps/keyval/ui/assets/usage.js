@@ -24,10 +24,11 @@ export const loadUsage = (prefix, signal) => call(`/usage?prefix=${escape(prefix
  */
 export function usageTable(report, address) {
   const about = report.estimated ? '~' : ''
+  const aboutGrowth = report.window_seconds > 0 && report.window_seconds < 60 ? '~' : about // extrapolated to a minute
   /** @param {Part} p */
   const figures = (p) => {
     const growth = Math.round(60 * p.growth_per_second)
-    const rates = [growth === 0 ? '0' : `${about}${growth > 0 ? '+' : '−'}${size(Math.abs(growth))}`, about + p.writes_per_second.toFixed(1)]
+    const rates = [growth === 0 ? '0' : `${aboutGrowth}${growth > 0 ? '+' : '−'}${size(Math.abs(growth))}`, about + p.writes_per_second.toFixed(1)]
     return [size(p.bytes), ...report.window_seconds > 0 ? rates : ['–', '–'], number(p.keys)].map((text) => el('td', null, text))
   }
   /** @param {Part} p */
@@ -39,6 +40,6 @@ export function usageTable(report, address) {
     el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of usage' }, el('table', null,
       el('thead', null, el('tr', null, ['Prefix', 'Size', 'Growth/min', 'Writes/s', 'Keys'].map((c) => el('th', { scope: 'col' }, c)))),
       el('tbody', null, report.parts.map(row), report.total && el('tr', { 'data-key': '/total' }, el('th', { scope: 'row' }, 'Total'), figures(report.total))))),
-    el('p.muted', null, `${report.more ? 'These are the largest and the busiest. ' : ''}Rates cover the last minute${report.estimated ? ', and ~ marks estimates' : ''}.`),
+    el('p.muted', null, `${report.more ? 'These are the largest and the busiest. ' : ''}Rates cover the last minute${aboutGrowth ? ', and ~ marks estimates' : ''}.`),
   ]
 }
