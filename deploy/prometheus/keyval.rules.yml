@@ -17,6 +17,11 @@ groups:
         expr: |
           last_over_time(instance:keyval_node_info:present[1d])
 
+      # A recovered or rebuilt cluster does not inherit the count of the one that had its targets.
+      - record: instance:keyval_leader_changes_total:by_cluster
+        expr: |
+          keyval_leader_changes_total * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+
       # No node knows a leader; or no target of a job named keyval answers; or a known cluster has
       # no target left that answers. A recovered cluster has a new id at a target of the old one.
       - alert: KeyvalNoLeader
@@ -101,13 +106,11 @@ groups:
 
       - alert: KeyvalLeaderChanges
         expr: |
-          max by (cluster, exported_cluster) (
-            increase(keyval_leader_changes_total[15m]) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
-          ) > 4
+          round(max by (cluster, exported_cluster) (increase(instance:keyval_leader_changes_total:by_cluster[15m]))) > 4
         labels: {severity: warning}
         annotations:
           summary: The leader of a keyval cluster changes often
-          description: "The cluster {{ or $labels.exported_cluster $labels.cluster }} had {{ $value | humanize }} leaders in 15 minutes."
+          description: "The cluster {{ or $labels.exported_cluster $labels.cluster }} had {{ $value }} leader changes in 15 minutes."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalleaderchanges
 
       - alert: KeyvalWritesSlow
@@ -215,5 +218,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A keyval cluster has no recent backup
-          description: "There has been no backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} for 26 hours."
+          description: "No backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} was recorded in the last 26 hours."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnobackup

@@ -68,6 +68,15 @@ var incidents = map[string]struct {
 		s.node(s.at(0), "c", always, untilThen)
 		s.add(s.at(0), "keyval_node_info", fromThen, "cluster", "recovered", "node", "keyval-0")
 	}, nil},
+	"a recovered cluster has as many elections as the lost one": {func(s *scrapes) {
+		s.node(s.at(0), "c", always, untilThen)
+		s.add(s.at(0), "keyval_node_info", fromThen, "cluster", "recovered", "node", "keyval-0")
+		s.add(s.at(0), "keyval_leader_changes_total", "1 2 3 4 4 1 2 3 4x17")
+	}, nil},
+	"four leader changes are extrapolated to more": {func(s *scrapes) {
+		s.well(0, 1, 2)
+		s.add(s.at(0), "keyval_leader_changes_total", "1x4 2 3 4 5x17")
+	}, nil},
 	"no node knows a leader": {func(s *scrapes) {
 		s.well(0, 1, 2)
 		for i := range 3 {
