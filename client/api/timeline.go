@@ -219,7 +219,7 @@ const (
 	KindSpaceShort   = "space_short"   // the cluster's quota is running out, or the prefix in Subject is full or the cause
 
 	KindBackup            = "backup"
-	KindRestore           = "restore"
+	KindRestore           = "restore"            // of a backup, or the recovery of the cluster from Node
 	KindSnapshotInstalled = "snapshot_installed" // Node caught up from the leader's snapshot
 )
 

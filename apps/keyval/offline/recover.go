@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
+	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -185,6 +186,7 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 	if err := dir.Recover(id); err != nil {
 		return err
 	}
+	timeline.RecordRecovery(dir.TimelineDir(), survivor.ID, id, r.Revision, slog.New(slog.NewTextHandler(p.Stderr, nil)))
 	p.PrintLine("\n%s is now the only member of cluster %s. Start it, then start the others with empty data directories.", survivor.ID, id)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -54,6 +56,7 @@ func TestRecover(t *testing.T) {
 			})
 			wantRun(t, keyval("recover", path), append(said, "node0 is now the only member of cluster ")...)
 			wantRecovered(t, path)
+			wantRecoveryEvent(t, path)
 
 			// Restore the old marker, as if the command had been killed before it wrote the new one.
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte {
@@ -65,6 +68,19 @@ func TestRecover(t *testing.T) {
 			wantRun(t, keyval("recover", path), "23 keys")
 			wantRecovered(t, path)
 		})
+	}
+}
+
+func wantRecoveryEvent(t *testing.T, path string) {
+	t.Helper()
+	d, err := datadir.OpenForReading(path)
+	mustDo(t, err)
+	defer d.Close() //nolint:errcheck // read-only
+	var r timeline.Recorder
+	r.Load("node0", d.TimelineDir(), slog.New(slog.DiscardHandler))
+	events := r.Local(api.TimelineQuery{Since: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}).Events
+	if len(events) != 1 || events[0].Kind != api.KindRestore || !strings.HasSuffix(events[0].Message, "new cluster "+d.Marker().ClusterID) {
+		t.Errorf("got the events %+v, want one of the recovery", events)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -170,7 +171,11 @@ func (s *server) recoverAlone(ctx context.Context) error {
 	}
 	s.id.clusterID = id
 	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join with empty directories", "cluster", id)
-	return s.id.dir.Recover(id)
+	if err := s.id.dir.Recover(id); err != nil {
+		return err
+	}
+	timeline.RecordRecovery(s.id.dir.TimelineDir(), s.id.nodeID, id, state.Revision, s.log)
+	return nil
 }
 
 func (s *server) readStoredState() (*node.StoredState, error) {
