@@ -1,7 +1,6 @@
 package ports
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ func TestHandshakeErrorsAreBounded(t *testing.T) {
 			t.Helper()
 			out.Reset()
 			for i := range 100 {
-				log.Print(fmt.Sprintf(format, i))
+				log.Printf(format, i)
 			}
 			if got := strings.Count(out.String(), "\n"); got != want {
 				t.Errorf("%s: got %d lines, want %d", format, got, want)
