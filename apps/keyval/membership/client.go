@@ -91,6 +91,17 @@ func WasRemoved(err error) bool {
 	return errors.As(err, &r) && r.code == string(node.RefusedRemoved)
 }
 
+// OtherCluster reports whether err means that the other node's cluster is not the one that was named.
+func OtherCluster(err error) bool {
+	var r *Refusal
+	return errors.As(err, &r) && r.code == string(node.RefusedOtherCluster)
+}
+
+type startingError struct{ error }
+
+// Starting reports whether err means that the other node does not serve a cluster yet.
+func Starting(err error) bool { return errors.As(err, new(startingError)) }
+
 type noLeaderError struct{ error }
 
 // NoLeader reports whether err means that the other node cannot reach a leader.
@@ -192,6 +203,9 @@ func problem(addr string, resp *http.Response, body []byte) error {
 		return &NotKeyvalError{addr, "it answered " + resp.Status}
 	case resp.StatusCode >= 500 && p.Code == "no_leader":
 		return noLeaderError{fmt.Errorf("%s: %s", addr, p.Detail)}
+	case resp.StatusCode >= 500 && p.Code == "starting":
+		// Its reason may quote this node's, which would then grow with each attempt.
+		return startingError{fmt.Errorf("%s is still starting, or waiting for its cluster", addr)}
 	case resp.StatusCode >= 500:
 		return fmt.Errorf("%s: %s", addr, p.Detail)
 	}

@@ -128,3 +128,41 @@ func TestReasonsWithoutQuorum(t *testing.T) {
 		kill9(empty)
 	}
 }
+
+// Replacements that are started before keyval recover have never been members of the old cluster.
+func TestEarlyReplacementsJoinRecoveredCluster(t *testing.T) {
+	t.Parallel()
+	o := newOwnCluster(t, fast...)
+	o.saveNewSecret()
+	survivor := o.node("-join-token-file", o.join)
+	survivor.start()
+	o.login(survivor)
+	waits := o.node("-join-token-file", o.join, "-join", survivor.haddr)
+	waits.start()
+	o.members(o.nodes...)
+	survivor.put("user1", "batman")
+	kill9(waits)
+	waits.wipe()
+	restarts := o.node()
+	for _, n := range []*node{waits, restarts} {
+		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=3", "-join", survivor.haddr + "," + waits.haddr + "," + restarts.haddr}
+		if err := n.launch(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	home := t.TempDir()
+	for _, n := range []*node{waits, restarts} {
+		n.awaitReason(home, "an empty node cannot restore a lost quorum")
+	}
+	kill9(survivor)
+	waits.awaitReason(home, "connection refused") // and not the other replacement's reason
+	kill9(restarts)
+
+	if got := run(t, "recover", survivor.dir); got.code != 0 {
+		t.Fatalf("recover: %+v", got)
+	}
+	survivor.start()
+	restarts.start()
+	o.members(o.nodes...)
+	o.awaitKey("user1", "batman", o.nodes...)
+}

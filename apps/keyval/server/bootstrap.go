@@ -105,10 +105,13 @@ func plainJoinError(err error) error {
 }
 
 // byRelevance orders the errors of nodes that answered before those of the network: that one node is
-// down must not hide why another rejects this one.
+// down must not hide why another rejects this one. Nodes that are waiting too come last.
 func byRelevance(a, b error) int {
 	rank := func(err error) int {
-		if errors.As(plainJoinError(err), new(net.Error)) {
+		switch {
+		case membership.Starting(err):
+			return 2
+		case errors.As(plainJoinError(err), new(net.Error)):
 			return 1
 		}
 		return 0
@@ -134,10 +137,15 @@ func greet(ctx context.Context, peers *membership.Client, addr string, g bootstr
 	return a
 }
 
-// askUnlessGone asks to join the cluster that was just formed, and returns
-// [membership.ErrClusterGone] if the founder lost its disk before any node had joined.
+// askUnlessGone asks to join the cluster that this node has found. It returns
+// [membership.ErrClusterGone] if keyval recover has replaced that cluster, or if the founder lost its
+// disk before any node had joined.
 func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequest) error {
 	err := s.peers.Join(ctx, addr, r)
+	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.clusterID) {
+		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.clusterID)
+		return membership.ErrClusterGone
+	}
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
 		return err
 	}

@@ -145,6 +145,9 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	if s.conversion != nil && s.cfg.BootstrapExpect < 2 {
 		return s.foundFromEtcd(ctx)
 	}
+	if s.conversion == nil && id.dir != nil && id.dir.Marker().Joining {
+		id.clusterID = "" // the cluster that an earlier run found may have been replaced
+	}
 	if err := s.listenForCluster(ctx); err != nil {
 		return err
 	}
@@ -198,7 +201,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 // not wait for nodes that are down, since a restarting node does not need -join.
 func (s *server) checkJoinCluster(ctx context.Context) error {
 	reports := s.peers.Peek(ctx, s.joinAddrs(), time.Second)
-	if slices.ContainsFunc(reports, func(r membership.Report) bool { return r.ClusterID == s.id.clusterID }) {
+	if hasCluster(reports, s.id.clusterID) {
 		return nil
 	}
 	for _, r := range reports {
@@ -208,6 +211,10 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func hasCluster(reports []membership.Report, id string) bool {
+	return slices.ContainsFunc(reports, func(r membership.Report) bool { return r.ClusterID == id })
 }
 
 // found creates a new cluster, unless the directory has belonged to one.
