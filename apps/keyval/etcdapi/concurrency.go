@@ -248,7 +248,13 @@ func endOf(prefix []byte) []byte {
 // wait blocks until no key is ahead of c. It returns first as false if c has lost its place in
 // the meantime. After an error, c leaves the queue.
 func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first bool, err error) {
-	if c.first && (ctx.Err() == nil || c.place.Version > 1) { // an earlier call may have won this place
+	if ctx.Err() != nil {
+		if c.place.Version == 1 { // otherwise the client's retry may have overtaken this call
+			c.leave(ctx)
+		}
+		return nil, false, context.Cause(ctx)
+	}
+	if c.first {
 		return c.header, true, nil
 	}
 	ctx, end := whileAllowed(ctx, c.mayWait)
@@ -258,9 +264,6 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 			c.leave(ctx)
 		}
 	}()
-	if ctx.Err() != nil {
-		return nil, false, context.Cause(ctx)
-	}
 	before := &pb.RangeRequest{
 		Key: c.queue, RangeEnd: endOf(c.queue), Limit: 1, KeysOnly: true, MaxCreateRevision: c.place.CreateRevision - 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
@@ -296,13 +299,22 @@ func (c *contender) mayWait(u *access.User) error {
 }
 
 // leave removes a client that has stopped waiting. If the client has rejoined with the same
-// lease, perhaps through another node, the key has been rewritten and stays.
+// lease, perhaps through another node, the key has been rewritten and stays. A key that
+// an earlier call wrote too also stays once it is first, because that call may have won with it.
 func (c *contender) leave(ctx context.Context) {
+	remove := []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: c.key}}}}
+	if c.place.Version > 1 {
+		isFirst := &pb.Compare{
+			Key: c.queue, RangeEnd: endOf(c.queue), Target: pb.Compare_CREATE, Result: pb.Compare_GREATER,
+			TargetUnion: &pb.Compare_CreateRevision{CreateRevision: c.place.CreateRevision - 1},
+		}
+		remove = []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Compare: []*pb.Compare{isFirst}, Failure: remove}}}}
+	}
 	t := &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key: c.key, Target: pb.Compare_MOD, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_ModRevision{ModRevision: c.place.ModRevision},
 		}},
-		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: c.key}}}},
+		Success: remove,
 	}
 	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
 	_, err := subcall(ctx, c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)

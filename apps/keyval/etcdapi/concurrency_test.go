@@ -141,6 +141,58 @@ func TestClientCanceledWhileItJoinsLeavesQueue(t *testing.T) {
 	})
 }
 
+// Calls with one lease share a key, and the one that gives up may have written it last.
+func TestCanceledCallKeepsKeyOfAnother(t *testing.T) {
+	tests := []struct {
+		name   string
+		giveUp func(t *testing.T, w *virtualCluster, lease int64, unlock func())
+	}{
+		{"while it joins", func(t *testing.T, w *virtualCluster, lease int64, unlock func()) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), slowWrite/2)
+			defer cancel()
+			wantCode(t, lock(ctx, w.follower(), lease), codes.DeadlineExceeded)
+			time.Sleep(time.Second)
+			unlock()
+		}},
+		{"while the other wins", func(t *testing.T, w *virtualCluster, lease int64, unlock func()) {
+			t.Helper()
+			ctx, cancel := context.WithCancel(t.Context())
+			canceled := lock(ctx, w.follower(), lease)
+			time.Sleep(time.Second)
+			time.AfterFunc(slowWrite/2, cancel)
+			unlock()
+			wantCode(t, canceled, codes.Canceled)
+		}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+				n := w.leader()
+				first, second := grant(t, n, 0, 600).ID, grant(t, n, 0, 600).ID
+				if err := <-lock(t.Context(), n, first); err != nil {
+					t.Fatal(err)
+				}
+				live := lock(t.Context(), n, second)
+				w.await("it waits", func() bool { return w.queued(n, "l/") == 2 })
+				w.slowDisks.Store(true)
+				test.giveUp(t, w, second, func() {
+					if _, err := n.locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: fmt.Appendf(nil, "l/%x", first)}); err != nil {
+						t.Error(err)
+					}
+				})
+				if err := <-live; err != nil {
+					t.Fatalf("the call that kept waiting: %v", err)
+				}
+				time.Sleep(time.Second)
+				if w.queued(n, "l/") != 1 {
+					t.Error("the holder's key is gone, so another client can acquire the lock")
+				}
+			})
+		})
+	}
+}
+
 // A canceled waiter leaves the queue, unless the same client has retried at another node.
 func TestCanceledWaiterLeavesQueue(t *testing.T) {
 	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
@@ -165,6 +217,18 @@ func TestCanceledWaiterLeavesQueue(t *testing.T) {
 		cancel()
 		wantCode(t, canceled, codes.Canceled)
 		time.Sleep(time.Second)
+
+		// A client that has retried leaves with its last call.
+		retries := grant(t, n, 0, 600).ID
+		ctx, cancel = context.WithCancel(t.Context())
+		calls := []<-chan error{lock(ctx, n, retries), lock(ctx, other, retries)}
+		time.Sleep(time.Second)
+		cancel()
+		for _, call := range calls {
+			wantCode(t, call, codes.Canceled)
+		}
+		w.await("it leaves after a retry", func() bool { return w.queued(n, "l/") == 2 })
+
 		if _, err := n.locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: fmt.Appendf(nil, "l/%x", first)}); err != nil {
 			t.Fatal(err)
 		}
