@@ -80,3 +80,29 @@ func TestBootstrapReportsMissingNodes(t *testing.T) {
 	c.begin(c.nodes[2])
 	c.oneCluster()
 }
+
+// A start without the flag leaves the same state as a founder that is killed before it sets the quota.
+func TestInterruptedFounderSetsInitialQuota(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name string
+		used bool
+		want uint64
+	}{{"interrupted", false, 1 << 30}, {"in use", true, 4 << 30}} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			n := newCluster(t, "wal", fast...).found()
+			if test.used {
+				n.put("user1", "batman")
+			}
+			for _, quota := range []string{"1GiB", "2GiB"} {
+				kill9(n)
+				n.start("-initial-quota", quota)
+				n.awaitReady()
+				if got := n.mustStatus().Usage.QuotaBytes; got != test.want {
+					t.Errorf("after a start with %s, the quota is %d, want %d", quota, got, test.want)
+				}
+			}
+		})
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
@@ -271,7 +272,7 @@ func (s *server) settle(ctx context.Context) error {
 		s.log.Info("joined the cluster", "cluster", s.id.clusterID)
 	}
 	// Without a quorum the node would never catch up.
-	ctx, cancel := context.WithTimeout(ctx, 3*(s.cfg.Raft.HeartbeatTimeout+s.cfg.Raft.ElectionTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.catchUpTimeout())
 	defer cancel()
 	if s.await(ctx, func() bool { return s.node.CaughtUp() && s.node.Recorded() }) {
 		s.compareSettings()
@@ -281,6 +282,11 @@ func (s *server) settle(ctx context.Context) error {
 		s.log.Warn("this node remains a voter: -nonvoter applies only when a node first joins; use keyval members demote to remove its vote", "node", s.id.nodeID)
 	}
 	return nil
+}
+
+// catchUpTimeout is how long a starting node waits for a leader and its log.
+func (s *server) catchUpTimeout() time.Duration {
+	return 3 * (s.cfg.Raft.HeartbeatTimeout + s.cfg.Raft.ElectionTimeout)
 }
 
 // votes reports whether this incarnation of the node is a voter.
@@ -360,7 +366,7 @@ func (s *server) nodeConfig() node.Config {
 // configure applies the configured settings to a cluster that this node founds. No requests are
 // served until it returns.
 func (s *server) configure(ctx context.Context) error {
-	if s.cfg.Settings == nil || !s.id.founding || s.conversion != nil {
+	if s.cfg.Settings == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
 		return nil
 	}
 	if !s.await(ctx, s.node.CaughtUp) {
@@ -374,4 +380,23 @@ func (s *server) configure(ctx context.Context) error {
 		return fmt.Errorf("configure the new cluster: %w", err)
 	}
 	return nil
+}
+
+// foundingInterrupted reports whether a restarted node may have stopped before it configured its
+// cluster: it is the only member, nothing was written, and the configured settings were never set.
+func (s *server) foundingInterrupted(ctx context.Context) bool {
+	if !s.id.stateful || len(s.node.Cluster().Members) != 1 {
+		return false
+	}
+	unused := func() bool {
+		unset := s.node.Revision() == 0
+		s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+			unset = unset && s.node.HasDefault(string(f.Name()))
+			return unset
+		})
+		return unset
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.catchUpTimeout())
+	defer cancel()
+	return s.await(ctx, func() bool { return s.node.CaughtUp() || !unused() }) && unused()
 }
