@@ -82,7 +82,7 @@ func newCluster(config Config) *cluster {
 	for i := range config.Nodes {
 		m := &machine{
 			sim: c, id: fmt.Sprintf("n%d", i), skew: 0.85 + 0.3*c.rand.Float64(),
-			incarnation: uint64(i + 1), changing: make(chan struct{}, 1),
+			incarnation: uint64(i + 1), changing: newMutex(), mu: newMutex(),
 		}
 		m.snaps = c.newSnapshots(m)
 		if (config.ClockDrift || config.WildClocks) && i == 0 {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -50,13 +49,22 @@ type machine struct {
 
 	incarnation uint64
 
-	changing chan struct{} // a mutex for starting and stopping; synctest treats it as durably blocking
-	mu       sync.Mutex    // guards the fields below; never held while time passes
-	outside  bool          // has a new disk and has not been admitted yet
-	joins    bool          // was admitted and has not run since
-	running  *process      // the current process; nil while the machine is down
-	serving  *process      // the same process, once it has finished starting
+	changing mutex    // held while starting and stopping
+	mu       mutex    // guards the fields below; held while a transport closes, which can take time
+	outside  bool     // has a new disk and has not been admitted yet
+	joins    bool     // was admitted and has not run since
+	running  *process // the current process; nil while the machine is down
+	serving  *process // the same process, once it has finished starting
 }
+
+// mutex is a lock that may be held while virtual time passes. A goroutine that waits for a
+// sync.Mutex stops the clock of its synctest bubble; one that waits for a channel does not.
+type mutex chan struct{}
+
+func newMutex() mutex { return make(mutex, 1) }
+
+func (m mutex) Lock()   { m <- struct{}{} }
+func (m mutex) Unlock() { <-m }
 
 func (m *machine) httpAddr() string { return m.id + ".http:80" }
 
@@ -110,8 +118,8 @@ func (m *machine) config(p *process) node.Config {
 // start starts a process. It returns an error if the node refuses to run on the contents
 // of the disk.
 func (m *machine) start(bootstrap bool) error {
-	m.changing <- struct{}{}
-	defer func() { <-m.changing }()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	p := &process{machine: m, mount: &mount{elections: m.sim.elections}, snaps: &snapshots{store: m.snaps}, started: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	defer close(p.started)
@@ -285,12 +293,12 @@ func (m *machine) kill(p *process) bool {
 	p.snaps.killed.Store(true)
 	p.mount.leave()
 	p.cancel()
-	if p.transport != nil {
-		_ = p.transport.Close()
-	}
 	if served {
 		p.listener.die()
 		_ = p.web.Close()
+	}
+	if p.transport != nil {
+		_ = p.transport.Close()
 	}
 	m.sim.running.Go(func() {
 		<-p.started
@@ -340,8 +348,8 @@ func (m *machine) losePower() (lost int) {
 
 // stop shuts the process down gracefully, as the keyval program does.
 func (m *machine) stop() {
-	m.changing <- struct{}{}
-	defer func() { <-m.changing }()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	m.mu.Lock()
 	p := m.serving
 	m.running, m.serving = nil, nil

@@ -43,3 +43,28 @@ func TestKilledNodeReportsNoOutcome(t *testing.T) {
 		}
 	})
 }
+
+// The clock runs on while a kill waits for a heartbeat that is being handled, although others ask
+// for the machine's process. Otherwise this test hangs.
+func TestKillOfBusyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(Config{Seed: 1, Nodes: 3})
+		defer c.stop()
+		if err := c.bootstrap(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		m := c.machines[0]
+		if m == c.leader().machine {
+			m = c.machines[1]
+		}
+		m.taken.Store(int64(time.Minute))
+		time.Sleep(20 * time.Second)
+		m.taken.Store(0)
+		c.running.Go(func() { m.kill(m.current()) })
+		time.Sleep(time.Millisecond)
+		if m.process() != nil {
+			t.Errorf("%s still serves", m.id)
+		}
+		time.Sleep(time.Minute) // until its goroutines have woken up
+	})
+}
