@@ -201,6 +201,24 @@ func TestOutageGrades(t *testing.T) {
 	}
 }
 
+// An incident says nothing about members whose records cannot be read.
+func TestIncidentWithoutRecords(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for problem, want := range map[string]string{
+		"":          "a crashed. The cluster kept a leader. The other members rejected no writes.",
+		"no answer": "a crashed. Not all members answer, so the effect is unknown.",
+	} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ recentIncidents }) => {
+			const at = new Date().toISOString()
+			const events = [{ at, until: at, kind: 'node_crashed', node: 'a', message: 'a crashed' }]
+			return recentIncidents(undefined, { at, outages: [], events, members: [{ id: 'a' }, { id: 'b' }, { id: 'c', error: %q }] }, [])[0].text
+		})`, problem))
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // A revert of a prefix changes nothing if a key has changed since the dry run.
 func TestRevertPrefix(t *testing.T) {
 	c := start(t, 1)

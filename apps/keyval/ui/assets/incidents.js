@@ -104,7 +104,11 @@ function incidents(timeline, drained) {
   for (const a of absences(timeline, drained).filter((each) => !each.planned)) {
     if (outages.some((o) => o.nodes?.includes(a.node) && o.from - explainedBy <= a.from && a.to <= o.to + explainedBy)) continue
     const state = a.cause.kind === 'member_silent' ? 'unreachable' : a.cause.kind === 'node_paused' ? 'paused' : 'down'
-    const effect = outages.some((o) => overlaps(o, a)) ? '' : `The cluster kept a leader. ${statement(lostWrites(during(a)) || 'The other members rejected no writes')}`
+    const lost = lostWrites(during(a))
+    const known = timeline.members.every((m) => !m.error || m.id === a.node)
+    const effect = outages.some((o) => overlaps(o, a)) ? ''
+      : known ? `The cluster kept a leader. ${lost || 'The other members rejected no writes'}.`
+        : `Not all members answer${lost ? `. At least ${lost}` : ', so the effect is unknown'}.`
     const title = `${a.node} ${a.open ? 'has been' : 'was'} ${state} for ${lengthOf(a)}`
     all.push({ from: a.from, to: a.to, open: a.open, subject: `member ${a.node}`, grade: 'warn', title, text: `${statement(a.cause.message)} ${effect}` })
   }
