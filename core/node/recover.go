@@ -115,6 +115,9 @@ func (st *StoredState) describe(members raft.Configuration) {
 	}
 }
 
+// Encryption returns the cluster's progress between plaintext and TLS.
+func (st *StoredState) Encryption() fsm.Encryption { return st.state.Encryption() }
+
 // WriteTo writes the state as a backup.
 func (st *StoredState) WriteTo(w io.Writer) (int64, error) {
 	s := st.state.Snapshot()

@@ -103,6 +103,7 @@ type Config struct {
 
 	// JoinToken authorizes the node to join a secured cluster. The zero value means none.
 	JoinToken pinned.Token
+	tokenErr  error // why the token that was given is unusable; JoinToken is then zero
 
 	// CertHosts are added to the node's own hosts in the certificate that a secured cluster issues.
 	CertHosts []string
@@ -224,9 +225,6 @@ func (c Config) check() error {
 	if c.Nonvoter && c.BootstrapExpect > 0 {
 		return cmdline.Usagef("-nonvoter conflicts with -bootstrap-expect, whose nodes all vote: omit one of them")
 	}
-	if err := c.checkExpected(); err != nil {
-		return err
-	}
 	if c.Certs != (Certs{}) && !c.Certs.Auto && (c.Certs.CA == "" || c.Certs.Cert == "" || c.Certs.Key == "") {
 		return cmdline.Usagef("-raft-ca, -raft-cert and -raft-key go together, and -raft-verify requires them: give all three files, or none for plaintext")
 	}
@@ -241,10 +239,11 @@ func (c Config) check() error {
 
 // CheckDir validates the settings against the contents of Dir.
 func (c Config) CheckDir() error {
-	secured := c.isSecured()
-	if c.joinsHTTPS && c.HTTPS == (HTTPS{}) && !secured {
-		return cmdline.Usagef("-join names a node that serves HTTPS, so this node must too: give it certificates with -http-cert and -http-key, or a token with -join-token-file")
+	// Whether a data directory is a member's shows only once its log is open: see checkRestart.
+	if err := c.checkFirstStart(); err != nil && (c.InMemory() || !datadir.IsDataDir(c.Dir)) {
+		return err
 	}
+	secured := c.isSecured()
 	if secured && (c.Certs != (Certs{}) || c.HTTPS != (HTTPS{})) {
 		return cmdline.Usagef("a node gets its certificates either from its cluster (-secure, -join-token-file, or a secured data directory) or from files (-raft-ca, -http-cert and related flags): use only one of them")
 	}
@@ -252,6 +251,20 @@ func (c Config) CheckDir() error {
 		return nil
 	}
 	return c.checkPlain()
+}
+
+// checkFirstStart validates the settings that a node needs only until it is a member.
+func (c Config) checkFirstStart() error {
+	if c.tokenErr != nil {
+		return c.tokenErr
+	}
+	if err := c.checkExpected(); err != nil {
+		return err
+	}
+	if c.joinsHTTPS && c.HTTPS == (HTTPS{}) && !c.isSecured() {
+		return cmdline.Usagef("-join names a node that serves HTTPS, so this node must too: give it certificates with -http-cert and -http-key, or a token with -join-token-file")
+	}
+	return nil
 }
 
 // checkPlain refuses to fall back to plaintext, since a flag or variable may be missing by mistake.

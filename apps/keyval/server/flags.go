@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -401,18 +402,21 @@ func (f *Flags) setting(name string) *cmdline.Setting {
 	return all[slices.IndexFunc(all, func(s *cmdline.Setting) bool { return s.Name == name })]
 }
 
-// Config builds the configuration from the flags, the environment and the defaults.
+// Config builds the configuration from the flags, the environment and the defaults. Errors in settings
+// that a member does not need, such as the join token, are left to [Config.CheckDir] and [Serve].
 func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	for _, s := range f.Settings() {
-		if err := s.Resolve(getenv); err != nil {
+		if err := s.Resolve(getenv); s.Name == joinTokenFlag {
+			f.cfg.tokenErr = err
+		} else if err != nil {
 			return Config{}, err
 		}
 	}
 	if err := f.chooseMemory(); err != nil {
 		return Config{}, err
 	}
-	if err := f.readJoinToken(getenv); err != nil {
-		return Config{}, err
+	if f.cfg.tokenErr == nil {
+		f.cfg.tokenErr = f.readJoinToken(getenv)
 	}
 	if err := f.readWatchProgress(getenv); err != nil {
 		return Config{}, err
@@ -478,6 +482,8 @@ func (f *Flags) initialQuota(s string) error {
 // for the token itself, because other users can read command lines.
 const JoinTokenVariable = "KEYVAL_JOIN_TOKEN"
 
+const joinTokenFlag = "join-token-file"
+
 // maxTokenFile bounds a file with a token, in bytes.
 const maxTokenFile = 64 << 10
 
@@ -490,7 +496,7 @@ func (f *Flags) securedSettings() []*cmdline.Setting {
 			Parse: cmdline.Bool(&f.cfg.Secure),
 		},
 		{
-			Name: "join-token-file", Arg: "FILE",
+			Name: joinTokenFlag, Arg: "FILE",
 			Usage: "token for joining a secured cluster, from keyval token join, or from keyval token new for nodes that start together; " +
 				JoinTokenVariable + " can hold the token instead",
 			Parse: f.tokenFile,
@@ -529,7 +535,10 @@ func (f *Flags) tokenFile(name string) error {
 func joinToken(text string) (pinned.Token, error) {
 	t, err := pinned.Parse(text)
 	if err == nil && t.Authority == "" {
-		err = errors.New("the CA fingerprint is missing: use the complete output of keyval token join")
+		err = errors.New("the CA fingerprint is missing: use the complete output of keyval token join or keyval token new")
+	}
+	if err == nil {
+		_, err = authority.FromToken(t)
 	}
 	if err != nil {
 		return pinned.Token{}, fmt.Errorf("not a join token: %w", err)

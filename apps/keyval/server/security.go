@@ -2,21 +2,75 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // isSecured reports whether the node uses, or is about to use, the cluster's own CA.
 func (c Config) isSecured() bool {
-	return c.Secure || c.JoinToken.Secret != "" || !c.InMemory() && authority.Folder(datadir.SecurityDir(c.Dir)).Exists()
+	return c.Secure || c.JoinToken.Secret != "" || !c.InMemory() && c.securityFolder().Exists()
+}
+
+func (c Config) securityFolder() authority.Folder {
+	return authority.Folder(datadir.SecurityDir(c.Dir))
+}
+
+// errTokenUnused means that the node must start again without its join token.
+var errTokenUnused = errors.New("the cluster is no longer secured")
+
+// checkRestart lets a member start with the command line of its first start, or what is left of it.
+func (s *server) checkRestart(context.Context) error {
+	c, unusable := s.cfg, s.cfg.checkFirstStart()
+	if !s.id.stateful {
+		return unusable
+	}
+	if (c.isSecured() || c.tokenErr != nil) && !c.securityFolder().Exists() {
+		if err := s.checkWithoutCA(); err != nil {
+			return err
+		}
+	}
+	if unusable != nil {
+		s.log.Info("this node is a member already: ignoring a setting that only its first start needs", "problem", unusable)
+	}
+	return nil
+}
+
+// checkWithoutCA handles a member that has -secure or a token, but no certificates. It may have lost
+// them, its cluster may have turned security off, or it is about to be secured.
+func (s *server) checkWithoutCA() error {
+	c := s.cfg
+	state, err := s.readStoredState()
+	if err != nil {
+		return c.tokenErr // the start reports the damage, or continues from an older snapshot
+	}
+	switch e := state.Encryption(); {
+	case e.Changes == 0:
+		return c.tokenErr
+	case e.Step >= commandpb.Encryption_ENCRYPTION_SENT:
+		if len(state.Members) == 1 && c.isSecured() {
+			return c.tokenErr // a single node creates another CA
+		}
+		return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: restore %s, or join again with an empty data directory",
+			c.securityFolder().CA(), c.securityFolder())
+	case c.Secure:
+		return cmdline.Usagef("the cluster of %s is open after keyval secure -off: start the node without -secure or KEYVAL_SECURE, and run keyval secure to secure the cluster again", c.Dir)
+	case c.JoinToken.Secret != "":
+		s.log.Warn("ignoring the join token: the cluster is open after keyval secure -off")
+		return errTokenUnused
+	}
+	return nil
 }
 
 // hosts returns the names and addresses under which clients and peers may reach this node.

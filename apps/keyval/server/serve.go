@@ -30,6 +30,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/timerslack"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/ui"
+	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -43,10 +44,18 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 	timerslack.Relax()
 	for {
 		err := serveOnce(ctx, cfg, p, stdout, stderr)
-		if !errors.Is(err, membership.ErrClusterGone) {
+		if !startsAgain(err) {
 			return err
 		}
+		if errors.Is(err, errTokenUnused) {
+			cfg.JoinToken = pinned.Token{}
+		}
 	}
+}
+
+// startsAgain reports whether Serve repeats a start that failed with err.
+func startsAgain(err error) bool {
+	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused)
 }
 
 func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) (err error) {
@@ -62,7 +71,9 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 		s.etcdMetrics = etcdmetrics.New(cfg.ExtensiveMetrics)
 	}
 	defer func() {
-		notify("STOPPING=1")
+		if !startsAgain(err) { // systemd would kill the node after its stop timeout
+			notify("STOPPING=1")
+		}
 		s.failure = err
 		err = errors.Join(err, s.closeInTime(err))
 		s.timeline.Close(err) // if the closers did not get that far
@@ -217,6 +228,7 @@ func (s *server) open(ctx context.Context) error {
 		s.refuseBesideEtcd,
 		s.preflight,
 		s.openStorage,
+		s.checkRestart,
 		s.serveHTTP,
 	)
 	if loaded(); err != nil {

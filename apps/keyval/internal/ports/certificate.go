@@ -7,8 +7,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -138,6 +140,9 @@ func (c *clusterCA) ensureAuthority() error {
 func (c *clusterCA) obtainCertificate(ctx context.Context) error {
 	f, self := c.folder, c.id.Node
 	need, err := f.Need(self, c.cfg.Hosts)
+	if err == nil && c.id.Stateful && c.lostKey() {
+		need, err = authority.NeedsNow, c.checkNewKey()
+	}
 	if err != nil || need == authority.NeedsNone {
 		return err
 	}
@@ -152,6 +157,22 @@ func (c *clusterCA) obtainCertificate(ctx context.Context) error {
 		return nil // renewed in the background once the node runs
 	}
 	return c.askForCertificate(ctx)
+}
+
+// lostKey reports whether the node has a certificate, but not its key.
+func (c *clusterCA) lostKey() bool {
+	_, certErr := os.Stat(c.folder.Cert())
+	_, keyErr := os.Stat(c.folder.Key())
+	return certErr == nil && errors.Is(keyErr, fs.ErrNotExist)
+}
+
+// checkNewKey fails unless the node is the only member: the others would refuse another key.
+func (c *clusterCA) checkNewKey() error {
+	members, err := node.StoredMembers(c.id.Store, c.id.Snapshots)
+	if err == nil && len(members) > 1 {
+		return fmt.Errorf("%s is missing, and the cluster knows this node by that key: restore it, or join again with an empty data directory and a join token", c.folder.Key())
+	}
+	return err
 }
 
 // originAtStart returns the origin of a certificate that this node signs for itself before Raft
