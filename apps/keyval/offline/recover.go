@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -107,20 +108,38 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	if err := refuseIfAlive(c.Context, peers, m, self, others); err != nil {
 		return err
 	}
+	newCA, err := ports.NeedsNewCA(dir.Path())
+	if err != nil {
+		return fmt.Errorf("%s is unchanged: %w", dir.Path(), err)
+	}
 	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, DryRun: c.Bool("dry-run")}
 	for _, other := range others {
 		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}
 	p.printRemains(m, remains, self, result.OtherMembers)
 	if result.DryRun {
+		if newCA {
+			p.warnOfCA("this node has no CA key, so recovery would create a new CA, which no client trusts yet: to keep the old one, first copy a voter's ca.key into %s",
+				datadir.SecurityDir(dir.Path()))
+		}
 		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
 		return p.printJSON(result)
 	}
-	if err := p.refound(dir, remains, self.Peer); err != nil {
+	if err := p.refound(dir, remains, self.Peer, newCA); err != nil {
 		return err
+	}
+	if newCA {
+		f := authority.Folder(datadir.SecurityDir(dir.Path()))
+		p.warnOfCA("this node had no CA key, so the cluster has a new CA: clients need %s or new token files, and nodes a new token from keyval token join; "+
+			"at its next start, the node requires authentication and replaces the token of root in %s", f.CA(), f.RootToken())
 	}
 	result.NewClusterID = dir.Marker().ClusterID
 	return p.printJSON(result)
+}
+
+// warnOfCA writes to standard error, so that -o json does not hide the warning.
+func (p program) warnOfCA(format string, args ...any) {
+	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: "+format+"\n", args...) // the line is only informational
 }
 
 // readRemains reads the node's snapshot and log without changing them.
@@ -174,7 +193,7 @@ func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.M
 
 // refound creates the new cluster. It writes the snapshot before the marker: if it is interrupted
 // in between, the node does not start, and the same command finishes the job.
-func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Peer) error {
+func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Peer, newCA bool) error {
 	to, err := snapshots.Open(dir.SnapshotBase(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
@@ -182,6 +201,11 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 	id := rand.Text()
 	if err := r.ForceNewCluster(id, survivor, to); err != nil {
 		return err
+	}
+	if newCA {
+		if err := ports.ReplaceLostCA(dir.Path()); err != nil {
+			return err
+		}
 	}
 	if err := dir.Recover(id); err != nil {
 		return err
@@ -213,8 +237,10 @@ func askAsNode(peers *membership.Client, dir string) (err error) {
 	if !f.Exists() {
 		return nil
 	}
-	peers.HTTP, err = f.Client()
-	return err
+	if peers.HTTP, err = f.Client(); err != nil {
+		return fmt.Errorf("cannot ask the other members without this node's certificate: %w: restore %s, or save the data with keyval log backup", err, f)
+	}
+	return nil
 }
 
 // refuseIfAlive fails if the other members have a quorum, or would have one with this node:

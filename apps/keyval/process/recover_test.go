@@ -4,8 +4,13 @@ package process_test
 
 import (
 	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	own "github.com/forkbikash/keyval/apps/keyval/authority"
 )
 
 // With two of five nodes left, one is recovered into a cluster of its own. The other four, a majority
@@ -61,5 +66,75 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 			value = "written"
 		}
 		c.awaitKey(key, value, trio...)
+	}
+}
+
+func TestRecoveryFromOpenNonvoter(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "", fast...)
+	first := c.found()
+	n := c.node("-nonvoter", "-join", first.haddr)
+	n.start()
+	first.put("user1", "batman")
+	c.awaitKey("user1", "batman", n)
+	kill9(first, n)
+	if got := succeedsIn(t, c.dir, "recover", n.dir); got.stderr != "" {
+		t.Errorf("got the warning %q", got.stderr)
+	}
+	n.start()
+	n.put("user2", "robin")
+	c.awaitKey("user1", "batman", n)
+	c.members(n, c.join(n))
+}
+
+func TestRecoveryWithoutCAKey(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"-nonvoter", "-nonvoter=false"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			o := startOwn(t, 1, fast...)
+			first := o.nodes[0]
+			n := o.node(flag, "-join", first.haddr, "-join-token-file", o.join)
+			n.start()
+			n.awaitProgress()
+			first.put("user1", "batman")
+			o.awaitKey("user1", "batman", n)
+			if flag != "-nonvoter" {
+				n.awaitAuthorityKey()
+			}
+			kill9(first, n)
+
+			f := own.Folder(n.security())
+			before, key := f.AuthoritiesPEM(), filepath.Join(n.security(), "ca.key")
+			if flag != "-nonvoter" {
+				if err := os.WriteFile(key, []byte("damaged"), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				runIn(t, o.dir, "recover", n.dir).expect(t, 1, "is unchanged", "delete ca.key")
+				hide(t, key)
+			}
+			runIn(t, o.dir, "recover", "-dry-run", n.dir).expect(t, 0, "would create a new CA")
+			if f.AuthoritiesPEM() != before {
+				t.Fatal("the CA changed before the recovery")
+			}
+			runIn(t, o.dir, "recover", "-o=json", n.dir).expect(t, 0, "has a new CA", f.RootToken())
+
+			n.start()
+			home := t.TempDir()
+			succeedsIn(t, home, "login", "-token-file", f.RootToken(), "https://"+n.haddr)
+			o.login(n)
+			o.awaitKey("user1", "batman", n)
+			if got := n.ask(http.MethodGet, "/tokens?all=true", ""); got.status != http.StatusOK || strings.Contains(got.body, `"join"`) {
+				t.Errorf("got the tokens %v, want no join token of the old CA", got)
+			}
+			o.admit(n, 0)
+			late := o.node("-join", n.haddr, "-join-token-file", o.join)
+			late.start()
+			o.members(n, late)
+			late.awaitAuthorityKey()
+			kill9(n)
+			n.start()
+			late.put("user2", "robin")
+		})
 	}
 }

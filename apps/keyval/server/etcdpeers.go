@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
@@ -165,9 +166,19 @@ func (s *server) recoverAlone(ctx context.Context) error {
 	if err := s.refuseIfLed(ctx, others); err != nil {
 		return err
 	}
+	newCA, err := ports.NeedsNewCA(s.id.dir.Path())
+	if err != nil {
+		return err
+	}
 	id := rand.Text()
 	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.snapshots); err != nil {
 		return err
+	}
+	if newCA {
+		if err := ports.ReplaceLostCA(s.id.dir.Path()); err != nil {
+			return err
+		}
+		s.log.Warn("this node had no CA key, so the cluster has a new CA: clients need it or new token files, and nodes a new join token", "ca", s.cfg.securityFolder().CA())
 	}
 	s.id.clusterID = id
 	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join with empty directories", "cluster", id)

@@ -182,6 +182,9 @@ func (c *clusterCA) enableAuth(ctx context.Context) error {
 	}
 	for {
 		if c.node.CaughtUp() {
+			if err := c.recordNewCA(ctx); err != nil {
+				return fmt.Errorf("record the cluster's new CA: %w", err)
+			}
 			err := c.folder.Secure(ctx, c.node)
 			if err == nil {
 				break

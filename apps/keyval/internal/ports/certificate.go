@@ -222,7 +222,8 @@ func (c *clusterCA) askForCertificate(ctx context.Context) error {
 	f, recorded := c.folder, c.recordedAddrs()
 	addrs := slices.Concat(c.cfg.JoinAddrs, recorded)
 	if len(addrs) == 0 {
-		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join", c.id.ID)
+		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join; "+
+			"if it is the only member, restore ca.key in %s, or create a new CA with keyval recover", c.id.ID, f)
 	}
 	c.waiting("this node is waiting for a certificate from its cluster")
 	asking, err := c.certificateClient()
@@ -406,7 +407,7 @@ func (c *clusterCA) fetchKey(ctx context.Context) error {
 	var key authority.Key
 	if err := c.askMembers(ctx, authority.KeyPath, struct{}{}, &key); err != nil {
 		if errors.Is(err, errNoOtherMember) {
-			return fmt.Errorf("the cluster's CA key is lost, so nodes cannot join or renew their certificates: restore ca.key in %s from a backup", c.folder)
+			return fmt.Errorf("the cluster's CA key is lost, so nodes cannot join or renew their certificates: restore ca.key in %s from a backup, or stop this node and create a new CA with keyval recover", c.folder)
 		}
 		return fmt.Errorf("fetch the cluster's CA key: %w", err)
 	}
