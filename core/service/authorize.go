@@ -78,6 +78,13 @@ func (c *Caller) Check(may func(*access.User) error) error {
 
 // Meets is like [Caller.Check] for a requirement, which a node can meet too.
 func (c *Caller) Meets(needs access.Requirement) error {
+	if err := c.loadRules(c.ctx, needs); err != nil { // a public call was admitted without them
+		return err
+	}
+	return c.meets(needs)
+}
+
+func (c *Caller) meets(needs access.Requirement) error {
 	return c.check(func(from *sender) error { return from.meets(needs) })
 }
 
@@ -87,7 +94,7 @@ func (c *Caller) require(ctx context.Context, needs access.Requirement) error {
 	if needs == access.NeedsNothing {
 		return nil
 	}
-	return c.s.retryIfOutdated(ctx, func() error { return c.Meets(needs) })
+	return c.s.retryIfOutdated(ctx, func() error { return c.meets(needs) })
 }
 
 // User returns the calling user, or [access.Anonymous] while access is not enforced.

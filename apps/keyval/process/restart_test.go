@@ -4,8 +4,11 @@ package process_test
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -133,4 +136,52 @@ func (n *node) awaitProgress() {
 		_, err := os.Stat(filepath.Join(n.security(), "progress"))
 		return err
 	})
+}
+
+// After a restart without a quorum, only the node's log says that a login is required.
+func TestRestartedNodeWithholdsReasons(t *testing.T) {
+	t.Parallel()
+	s := newSecuredCluster(t, fast...)
+	s.flags = slices.DeleteFunc(s.flags, func(f string) bool { return strings.HasPrefix(f, "-http-ca=") })
+	metrics := freeAddr(t)
+	n := s.node(t, "-metrics-addr", metrics)
+	n.start()
+	other := s.node(t, "-join", n.haddr)
+	other.start()
+	s.members(n, other)
+	for _, r := range [][3]string{
+		{http.MethodPost, "/users", `{"name":"root","password":"correct horse","roles":["root"]}`},
+		{http.MethodPatch, "/access", `{"enforced":true}`},
+	} {
+		if a := n.ask(r[0], r[1], r[2]); a.status >= http.StatusMultipleChoices {
+			t.Fatalf("%s %s: got %v", r[0], r[1], a)
+		}
+	}
+	body := func(c *http.Client, url string) string {
+		resp, err := c.Get(url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close() //nolint:errcheck // read-only
+		text, err := io.ReadAll(resp.Body)
+		if err != nil || resp.StatusCode != http.StatusServiceUnavailable {
+			t.Fatalf("%s: got %d and %v, want 503", url, resp.StatusCode, err)
+		}
+		return string(text)
+	}
+	// The first request of each run finds the rules unread.
+	for url, c := range map[string]*http.Client{
+		"http://" + n.haddr + "/readyz": s.http,
+		"http://" + metrics + "/readyz": http.DefaultClient,
+		"http://" + metrics + "/health": http.DefaultClient,
+	} {
+		kill9(n, other)
+		n.start()
+		if got := body(c, url); strings.Contains(got, "leader") {
+			t.Errorf("%s: got %s, want no reason", url, got)
+		}
+	}
+	if got := body(s.http, "http://root:correct%20horse@"+n.haddr+"/readyz"); !strings.Contains(got, "leader") {
+		t.Errorf("a user got %s, want the reason", got)
+	}
 }

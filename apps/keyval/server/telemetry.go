@@ -137,7 +137,7 @@ func (s *server) addHealth(mux *http.ServeMux) {
 			why = etcd.AlarmReason(r.URL.Query()["exclude"])
 		}
 		if why == "" && r.URL.Query().Get("serializable") != "true" { // a serializable probe checks only this node
-			why = s.unready()
+			why = s.unready(r.Context())
 		}
 		status, health := http.StatusOK, "true"
 		if why != "" {
@@ -164,7 +164,7 @@ func (s *server) addHealth(mux *http.ServeMux) {
 			etcdChecks(w, r)
 			return
 		}
-		why := s.unready()
+		why := s.unready(r.Context())
 		if why == "" && s.cfg.hasEtcdFlags() && !s.votes() {
 			why = "this member is a learner"
 		}
@@ -182,7 +182,7 @@ const startingText = "the node is starting"
 
 // unready returns why the API's GET /readyz fails, or "" if the node is ready. Like that, it gives no
 // details to a client that would have to log in.
-func (s *server) unready() string {
+func (s *server) unready(ctx context.Context) string {
 	if s.api.Load() == nil {
 		return startingText
 	}
@@ -192,7 +192,8 @@ func (s *server) unready() string {
 			why = append(why, c.Reason)
 		}
 	}
-	if len(why) > 0 && s.node.Access().Enforced() {
+	// After a restart, only the log may say that a login is required.
+	if len(why) > 0 && (s.node.LoadAccess(ctx) != nil || s.node.Access().Enforced()) {
 		return "the node is not ready"
 	}
 	return strings.Join(why, "; ")
