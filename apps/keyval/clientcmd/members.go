@@ -96,9 +96,12 @@ func listMembers(ctx context.Context, s *session) error {
 	all := make([]memberState, len(c.Members))
 	for i, m := range c.Members {
 		all[i] = memberState{m, answers[i].Node.State}
-		if errs[i] != nil {
-			all[i].State = noAnswer
-		} else if answers[i].Node.ID != m.ID { // as behind a load balancer
+		switch id := answers[i].ClusterID; {
+		case errs[i] != nil:
+			all[i].State = stateAfter(errs[i])
+		case id != "" && id != c.ClusterID:
+			all[i].State = "other cluster"
+		case answers[i].Node.ID != m.ID: // as behind a load balancer
 			all[i].State = "unknown"
 		}
 	}

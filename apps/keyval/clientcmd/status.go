@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +22,8 @@ func statusCommand() *command {
 	var allMembers bool
 	return &command{
 		name: "status", summary: "show the status of nodes",
-		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer,\n" +
-			"or if two nodes have different states at the same log index.\n",
+		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer or is\n" +
+			"starting, if nodes belong to different clusters, or if two have different states at the same log index.\n",
 		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, checksMembers: true,
 		settings: []*cmdline.Setting{{
 			Name: "all", NoEnv: true,
@@ -34,6 +35,10 @@ func statusCommand() *command {
 				return s.status(ctx, s.endpoints, nil)
 			}
 			members, err := s.Members(ctx)
+			// Each call goes to the next endpoint, and only a node of another cluster may refuse the login.
+			for tried := 1; tried < len(s.endpoints) && errors.Is(err, client.ErrUnauthorized); tried++ {
+				members, err = s.Members(ctx)
+			}
 			if err != nil {
 				return err
 			}
@@ -86,10 +91,14 @@ func memberURL(c api.Cluster, m api.Member) string {
 // errNoAddress is the error for a member whose HTTP address is not known yet.
 var errNoAddress = errors.New("its HTTP address is not known")
 
-// status prints the status of each node, and returns an error if any does not answer or has
-// diverged. If members is not nil, it parallels asked, and nodes that do not answer also get a row.
+// status prints the status of each node, and returns an error if any gives none, has diverged or
+// belongs to another cluster. If members is not nil, it parallels asked, and nodes without a status
+// also get a row.
 func (s *session) status(ctx context.Context, asked []string, members []api.Member) error {
-	answers, errs := s.ask(ctx, asked)
+	// The members come from any one endpoint, so the others may belong to another cluster.
+	answers, errs := s.ask(ctx, slices.Concat(asked, without(s.endpoints, asked)))
+	clusters := nodesByCluster(answers)
+	answers, errs = answers[:len(asked)], errs[:len(asked)]
 	for i, m := range members {
 		if id := answers[i].Node.ID; errs[i] == nil && id != m.ID { // as behind a load balancer
 			answers[i], errs[i] = api.Status{}, fmt.Errorf("%s answers at its address: give its own with -endpoints", id)
@@ -103,12 +112,22 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		return err
 	}
 	var silent, diverged, wrong []string
+	if len(clusters) > 1 {
+		wrong = append(wrong, "the nodes belong to different clusters, "+strings.Join(clusters, " and ")+
+			": correct the addresses, or stop the nodes of the cluster that you do not keep")
+	}
 	for i, a := range answers {
-		if errs[i] != nil {
-			name := asked[i]
-			if members != nil {
-				name = members[i].ID
-			}
+		name := asked[i]
+		if members != nil {
+			name = members[i].ID
+		}
+		switch {
+		case errs[i] == nil:
+		case stateAfter(errs[i]) == starting:
+			wrong = append(wrong, fmt.Sprintf("%s is starting (%s)", name, cause(errs[i])))
+		case errors.Is(errs[i], client.ErrUnauthorized) && len(clusters) > 0:
+			wrong = append(wrong, name+" refuses credentials that other nodes accept: keyval doctor shows whether it belongs to another cluster")
+		default:
 			silent = append(silent, fmt.Sprintf("%s (%s)", name, silence(errs[i])))
 		}
 		if len(a.DivergedFrom) > 0 {
@@ -125,6 +144,20 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		return errors.New(strings.Join(wrong, "; "))
 	}
 	return nil
+}
+
+// nodesByCluster describes each cluster in answers by its ID and its nodes there.
+func nodesByCluster(answers []api.Status) (clusters []string) {
+	nodes := make(map[string][]string)
+	for _, a := range answers {
+		if a.ClusterID != "" {
+			nodes[a.ClusterID] = append(nodes[a.ClusterID], a.Node.ID)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		clusters = append(clusters, clusterName(id, distinct(nodes[id])))
+	}
+	return clusters
 }
 
 // silenceWarning is part of the leader's warning about a silent member.
@@ -154,7 +187,7 @@ func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error
 	return nil
 }
 
-// silentMember is the JSON output for a member that does not answer.
+// silentMember is the JSON output for a member that gives no status.
 type silentMember struct {
 	Node  api.Node `json:"node"`
 	Error string   `json:"error"`
@@ -168,7 +201,7 @@ func (s *session) statusJSON(answers []api.Status, errs []error, members []api.M
 				continue
 			}
 			m := members[i]
-			line = silentMember{api.Node{ID: m.ID, RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr, State: noAnswer}, silence(errs[i])}
+			line = silentMember{api.Node{ID: m.ID, RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr, State: stateAfter(errs[i])}, silence(errs[i])}
 		}
 		if err := s.json(line); err != nil {
 			return err
@@ -184,7 +217,7 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 		case errs[i] == nil:
 			rows = append(rows, statusRow(a))
 		case members != nil:
-			rows = append(rows, []string{members[i].ID, members[i].HTTPAddr, noAnswer, "-", "-", "-", "-", "-", "-", "-"})
+			rows = append(rows, []string{members[i].ID, members[i].HTTPAddr, stateAfter(errs[i]), "-", "-", "-", "-", "-", "-", "-"})
 		}
 	}
 	if len(rows) > 1 {
@@ -208,8 +241,19 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 	return nil
 }
 
-// noAnswer is the state of a node that does not answer.
-const noAnswer = "no answer"
+// The states of a node that gives no status.
+const (
+	noAnswer = "no answer"
+	starting = "starting" // which includes waiting to join
+)
+
+// stateAfter returns the state of a node whose status request failed with err.
+func stateAfter(err error) string {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "starting" {
+		return starting
+	}
+	return noAnswer
+}
 
 // silence explains why a node did not answer.
 func silence(err error) string {

@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"bufio"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -35,6 +36,105 @@ func TestStatusOfADivergedNode(t *testing.T) {
 	}
 	if err := s.stdout.Flush(); err != nil || !strings.Contains(out.String(), "n2") {
 		t.Errorf("the table is %q, %v", out.String(), err)
+	}
+}
+
+// serveJSON starts a node that responds to each path with its body, and to others as if it were starting.
+func serveJSON(t *testing.T, bodies map[string]any) (addr string) {
+	t.Helper()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set(api.HeaderNode, "n")
+		body := bodies[r.URL.Path]
+		if body == nil {
+			body = api.Problem{Status: http.StatusServiceUnavailable, Code: "starting", Detail: "this node is waiting to join"}
+		}
+		if p, ok := body.(api.Problem); ok {
+			w.Header().Set("Content-Type", api.ProblemType)
+			w.WriteHeader(p.Status)
+		}
+		_ = json.NewEncoder(w).Encode(body)
+	}))
+	t.Cleanup(node.Close)
+	return node.Listener.Addr().String()
+}
+
+func TestStatusOfNodesThatAreNotMembers(t *testing.T) {
+	node := func(id, cluster string) string {
+		return serveJSON(t, map[string]any{"/status": api.Status{Node: api.Node{ID: id, State: "follower"}, ClusterID: cluster}})
+	}
+	own, old, waiting := node("n1", "new"), node("n2", "old"), serveJSON(t, nil)
+	first := api.Member{ID: "n1", HTTPAddr: own}
+	const mixed = "the nodes belong to different clusters, new (n1) and old (n2)"
+	for _, c := range []struct {
+		name      string
+		endpoints []string
+		members   []api.Member // nil without -all
+		says      string       // in the error
+		state     string       // in keyval members
+	}{
+		{"among the endpoints", []string{own, old}, nil, mixed, ""},
+		{"among the endpoints of -all", []string{own, old}, []api.Member{first}, mixed, ""},
+		{"at a member's address", []string{own}, []api.Member{first, {ID: "n2", HTTPAddr: old}}, mixed, "other cluster"},
+		{"waiting to join", []string{own}, []api.Member{first, {ID: "n2", HTTPAddr: waiting}}, "n2 is starting (this node is waiting to join)", "starting"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cluster := api.Cluster{ClusterID: "new", Members: c.members}
+			kv, err := client.New([]string{"http://" + serveJSON(t, map[string]any{"/cluster": cluster})}, client.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer kv.Close()
+			var out strings.Builder
+			s := &session{Client: kv, stdout: bufio.NewWriter(&out)}
+			for _, e := range c.endpoints {
+				s.endpoints = append(s.endpoints, "http://"+e)
+			}
+			asked := s.endpoints
+			if c.members != nil {
+				asked = nil
+				for _, m := range c.members {
+					asked = append(asked, memberURL(cluster, m))
+				}
+			}
+			for _, s.format = range []format{formatJSON, formatTable} {
+				if err := s.status(t.Context(), asked, c.members); err == nil || !strings.Contains(err.Error(), c.says) {
+					t.Errorf("got the error %v, want %q", err, c.says)
+				}
+			}
+			if err := s.stdout.Flush(); err != nil || strings.Contains(out.String(), noAnswer) {
+				t.Errorf("the status is %q, %v", out.String(), err)
+			}
+			out.Reset()
+			if err := errors.Join(listMembers(t.Context(), s), s.stdout.Flush()); err != nil || !strings.Contains(out.String(), c.state) {
+				t.Errorf("the members are %q, %v; want the state %q", out.String(), err, c.state)
+			}
+		})
+	}
+}
+
+// A node of another cluster does not know the login, which is no reason to say that it has expired.
+func TestStatusOfANodeThatRefusesTheLogin(t *testing.T) {
+	refusal := api.Problem{Status: http.StatusUnauthorized, Code: "unauthorized"}
+	other := serveJSON(t, map[string]any{"/status": refusal, "/cluster": refusal})
+	own := serveJSON(t, map[string]any{
+		"/status":  api.Status{ClusterID: "new"},
+		"/cluster": api.Cluster{ClusterID: "new", Members: []api.Member{{ID: "n2", HTTPAddr: other}}},
+	})
+	s := &session{endpoints: []string{"http://" + own, "http://" + other}, stdout: bufio.NewWriter(io.Discard)}
+	cmd := statusCommand()
+	err := cmd.flag("-all").Parse("true")
+	if err == nil {
+		s.Client, err = client.New(s.endpoints, client.Options{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	for range s.endpoints { // each is asked first once
+		if err := cmd.run(t.Context(), s); err == nil || !strings.Contains(err.Error(), "n2 refuses credentials that other nodes accept") {
+			t.Errorf("got %v, want that n2 refuses the credentials", err)
+		}
 	}
 }
 

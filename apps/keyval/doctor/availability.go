@@ -32,6 +32,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		r.add("no-answer", m.ID, "not responding to the leader")
 	case hasStatus(m.Err, http.StatusUnauthorized) && strings.HasPrefix(m.URL, "http://"):
 		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", "a login is not sent to another machine without TLS: run keyval doctor there"})
+	case errors.As(m.Err, new(otherClusterError)) && !x.running(m):
+		addOtherCluster(r, m.ID, m)
 	case x.running(m):
 		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, FailureReason(m.Err))
 	default:
@@ -52,6 +54,24 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 			}
 		}
 	}
+}
+
+// judgeForeign reports the endpoints that belong to other clusters, unless they are reported as members.
+func (x *Examination) judgeForeign(r *Report) {
+	for _, f := range x.foreign {
+		same := func(m *Member) bool { return errors.Is(m.Err, f.Err) && (m.ID == f.ID || m.URL == f.URL) }
+		if !slices.ContainsFunc(x.Members, same) {
+			_, addr, _ := strings.Cut(f.URL, "://") // its ID may also be that of a member
+			addOtherCluster(r, addr, f)
+		}
+	}
+}
+
+// addOtherCluster reports a node of another cluster. Either cluster may be the one with the current data.
+func addOtherCluster(r *Report, name string, m *Member) {
+	other, _ := errors.AsType[otherClusterError](m.Err)
+	r.add("state", name, "the node at %s belongs to another cluster, %s, and not to %s", m.URL, other.id, r.ClusterID)
+	r.last().Remedy = "if the address is wrong, correct it; otherwise decide which cluster to keep, stop the nodes of the other, and rejoin them with empty data directories"
 }
 
 // ifLost ends the remedy for a member that does not respond. The member's ID follows.

@@ -49,7 +49,17 @@ type answer struct {
 	sent, received time.Time
 }
 
-// get sends a GET request to the node at base. An error status is returned as a [*client.Error].
+// clusterID returns the responding node's cluster, or "" if that is unknown. A node names it even
+// when it refuses a request.
+func (a *answer) clusterID() string {
+	if a == nil {
+		return ""
+	}
+	return a.header.Get(api.HeaderCluster)
+}
+
+// get sends a GET request to the node at base. An error status is returned as a [*client.Error],
+// together with the response.
 func (cl *Client) get(ctx context.Context, base, path string) (*answer, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
 	if err != nil {
@@ -78,7 +88,7 @@ func (cl *Client) get(ctx context.Context, base, path string) (*answer, error) {
 		refused.Problem = api.Problem{Code: "no_node", Detail: "the server is not a keyval node: " + resp.Status}
 	}
 	refused.Status = resp.StatusCode
-	return nil, refused
+	return got, refused
 }
 
 // Timeline requests GET /timeline from the node at base.

@@ -35,6 +35,7 @@ func (x *Examination) Diagnose(r *Report) {
 			m.judge(r)
 		}
 	}
+	x.judgeForeign(r)
 	x.judgeQuota(r)
 	if x.Cluster.ClusterID == "" {
 		return // no node reported the membership

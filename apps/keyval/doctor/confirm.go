@@ -60,6 +60,9 @@ func (m *Member) silence() (d time.Duration, known bool) {
 
 // running reports whether m serves requests or takes part in Raft.
 func (x *Examination) running(m *Member) bool {
+	if errors.As(m.Err, new(otherClusterError)) { // a probe may have reached that node too
+		return x.heard(m)
+	}
 	return m.Err == nil || isThrottled(m.Err) || hasStatus(m.Err, http.StatusUnauthorized) || !m.lost && (x.heard(m) || m.raft == probeSucceeded)
 }
 
@@ -103,7 +106,7 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 		if isTimeout(m.Err) {
 			hung = append(hung, m)
 		} else if !errors.Is(m.Err, errNoAddress) && !errors.Is(m.Err, errSharedAddress) {
-			asking.Go(func() { cl.recheck(ctx, m) })
+			asking.Go(func() { cl.recheck(ctx, x, m) })
 		}
 	}
 	asking.Wait()
@@ -117,7 +120,7 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 	// Waiting for another timeout is worthwhile only if the member may have resumed.
 	hung = slices.DeleteFunc(hung, func(m *Member) bool { return !x.heard(m) })
 	for _, m := range hung {
-		asking.Go(func() { cl.recheck(ctx, m) })
+		asking.Go(func() { cl.recheck(ctx, x, m) })
 	}
 	fresh := make([]*api.Diagnostics, len(probers))
 	for i, m := range probers {
@@ -133,10 +136,10 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 }
 
 // recheck fetches m's status and readiness again.
-func (cl *Client) recheck(ctx context.Context, m *Member) {
+func (cl *Client) recheck(ctx context.Context, x *Examination, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	status, _, err := cl.status(ctx, m)
+	status, _, err := cl.status(ctx, x, m)
 	switch {
 	case err == nil:
 		m.returned, m.Status, m.Err = m.Err != nil, status, nil

@@ -33,10 +33,28 @@ var (
 	errSharedAddress = errors.New("other members advertise the same address: give its own with -endpoints")
 )
 
+// otherClusterError means that the node at an address belongs to the cluster with this ID, and not
+// to the examined one.
+type otherClusterError struct{ id string }
+
+func (e otherClusterError) Error() string {
+	return "the node at that address belongs to another cluster, " + e.id
+}
+
+// checkCluster returns an error if id is certainly not that of the examined cluster.
+func (x *Examination) checkCluster(id string) error {
+	if id == "" || x.Cluster.ClusterID == "" || id == x.Cluster.ClusterID {
+		return nil
+	}
+	return otherClusterError{id}
+}
+
 // An Examination holds the responses of a cluster's members.
 type Examination struct {
 	Cluster api.Cluster
 	Members []*Member
+
+	foreign []*Member // the endpoints that belong to other clusters
 }
 
 // A Member is a cluster member and its responses. Fields that it did not report are nil.
@@ -116,7 +134,7 @@ func (cl *Client) Examine(ctx context.Context, endpoints []string) (*Examination
 		if at := known[m.ID]; at != "" {
 			m.URL = at
 		}
-		asking.Go(func() { cl.examineMember(ctx, m) })
+		asking.Go(func() { cl.examineMember(ctx, x, m) })
 	}
 	asking.Wait()
 	if x.ambiguous() {
@@ -142,9 +160,10 @@ func (cl *Client) alternatives(x *Examination) (urls []string) {
 
 // view is what one endpoint reports about its cluster.
 type view struct {
-	status  *api.Status
-	cluster *api.Cluster
-	err     error
+	clusterID string
+	status    *api.Status
+	cluster   *api.Cluster
+	err       error
 }
 
 // members returns the cluster's members, and the endpoints by node ID.
@@ -156,7 +175,9 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 	for i, e := range endpoints {
 		asking.Go(func() {
 			v := &views[i]
-			if v.status, v.err = decode[api.Status](cl.get(ctx, e, "/status")); v.err == nil {
+			got, err := cl.get(ctx, e, "/status")
+			v.clusterID = got.clusterID()
+			if v.status, v.err = decode[api.Status](got, err); v.err == nil {
 				v.cluster, v.err = decode[api.Cluster](cl.get(ctx, e, "/cluster"))
 			}
 			if v.err == nil && fromLeader(v.cluster) {
@@ -167,22 +188,33 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 	asking.Wait()
 	x, known = new(Examination), make(map[string]string)
 	var best *api.Cluster
-	for i, v := range views {
-		if errors.Is(v.err, client.ErrUnauthorized) {
-			return nil, nil, v.err
-		}
-		if v.status != nil {
-			known[v.status.Node.ID] = endpoints[i]
-		}
+	for _, v := range views {
 		if v.cluster == nil {
 			continue
 		}
-		// Ignore nodes without a leader, which may be left over from a recovery.
+		// A node without a leader may be left over from a recovery, and becomes a finding.
 		if best != nil && best.ClusterID != v.cluster.ClusterID && best.Leader != "" && v.cluster.Leader != "" {
 			return nil, nil, fmt.Errorf("%w: specify nodes of one cluster", ErrSeveralClusters)
 		}
 		if best == nil || best.Leader == "" && v.cluster.Leader != "" || !fromLeader(best) && fromLeader(v.cluster) {
 			best = v.cluster
+		}
+	}
+	if best != nil {
+		x.Cluster = *best
+	}
+	for i, v := range views {
+		switch err := x.checkCluster(v.clusterID); {
+		case err != nil:
+			m := &Member{URL: endpoints[i], Err: err}
+			if v.status != nil {
+				m.ID = v.status.Node.ID
+			}
+			x.foreign = append(x.foreign, m)
+		case errors.Is(v.err, client.ErrUnauthorized):
+			return nil, nil, v.err
+		case v.status != nil:
+			known[v.status.Node.ID] = endpoints[i]
 		}
 	}
 	if best == nil {
@@ -196,7 +228,6 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 		}
 		return x, known, nil
 	}
-	x.Cluster = *best
 	for _, m := range best.Members {
 		one := &Member{Member: m}
 		one.URL, one.Err = cl.locate(best, m, known[m.ID])
@@ -233,11 +264,11 @@ func fromLeader(c *api.Cluster) bool {
 }
 
 // examineMember sends all requests to one member.
-func (cl *Client) examineMember(ctx context.Context, m *Member) {
+func (cl *Client) examineMember(ctx context.Context, x *Examination, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var got *answer
-	m.Status, got, m.Err = cl.status(ctx, m)
+	m.Status, got, m.Err = cl.status(ctx, x, m)
 	if !isTimeout(m.Err) { // after a timeout, the silence has already lasted long enough
 		m.observed = time.Now()
 	}
@@ -274,8 +305,11 @@ func (cl *Client) examineMember(ctx context.Context, m *Member) {
 }
 
 // status fetches m's status, and checks that the response is from m.
-func (cl *Client) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
+func (cl *Client) status(ctx context.Context, x *Examination, m *Member) (*api.Status, *answer, error) {
 	got, err := cl.get(ctx, m.URL, "/status")
+	if err := x.checkCluster(got.clusterID()); err != nil {
+		return nil, nil, err
+	}
 	status, err := decode[api.Status](got, err)
 	if err == nil && status.Node.ID != m.ID {
 		return nil, nil, fmt.Errorf("a different node, %s, is listening at that address", status.Node.ID)

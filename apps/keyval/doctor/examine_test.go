@@ -27,6 +27,8 @@ type network struct {
 	asked    map[string]int
 	reported map[string]string // the reported caller
 	writes   int
+	foreign  string // the host that runs node2 of another cluster, without a leader
+	locked   bool   // that node refuses the credentials
 }
 
 var hosts = []string{"node0:1", "node1:1", "node2:1"}
@@ -53,17 +55,27 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(api.Problem{Status: status, Code: code, Detail: code})
 	}
+	w.Header().Set(api.HeaderCluster, "c")
+	if host == n.foreign {
+		w.Header().Set(api.HeaderCluster, "old")
+	}
 	var body any
 	switch path := r.URL.Path; {
+	case host == n.foreign && n.locked:
+		fail(http.StatusUnauthorized, "unauthorized")
+	case host == n.foreign && path == "/status":
+		body = api.Status{Node: api.Node{ID: "node2"}, ClusterID: "old"}
+	case host == n.foreign && path == "/cluster":
+		body = api.Cluster{ClusterID: "old"}
 	case path == n.denies:
 		fail(http.StatusForbidden, "forbidden")
 	case path == "/status":
 		body = api.Status{Node: api.Node{ID: id}, Leader: &api.Node{ID: "node0"}, LogStore: "wal"}
 	case path == "/cluster":
-		c := api.Cluster{ClusterID: "c"}
+		c := api.Cluster{ClusterID: "c", Leader: "node0"}
 		for i, h := range hosts {
 			ms := int64(10)
-			if n.frozen[h] {
+			if n.frozen[h] || h == n.foreign {
 				ms = 60_000
 			}
 			c.Members = append(c.Members, api.Member{ID: fmt.Sprint("node", i), HTTPAddr: h, Role: "voter", LastContactMS: &ms})
@@ -155,6 +167,32 @@ func TestUnknown(t *testing.T) {
 			t.Errorf("a forbidden request failed the examination: %v", err)
 		}
 	})
+}
+
+// A node of another cluster is reported once, and does not count as the member whose ID it has.
+func TestNodeOfAnotherCluster(t *testing.T) {
+	for _, c := range []struct {
+		name, foreign, endpoints, want string
+	}{
+		{"at a member's address", "node2:1", "http://node0:1", "state node2,no-majority-to-spare "},
+		{"also an endpoint", "node2:1", "http://node2:1 http://node0:1", "state node2,no-majority-to-spare "},
+		{"only an endpoint", "stray:1", "http://node0:1 http://stray:1", "state stray:1"},
+	} {
+		for _, locked := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork()
+				n.foreign, n.locked = c.foreign, locked
+				r, _ := n.examine(t, strings.Fields(c.endpoints)...)
+				var got []string
+				for _, f := range filter(r.Findings, func(f Finding) bool { return f.Severity == Critical }) {
+					got = append(got, f.Code+" "+f.Node)
+				}
+				if strings.Join(got, ",") != c.want || !strings.Contains(r.Findings[0].Message, "another cluster, old, and not to c") {
+					t.Errorf("%s, locked %t: got %+v, want %q", c.name, locked, r.Findings, c.want)
+				}
+			})
+		}
+	}
 }
 
 // Credentials are sent only over HTTPS or to a loopback address.

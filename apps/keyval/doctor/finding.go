@@ -122,7 +122,7 @@ type Condition struct {
 // Conditions lists every kind of finding, most severe first, and causes before their effects.
 var Conditions = []Condition{
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
-	{"state", Critical, "a member's state is corrupt, or differs from other members' after the same writes", "stop NODE, empty its data directory and rejoin it"},
+	{"state", Critical, "a member's state is corrupt, differs from other members' after the same writes, or is that of another cluster", "stop NODE, empty its data directory and rejoin it"},
 	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and replace the disk or the node"},
 	{"no-answer", Critical, "a member is not responding", "check the machine and the log of NODE, and restart it" + ifLost + "NODE"},
 	{"no-majority-to-spare", Critical, "so many voters are down that one more failure loses the majority", "restart or replace the missing voters"},
