@@ -107,7 +107,8 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	begin := client.AfterEvent(since)
 	if since == "" {
 		// Any node may serve the watch, so start from a revision that all of them agree is current.
-		_, now, err := s.Count(ctx, client.Key("\x00"), client.Linearizable())
+		// The user may be allowed to read only r.
+		_, now, err := s.Count(ctx, r, client.Linearizable())
 		if err != nil {
 			return err
 		}
