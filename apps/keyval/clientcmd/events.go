@@ -34,7 +34,8 @@ func eventsCommand() *command {
 		},
 		run: func(ctx context.Context, s *session) error {
 			s.noteBareRevisions(&since, &until)
-			if err := cmp.Or(s.resolveTime(ctx, &since), s.resolveTime(ctx, &until), checkOrder(&since, &until)); err != nil {
+			// Revisions are compared first, because two can have the same time.
+			if err := cmp.Or(checkOrder(&since, &until), s.resolveTime(ctx, &since), s.resolveTime(ctx, &until), checkOrder(&since, &until)); err != nil {
 				return err
 			}
 			if !until.given() && since.time.After(time.Now()) {
@@ -55,6 +56,9 @@ func (s *session) resolveTime(ctx context.Context, f *momentFlag) error {
 	for page, err := range s.History(ctx, client.Prefix(""), only...) {
 		if err != nil {
 			return fmt.Errorf("cannot find the time of r%d: %w; give a time instead", f.revision, failure(ctx, err))
+		}
+		if page.Revision < f.revision {
+			return cmdline.Usagef("%s r%d does not exist yet: the cluster is at r%d", f.Label(), f.revision, page.Revision)
 		}
 		if len(page.Changes) > 0 {
 			f.time = page.Changes[0].Time

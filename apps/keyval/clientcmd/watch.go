@@ -116,7 +116,8 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	}
 	err := w.follow(ctx, begin)
 	for errors.Is(err, client.ErrReplaced) {
-		_, _ = fmt.Fprintln(s.stderr, "keyval: the cluster was replaced or restored, so earlier events no longer apply: printing the current keys, then their changes")
+		s.note("%s: printing the current keys, then their changes", whyResync(err, since))
+		since = ""
 		if begin, err = w.resync(ctx); err == nil {
 			err = w.follow(ctx, begin)
 		}
@@ -129,6 +130,17 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 		return fmt.Errorf("%s; watch without -since, and see earlier changes with keyval history", why)
 	}
 	return err
+}
+
+// whyResync explains an error that matches [client.ErrReplaced]. since is the ID that the user gave,
+// or "". A typo in it looks the same as an ID from before a restore.
+func whyResync(err error, since string) string {
+	text, _, _ := strings.Cut(since, ".")
+	revision, _ := strconv.ParseUint(text, 10, 64) // 0 for ""
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.NewestRevision != nil && *refused.NewestRevision < revision {
+		return fmt.Sprintf("warning: -since r%d does not exist yet, or is from before the cluster was replaced or restored; the cluster is at r%d", revision, *refused.NewestRevision)
+	}
+	return "the cluster was replaced or restored, so earlier events no longer apply"
 }
 
 // reportInterruption reports that the watch was interrupted or, if why is nil, that it has resumed.
