@@ -122,13 +122,13 @@ var commandAdvice = [][2]string{
 	{"is newer than the state of this node: give min_revision, too, to wait for it", "does not exist yet: keyval history lists the revisions"},
 }
 
-// forCommandLine rewrites the advice in a node's error. Advice follows any quoted text, which is the
-// user's and stays unchanged.
+// forCommandLine rewrites the advice and the times in a node's error. Advice follows any quoted text,
+// which is the user's and stays unchanged.
 func forCommandLine(detail string) string {
 	for _, advice := range commandAdvice {
 		if i := strings.LastIndex(detail, advice[0]); i > strings.LastIndex(detail, `"`) {
 			detail = detail[:i] + advice[1] + detail[i+len(advice[0]):]
 		}
 	}
-	return detail
+	return localTimes(detail)
 }

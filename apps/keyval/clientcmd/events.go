@@ -117,6 +117,9 @@ func eventRows(t api.Timeline) [][]string {
 	rows := [][]string{{"TIME", "SEVERITY", "EVENT"}}
 	for _, e := range t.Events {
 		text := e.Message
+		if e.Kind == api.KindCertificate { // no other message has a time
+			text = localTimes(text)
+		}
 		if e.User != "" {
 			text += " (by " + e.User + ")"
 		}

@@ -3,7 +3,9 @@ package clientcmd
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -16,5 +18,18 @@ func TestLagIsNotInTheLeadersRow(t *testing.T) {
 	}
 	if got, want := lagNote(all), []string{"the slowest member was up to 17 log entries behind"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestTimesFromNodesAreLocal(t *testing.T) {
+	const utc = "2030-01-01T00:00:00Z"
+	local := zonedTime(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	events := []api.TimelineEvent{{Kind: api.KindCertificate, Message: "valid until " + utc}}
+	if got, want := eventRows(api.Timeline{Events: events})[1][2], "valid until "+local; got != want {
+		t.Errorf("got the event %q, want %q", got, want)
+	}
+	const key = `the key "` + utc + `" at `
+	if got, want := cause(&client.Error{Problem: api.Problem{Detail: key + utc}}), key+local; got != want {
+		t.Errorf("got the error %q, want %q", got, want)
 	}
 }

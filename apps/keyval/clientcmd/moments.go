@@ -181,6 +181,21 @@ const approximately = "~"
 // zonedTime formats a time in the local zone, in a form that a moment flag accepts.
 func zonedTime(t time.Time) string { return moment.Format(t.Local()) }
 
+var utcTime = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+
+// localTimes converts the times in a node's message from UTC to the local zone. They follow any
+// quoted text, which is the user's and stays unchanged.
+func localTimes(message string) string {
+	i := strings.LastIndex(message, `"`) + 1
+	return message[:i] + utcTime.ReplaceAllStringFunc(message[i:], func(text string) string {
+		t, err := time.Parse(time.RFC3339, text)
+		if err != nil {
+			return text
+		}
+		return zonedTime(t)
+	})
+}
+
 // describeMoment returns a revision and, if it is known, its time.
 func describeMoment(m api.Moment) string {
 	if m.Time.IsZero() {
