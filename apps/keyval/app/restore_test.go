@@ -1,6 +1,7 @@
 package app
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -40,5 +41,18 @@ func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
 	both(`sets the quota of the prefix "jobs/" to 1.5MiB`, `removes the quota of the prefix "logs/"`)
 	if got := replay(t, node, "restore -dry-run "+file); strings.Contains(got, "warning") {
 		t.Errorf("with the same limits: got %q, want no warning", got)
+	}
+	if got := replay(t, node, "restore -access -dry-run "+file); !strings.Contains(got, "replaces all users, roles and tokens with the backup's (users: 0)") {
+		t.Errorf("with -access: got %q, want a warning about the users", got)
+	}
+
+	run("put large "+strings.Repeat("a", 10_000), "settings quota_bytes=8KiB", "backup "+file, "del large")
+	both("exceeds its own quota_bytes")
+
+	for content, want := range map[string]string{"": "the file is empty or truncated", "some other kind of file": "the file is damaged, or is not a backup"} {
+		if err := os.WriteFile(strings.Trim(file, "'"), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		both(want, "exit code 1")
 	}
 }

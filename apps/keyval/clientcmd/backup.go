@@ -138,7 +138,15 @@ func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (
 	if err != nil {
 		return fsm.Description{}, err
 	}
-	return fsm.Describe(opened)
+	d, err := fsm.Describe(opened)
+	if !errors.Is(err, fsm.ErrSnapshot) {
+		return d, err
+	}
+	what := "the file is damaged, or is not a backup"
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		what = "the file is empty or truncated, or is not a backup"
+	}
+	return d, errors.New(strings.Replace(err.Error(), fsm.ErrSnapshot.Error(), what, 1))
 }
 
 func (s *session) printBackup(d fsm.Description) error {

@@ -129,6 +129,9 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	}
 	r.noteLimitChanges()
 	r.noteExceeded(backup)
+	if r.access {
+		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d), which may log you out", r.backup.Users)
+	}
 	return r.printDryRun(c)
 }
 
@@ -315,7 +318,7 @@ func (r *restorer) restore(ctx context.Context) error {
 	if err != nil {
 		return explainUnknownOutcome(err, "restore it again")
 	}
-	r.noteExceededNow(ctx)
+	r.noteExceededNow(ctx, revision)
 	users := "kept the existing users"
 	if r.access {
 		users = "restored the backup's users"
@@ -324,7 +327,7 @@ func (r *restorer) restore(ctx context.Context) error {
 	if err := r.result(done, fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !r.access || d.Users == 0 {
 		return err
 	}
-	r.note("only the backup's logins and tokens are valid now, and token files from another cluster do not work here: if yours is refused, log in with a password from the backup. " +
+	r.note("only the backup's logins and tokens are valid now, and its token files work only if this cluster has the same CA: if yours is refused, log in with a password from the backup. " +
 		"If root has none, set one on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
 	return nil
 }

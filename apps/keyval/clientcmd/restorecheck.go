@@ -93,19 +93,28 @@ func quotaText(q fsm.Quota) string {
 // noteExceeded warns of each quota that the backup's keys exceed. They are restored nevertheless.
 func (r *restorer) noteExceeded(backup *fsm.State) {
 	then := r.limits.after(r.backup)
-	if quota := then.settings["quota_bytes"]; quota != 0 && backup.Size() > quota {
-		r.note("warning: the backup's data exceeds its own quota_bytes: it stays, but new keys are refused")
-	}
+	r.noteIfFull(then.settings["quota_bytes"], backup.Size())
 	for _, q := range then.quotas {
 		r.noteIfExceeded(q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
 	}
 }
 
-// noteExceededNow is noteExceeded after the restore, for a backup that was not loaded into memory.
-func (r *restorer) noteExceededNow(ctx context.Context) {
-	quotas, _ := r.Quotas(ctx) // the restore has succeeded, and may have ended the login
+// noteExceededNow is noteExceeded after the restore at revision, for a backup that was not loaded into
+// memory. It ignores errors: the restore has succeeded, and may have ended the login.
+func (r *restorer) noteExceededNow(ctx context.Context, revision uint64) {
+	quotas, _ := r.Quotas(ctx) // linearizable, so at least one endpoint then has the revision
+	answers, _ := askAll(ctx, r.Client, r.endpoints)
+	if i := slices.IndexFunc(answers, func(a api.Status) bool { return a.Usage != nil && a.Revision >= revision }); i >= 0 {
+		r.noteIfFull(answers[i].Usage.QuotaBytes, answers[i].Usage.StateBytes)
+	}
 	for _, q := range quotas {
 		r.noteIfExceeded(fsm.Quota{Prefix: q.Prefix, MaxBytes: int64(q.MaxBytes), MaxKeys: int64(q.MaxKeys)}, fsm.Usage{Keys: q.Keys, Bytes: q.Bytes})
+	}
+}
+
+func (r *restorer) noteIfFull(quota, used uint64) {
+	if quota != 0 && used > quota {
+		r.note("warning: the backup's data exceeds its own quota_bytes: it stays, but new keys are refused")
 	}
 }
 
