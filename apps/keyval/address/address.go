@@ -18,7 +18,7 @@ func Check(s string) error {
 	}
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		if strings.Count(s, ":") > 1 && !strings.Contains(s, "[") {
+		if strings.Count(s, ":") > 1 && !strings.ContainsAny(s, "[,") {
 			return errors.New("put an IPv6 address in brackets, such as [::1]:11000")
 		}
 		return errors.New("expected host:port, such as localhost:11000")

@@ -38,6 +38,7 @@ Flags:
 // probe checks one node, as a service manager does.
 type probe struct {
 	addr    string
+	flag    string        // how addr is specified, for errors
 	live    bool          // check only liveness
 	timeout time.Duration // for one check
 	wait    time.Duration // for all checks; 0 checks once
@@ -46,13 +47,13 @@ type probe struct {
 
 // readyCommand is keyval ready.
 func (p program) readyCommand() *cli.Command {
-	ask := probe{getenv: p.Getenv}
+	ask := probe{getenv: p.Getenv, flag: "-endpoints"}
 	var addrs []string
 	var out output
 	haddr := &cmdline.Setting{
 		Name: "haddr", Arg: "HOST:PORT",
 		Usage: "the node's HTTP address, as passed to the node", Default: "localhost:11000",
-		Parse: cmdline.Text(&ask.addr, address.Check),
+		Parse: cmdline.Text(&ask.addr, checkProbeAddr),
 	}
 	settings := []*cmdline.Setting{
 		haddr,
@@ -77,7 +78,7 @@ func (p program) readyCommand() *cli.Command {
 		argHint: func(string) string { return "use -haddr to specify the node" },
 		run: func(ctx context.Context) (err error) {
 			if addrs == nil {
-				addrs = []string{ask.addr}
+				addrs, ask.flag = []string{ask.addr}, "-haddr or KEYVAL_HADDR"
 				if !haddr.Chosen() && ask.ignoresEndpoints() {
 					_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: checking %s, not %s: name other nodes with -endpoints\n", ask.addr, cmdline.EndpointsVariable)
 				}
@@ -87,13 +88,25 @@ func (p program) readyCommand() *cli.Command {
 			var state string
 			for _, ask.addr = range addrs {
 				if state, err = ask.run(ctx); err != nil {
-					return ask.explain(ctx, err)
+					err = ask.explain(ctx, err)
+					if out == "json" {
+						_ = out.print(p.Stdout, "", map[string]any{"state": "not " + ask.goal(), "error": err.Error()}) // err is the result
+					}
+					return err
 				}
 			}
 			_ = out.print(p.Stdout, state, map[string]any{"state": state}) // the exit code is the result
 			return nil
 		},
 	})
+}
+
+// checkProbeAddr validates -haddr, and points to the flag that takes the other forms of addresses.
+func checkProbeAddr(addr string) error {
+	if strings.Contains(addr, ",") || strings.Contains(addr, "://") {
+		return errors.New("expected one host:port: for a URL or a list, use -endpoints")
+	}
+	return address.Check(addr)
 }
 
 // probeAddrs returns a parser for a list of addresses. It drops their schemes, since a probe tries both.
@@ -147,20 +160,28 @@ func (p probe) run(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("gave up after %v: %w", p.wait, reason)
 }
 
+// goal returns the state that p checks for.
+func (p probe) goal() string {
+	if p.live {
+		return "live"
+	}
+	return "ready"
+}
+
 // check returns "ready" or "live", or an error that explains why the node is not.
 func (p probe) check(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	state, path := "ready", "/readyz"
+	state, path := p.goal(), "/readyz"
 	if p.live {
-		state, path = "live", "/healthz"
+		path = "/healthz"
 	}
 	got, err := p.get(ctx, path)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("the node at %s did not answer within %v", p.addr, p.timeout)
 	case err != nil:
-		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with -haddr or KEYVAL_HADDR", p.addr, address.PlainError(err))
+		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with %s", p.addr, address.PlainError(err), p.flag)
 	case got.status == http.StatusOK:
 		return state, nil
 	case got.Checks != nil && len(got.Checks) == 0:

@@ -88,6 +88,9 @@ func TestReady(t *testing.T) {
 		{"no address", "", "localhost", 2, "KEYVAL_HADDR"},
 		{"endpoints", "-o json -endpoints http://" + node, plain, 0, `{"state":"ready"}`},
 		{"one of the endpoints has no leader", "-endpoints " + node + ",https://" + secure, node, 1, secure + " is not ready"},
+		{"no node at an endpoint", "-endpoints " + freeAddr(t), "", 1, "give its HTTP address with -endpoints\n"},
+		{"a list", "-haddr " + node + "," + plain, "", 2, "use -endpoints"},
+		{"a URL", "-haddr https://" + secure, "", 2, "use -endpoints"},
 		{"both flags", "-endpoints " + node + " -haddr " + node, "", 2, "mutually exclusive"},
 		{"an argument", node, node, 2, "ready takes no arguments"},
 	} {
@@ -97,6 +100,14 @@ func TestReady(t *testing.T) {
 				t.Errorf("got %d %q, want %d and a line with %q", got.code, state, c.code, c.says)
 			}
 		})
+	}
+}
+
+func TestNotReadyAsJSON(t *testing.T) {
+	addr := probed(t, false, waiting)
+	want := `{"error":"the node at ` + addr + ` is not ready: there is no leader","state":"not ready"}` + "\n"
+	if got := invoke(nil, "ready", "-o", "json", "-haddr", addr); got.code != 1 || got.stdout != want {
+		t.Errorf("got %d %q, want 1 and %q", got.code, got.stdout, want)
 	}
 }
 

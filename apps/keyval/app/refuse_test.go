@@ -97,6 +97,7 @@ func TestRejectsInvalidFlags(t *testing.T) {
 		{line: "-haddr localhost:65536 ./d", want: `port "65536" is not a number`},
 		{line: "-haddr localhost:0 ./d", want: "port 0 would change at each start"},
 		{line: "-haddr a/b:1 ./d", want: `"a/b" is not a host`},
+		{line: "-haddr a:1,b:2 ./d", want: "expected host:port"},
 		{line: "-haddr ::1:11000 ./d", want: "put an IPv6 address in brackets, such as [::1]:11000"},
 		{line: "-haddr :11000 ./d", want: "-haddr=:11000 listens on every interface and cannot be advertised to other nodes: name this host with -haddr-adv=HOST:11000"},
 		{line: "-haddr [::]:11000 ./d", want: "-haddr-adv=HOST:11000"},
