@@ -112,13 +112,20 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 }
 
 // asker returns an Asker that uses the saved login and, unlike other commands, does not retry.
-// Without a login, it authenticates with the node certificate in dir, if there is one.
+// Without a login for the nodes' CA, it authenticates with the node certificate in dir, if there is one.
 func (s *session) asker(ctx context.Context, dir string) (*doctor.Client, error) {
 	to, err := s.route(ctx, s.endpoints)
 	if err != nil {
 		return nil, cmdline.Usagef("%s", cause(err))
 	}
-	if own := authority.Folder(datadir.SecurityDir(dir)); dir != "" && to.login == nil && to.secure == nil && own.Exists() {
+	own := authority.Folder(datadir.SecurityDir(dir))
+	if dir != "" && to.login != nil && to.login.Authority != "" && own.Exists() && !own.Trusts(to.login.Authority) {
+		// The login is from before a rotation, unless dir belongs to another cluster.
+		if shown, err := certificates(ctx, unverifiedRoute(s.endpoints)); err == nil && ownAuthority(shown) != "" && own.Trusts(ownAuthority(shown)) {
+			to = route{}
+		}
+	}
+	if dir != "" && to.login == nil && to.secure == nil && own.Exists() {
 		if to.secure, err = own.TLS(); err != nil {
 			return nil, cmdline.Usagef("the certificate in %s: %w: log in with keyval login", own, err)
 		}

@@ -418,7 +418,7 @@ func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.C
 	}
 	what := "is not trusted yet"
 	if changed {
-		what = "has changed since the last login: the cluster was recreated, or the node is an impostor"
+		what = "has changed since the last login: the cluster was recreated or has rotated its CA, or the node is an impostor"
 	}
 	if !s.questions.OnTerminal() {
 		return cmdline.Usagef("the certificate authority of %s %s: if you trust it, confirm it with -fingerprint %s, or log in with one of the cluster's token files", l.Endpoints[0], what, authority)

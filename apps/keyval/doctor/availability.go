@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 const (
@@ -42,6 +43,9 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		switch {
 		case errors.As(m.Err, new(x509.UnknownAuthorityError)):
 			f.Remedy = "log in with keyval login " + m.URL
+		case x.Cluster.ClusterID == "" && errors.Is(m.Err, pinned.ErrOtherAuthority):
+			f.Message = "running at " + m.URL + ", but its certificate is not from the CA that the login or the token names"
+			f.Remedy = "if the cluster was recreated or has rotated its CA, log in again with keyval login, or use a new token; otherwise check the address: the node may be an impostor"
 		case x.Cluster.ClusterID == "":
 			f.Remedy = "start it, or specify running nodes with -endpoints"
 		case isTimeout(m.Err):

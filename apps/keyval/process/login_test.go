@@ -145,3 +145,30 @@ func TestCommandLineAfterLogin(t *testing.T) {
 	o.logIn(o.nodes[1])
 	testCommandLine(t, o.cluster)
 }
+
+// After a rotation, commands name it as the reason why a login no longer works.
+func TestLoginAfterRotation(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	n := o.nodes[0]
+	o.logIn(n)
+	await(t, "the rotation", func() error {
+		got := run(t, "cert", "rotate", "-endpoints", n.haddr, n.dir)
+		if got.code != 0 {
+			return errors.New(got.stderr)
+		}
+		if !strings.Contains(got.stdout, "no longer work") {
+			t.Errorf("got %q, want a warning about token files", got.stdout)
+		}
+		return nil
+	})
+	const reason = "has rotated its CA"
+	o.does(2, reason, "login", "-user=root", n.haddr)
+	o.does(2, reason, "login", "-token-file", filepath.Join(o.dir, "root.token"), n.haddr)
+	if got := runIn(t, o.dir, "doctor"); got.code != 1 || !strings.Contains(got.stdout, reason) {
+		t.Errorf("doctor: got %+v, want exit code 1 and %q", got, reason)
+	}
+	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.dir); !strings.Contains(got.stdout, "checked "+n.id) {
+		t.Errorf("doctor with the node's directory: got %+v, want a report on %s", got, n.id)
+	}
+}
