@@ -49,7 +49,11 @@ func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
 	run("put large "+strings.Repeat("a", 10_000), "settings quota_bytes=8KiB", "backup "+file, "del large")
 	both("exceeds its own quota_bytes")
 
-	for content, want := range map[string]string{"": "the file is empty or truncated", "some other kind of file": "the file is damaged, or is not a backup"} {
+	for content, want := range map[string]string{
+		"":                        "the file is empty or truncated",
+		"some other kind of file": "the file is damaged, or is not a backup",
+		strings.Repeat("\x00", 16) + "\xed\xda\x0c\xed": "an etcd snapshot, not a backup",
+	} {
 		if err := os.WriteFile(strings.Trim(file, "'"), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -138,7 +138,11 @@ func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (
 	if err != nil {
 		return fsm.Description{}, err
 	}
-	d, err := fsm.Describe(opened)
+	plain := bufio.NewReader(opened)
+	if isBolt(plain) {
+		return fsm.Description{}, errors.New("this looks like an etcd snapshot, not a backup: load it with keyval import -from-etcd FILE")
+	}
+	d, err := fsm.Describe(plain)
 	if !errors.Is(err, fsm.ErrSnapshot) {
 		return d, err
 	}
@@ -147,6 +151,13 @@ func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (
 		what = "the file is empty or truncated, or is not a backup"
 	}
 	return d, errors.New(strings.Replace(err.Error(), fsm.ErrSnapshot.Error(), what, 1))
+}
+
+// isBolt reports whether r begins like a bbolt database, which is the format of etcd's snapshots.
+func isBolt(r *bufio.Reader) bool {
+	const offset, magic = 16, "\xed\xda\x0c\xed"
+	head, _ := r.Peek(offset + len(magic)) // the next read reports an error
+	return len(head) > offset && string(head[offset:]) == magic
 }
 
 func (s *session) printBackup(d fsm.Description) error {
