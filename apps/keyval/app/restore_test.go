@@ -60,3 +60,24 @@ func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
 		both(want, "exit code 1")
 	}
 }
+
+// A watch continues across a restore, but not across a compaction that follows one.
+func TestWatchContinuesAfterRestore(t *testing.T) {
+	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"
+	for _, step := range []struct{ line, want string }{
+		{"put app/a saved", ""},
+		{"backup " + file, ""},
+		{"put app/a discarded", ""},
+		{"restore " + file, "restored 1 key"},
+		{"watch -since r2 -limit 1 -prefix app/", `(?s)replaced or restored.*app/a +saved\n$`},
+		{"watch -since r2 -limit 1 app/a", `(?s)replaced or restored.*app/a +saved\n$`},
+		{"put app/a second", ""},
+		{"put app/a third", ""},
+		{"purge -yes app/a", "purged"},
+		{"watch -since r2 -limit 1 -prefix app/", `(?s)has missed earlier changes.*exit code 1`},
+	} {
+		if got := replay(t, node, step.line); !regexp.MustCompile(step.want).MatchString(got) {
+			t.Fatalf("keyval %s: got %q, want %q", step.line, got, step.want)
+		}
+	}
+}

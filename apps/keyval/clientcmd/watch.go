@@ -115,7 +115,7 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 		begin = client.AfterRevision(now)
 	}
 	err := w.follow(ctx, begin)
-	for errors.Is(err, client.ErrReplaced) {
+	for errors.Is(err, client.ErrReplaced) || w.endedByRestore(ctx, err) {
 		s.note("%s: printing the current keys, then their changes", whyResync(err, since))
 		since = ""
 		if begin, err = w.resync(ctx); err == nil {
@@ -127,13 +127,31 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	}
 	if errors.Is(err, client.ErrCompacted) { // the node's advice is meant for HTTP clients
 		why, _, _ := strings.Cut(cause(err), ". Read the keys again")
-		return fmt.Errorf("%s; watch without -since, and see earlier changes with keyval history", why)
+		remedy := "watch without -since"
+		if since == "" {
+			remedy = "start it again"
+		}
+		return fmt.Errorf("%s; %s, and see earlier changes with keyval history", why, remedy)
 	}
 	return err
 }
 
-// whyResync explains an error that matches [client.ErrReplaced]. since is the ID that the user gave,
-// or "". A typo in it looks the same as an ID from before a restore.
+// endedByRestore reports whether err is due to a restore. Revisions continue upward across one, and
+// the recent history begins at it, so a node reports it as a compaction.
+func (w *watcher) endedByRestore(ctx context.Context, err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || !errors.Is(err, client.ErrCompacted) {
+		return false
+	}
+	oldest := refused.OldestRevision
+	for page, err := range w.History(ctx, w.keys, client.Until(client.Revision(oldest)), client.PageSize(1), client.Linearizable()) {
+		return err == nil && len(page.Restores) > 0 && page.Restores[0].Revision == oldest
+	}
+	return false
+}
+
+// whyResync explains the error of a watch in a cluster that was replaced or restored. since is the ID
+// that the user gave, or "". A typo in it looks the same as an ID from before a restore.
 func whyResync(err error, since string) string {
 	text, _, _ := strings.Cut(since, ".")
 	revision, _ := strconv.ParseUint(text, 10, 64) // 0 for ""
