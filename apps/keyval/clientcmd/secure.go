@@ -56,7 +56,8 @@ func secureWarning(step string, off, prepare bool) string {
 	case off && step == api.EncryptionOff:
 		return ""
 	case off && !prepare:
-		return "this turns off TLS and authentication: clients that use https:// will fail, and any client can read and write everything"
+		return "this turns off TLS and authentication: clients that use https:// will fail, and any client can read and write everything. " +
+			"Afterwards remove -secure and KEYVAL_SECURE from every node, or it will refuse to restart"
 	case prepare && step == api.EncryptionRequire:
 		return "this allows plain text and turns off authentication: any client can read and write everything"
 	case !prepare && step != api.EncryptionRequire:

@@ -28,6 +28,7 @@ func TestSecureWarnsOnlyOfChanges(t *testing.T) {
 		{api.EncryptionRequire, true, true, "turns off authentication"},
 		{api.EncryptionSend, true, true, ""},
 		{api.EncryptionRequire, true, false, "turns off TLS"},
+		{api.EncryptionRequire, true, false, "remove -secure and KEYVAL_SECURE"},
 		{api.EncryptionAccept, true, false, "turns off TLS"},
 		{api.EncryptionOff, true, false, ""},
 	} {
