@@ -58,7 +58,7 @@ func (p program) prune(dir *datadir.Dir, remove bool) (kept, removed []string, e
 	}
 	if !remove {
 		for _, o := range old {
-			p.PrintLine("kept the old log in %s: once the node is running well, remove it with keyval log migrate -prune %s", o, dir.Path())
+			p.PrintLine("kept the old log in %s: once the node is running well, stop it again and remove the old log with keyval log migrate -prune %s", o, dir.Path())
 		}
 		return old, nil, nil
 	}

@@ -64,7 +64,7 @@ func TestMigrate(t *testing.T) {
 				path := member(t, from, filled(t, 25))
 				wantRun(t, keyval("log", "migrate", "-to", to, path),
 					"from "+from+" to "+to+": copied and verified entries 1 to 25",
-					"kept the old log in "+filepath.Join(path, "log"), "keyval log migrate -prune "+path)
+					"kept the old log in "+filepath.Join(path, "log"), "stop it again", "keyval log migrate -prune "+path)
 				wantLog(t, path, to, 1, 25)
 				wantRun(t, keyval("log", "verify", path), "note: "+filepath.Join(path, "log"), "is intact")
 
