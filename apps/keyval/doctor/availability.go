@@ -35,6 +35,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		r.Unknown = append(r.Unknown, Unknown{m.ID, "its state", "a login is not sent to another machine without TLS: run keyval doctor there"})
 	case errors.As(m.Err, new(otherClusterError)) && !x.running(m):
 		addOtherCluster(r, m.ID, m)
+	case m.expiredCertificate() != nil:
+		x.addExpired(r, m)
 	case x.running(m):
 		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, FailureReason(m.Err))
 	default:
@@ -58,6 +60,29 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 			}
 		}
 	}
+}
+
+// expiredCertificate returns the certificate whose expiry kept m from being examined, or nil.
+func (m *Member) expiredCertificate() *x509.Certificate {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](m.Err)
+	// The reason is the same for a certificate that is not valid yet.
+	if !ok || invalid.Reason != x509.Expired || invalid.Cert == nil || time.Now().Before(invalid.Cert.NotAfter) {
+		return nil
+	}
+	return invalid.Cert
+}
+
+// addExpired reports the expired certificate of m. The other members tell whether the cluster renews it.
+func (x *Examination) addExpired(r *Report, m *Member) {
+	expired := m.expiredCertificate()
+	c := api.Certificate{Port: "http", NotAfter: expired.NotAfter}
+	if expired.IsCA {
+		c.AuthorityNotAfter = &expired.NotAfter
+	}
+	c.Renewed = slices.ContainsFunc(x.Members, func(other *Member) bool {
+		return other.Diagnostics != nil && slices.ContainsFunc(other.Diagnostics.Certificates, func(c api.Certificate) bool { return c.Renewed })
+	})
+	judgeCertificate(r, m.ID, c, time.Now())
 }
 
 // judgeForeign reports the endpoints that belong to other clusters, unless they are reported as members.
@@ -207,6 +232,9 @@ func (x *Examination) links(p port) (working, broken []link) {
 // probing one reaches none of its peers although they reach each other.
 func (x *Examination) judgeReach(r *Report, p port) {
 	working, broken := x.links(p)
+	broken = slices.DeleteFunc(broken, func(l link) bool { // reported as certificate-ended
+		return x.member(l.to).expiredCertificate() != nil && strings.Contains(l.failure, "expired")
+	})
 	for _, m := range x.Members {
 		fromM := func(l link) bool { return l.from == m.ID }
 		out := filter(broken, fromM)

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -116,6 +117,15 @@ func faults() []fault {
 			x.Members[0].Status.Usage = &api.Usage{Prefixes: []api.PrefixWarning{{Kind: api.PrefixFull, Prefix: "a/", Message: "is full"}}}
 		}, `the prefix "a/" is full`},
 		{"certificate-ended", 3, func(x *Examination) { x.Members[0].Diagnostics.Certificates[0].NotAfter = time.Now().AddDate(0, 0, -1) }, "expired on"},
+		{"certificate-ended", 3, func(x *Examination) {
+			expired := x509.CertificateInvalidError{Reason: x509.Expired, Cert: &x509.Certificate{NotAfter: time.Now().AddDate(0, 0, -1)}}
+			x.Members[1].Err, x.Members[1].Status, x.Members[1].Diagnostics = fmt.Errorf("tls: %w", expired), nil, nil
+			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", HTTPError: expired.Error()}}
+		}, "the http certificate expired on"},
+		{"http-unreachable", 3, func(x *Examination) {
+			early := &x509.Certificate{NotBefore: time.Now().AddDate(0, 0, 1), NotAfter: time.Now().AddDate(1, 0, 0)}
+			x.Members[1].Err, x.Members[1].Status, x.Members[1].Diagnostics = x509.CertificateInvalidError{Reason: x509.Expired, Cert: early}, nil, nil
+		}, "is not valid before"},
 		{"certificate-ends", 3, func(x *Examination) {
 			soon := time.Now().AddDate(0, 0, 2)
 			x.Members[0].Diagnostics.Certificates[0].AuthorityNotAfter = &soon
