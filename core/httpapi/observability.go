@@ -258,7 +258,7 @@ func (h *Handler) audit(w *response, r *http.Request) {
 		e.Kind = audit.LoginFailed
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden, w.status == http.StatusTooManyRequests:
 		e.Kind = audit.Refused
-	case !managed:
+	case !managed, w.code == codeKeyExpired: // the latter only gives a client the count to send its request with
 		return
 	case w.status < http.StatusBadRequest, w.status == http.StatusGatewayTimeout: // after a timeout, the change may have been applied
 		e.Kind = audit.Changed

@@ -287,6 +287,30 @@ func TestAudit(t *testing.T) {
 	}
 }
 
+// A client that has to learn the count of answered writes first makes one change, and no failed one.
+func TestAuditOmitsExpiredIdempotencyKey(t *testing.T) {
+	s := newSecured(t)
+	leader, _ := s.audited(t)
+	change := func(key, answered string, want int) string {
+		t.Helper()
+		headers := s.bearer["root"] + "\nIdempotency-Key: " + key + answered
+		resp, body := askAs(t, s.atLeader, "PATCH", "/settings", headers, `{"idempotency_requests":1}`)
+		if resp.StatusCode != want {
+			t.Fatalf("%s: got %s %s, want %d", key, resp.Status, body, want)
+		}
+		return resp.Header.Get(api.HeaderAnswered)
+	}
+	for _, key := range []string{"a", "b", "c"} {
+		change(key, "", 200)
+	}
+	leader.take()
+	answered := change("d", "\nKeyval-Answered: 0", 422)
+	change("d", "\nKeyval-Answered: "+answered, 200)
+	if got := leader.take(); len(got) != 1 || !strings.HasPrefix(brief(t, got[0]), "changed ") {
+		t.Errorf("got %s, want one change", got)
+	}
+}
+
 // brief abbreviates a line.
 func brief(t *testing.T, line string) string {
 	t.Helper()
