@@ -135,6 +135,46 @@ func TestMeterAfterRouteChange(t *testing.T) {
 	})
 }
 
+// The transfer that learns the new distance first does not make the other take it for a queue.
+func TestMetersAfterRouteChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 500_000
+		var uplink Uplink
+		var transfers sync.WaitGroup
+		for i := range 2 {
+			m, link := NewMeter(uplink.NewPath()), new(server)
+			transfer(t, m, link, rate, rate, time.Millisecond)
+			transfers.Go(func() {
+				time.Sleep(time.Duration(i+1) * 10 * time.Second)
+				if took, _ := transfer(t, m, link, 120*rate, rate, 240*time.Millisecond); took > 135*time.Second {
+					t.Errorf("transfer %d took %v, want about two minutes", i, took)
+				}
+			})
+		}
+		transfers.Wait()
+	})
+}
+
+// A transfer to a distant peer causes a longer queue than one to a near peer tolerates.
+func TestDistantMeterLeavesAShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 500_000
+		var uplink Uplink
+		var link server
+		var distant sync.WaitGroup
+		near := NewMeter(uplink.NewPath())
+		transfer(t, near, &link, rate, rate, 2*time.Millisecond)
+		distant.Go(func() { transfer(t, NewMeter(uplink.NewPath()), &link, 300*rate, rate, 240*time.Millisecond) })
+		time.Sleep(10 * time.Second)
+		if took, _ := transfer(t, near, &link, 10*rate, rate, 2*time.Millisecond); took > 100*time.Second {
+			t.Errorf("it took %v, want at least a tenth of the link", took)
+		}
+		if distant.Wait(); link.longest > 300*time.Millisecond {
+			t.Errorf("the queue reached %v", link.longest)
+		}
+	})
+}
+
 func TestMeterRejectsFalseReports(t *testing.T) {
 	m := NewMeter(new(Uplink).NewPath())
 	n := int64(m.Reserve(100, nil))

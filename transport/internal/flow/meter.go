@@ -142,15 +142,20 @@ func (m *Meter) adjust(p *piece, delay time.Duration) {
 		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
+	if limit == minBytes && p.inFlight <= minBytes*3/2 && delay > m.base+queue {
+		m.path.uplink.noteStarved()
+	}
 	fits, grown := int64(float64(p.inFlight)*float64(m.base+queue)/float64(delay)), 2*p.inFlight
 	if limit >= cautiousBytes {
 		m.wide = p.sent
 	} else if m.base < minQueue && p.sent.Sub(m.wide) > time.Second { // a fast path recovers at once from a pause
 		grown = min(grown, limit+p.size/8)
 	}
+	drains := m.path.uplink.drains()
 	switch {
-	case delay < m.base+queue/4: // the path is still empty
-		limit = max(limit, grown)
+	case drains && delay >= m.base+queue/8:
+		limit = min(limit, int64(float64(p.inFlight)*float64(m.base)/float64(delay)))
+	case drains && limit > minBytes: // growing would refill the queue
 	case delay <= m.base+queue:
 		limit = max(limit, min(fits, grown))
 	default:

@@ -12,7 +12,8 @@ import (
 
 // An Uplink is what all paths of a node may share. The zero value is ready to use.
 type Uplink struct {
-	queued atomic.Pointer[time.Time] // see noteQueue
+	queued  atomic.Pointer[time.Time] // see noteQueue
+	starved atomic.Pointer[time.Time] // see noteStarved
 }
 
 // noteQueue is called by a transfer that meets a queue and could send less, or is about to send more.
@@ -23,6 +24,20 @@ func (u *Uplink) noteQueue() { u.queued.Store(new(time.Now())) }
 func (u *Uplink) queues() bool {
 	at := u.queued.Load()
 	return at != nil && time.Since(*at) < time.Second
+}
+
+// noteStarved is called by a transfer that meets a delay although it sends the minimum, while others
+// cause a queue. It can tell whether that delay is their queue only if they drain it.
+func (u *Uplink) noteStarved() {
+	if at := u.starved.Load(); at == nil || time.Since(*at) > 10*time.Second {
+		u.starved.Store(new(time.Now()))
+	}
+}
+
+// drains reports whether transfers should cause no queue for now.
+func (u *Uplink) drains() bool {
+	at := u.starved.Load()
+	return at != nil && time.Since(*at) < 3*time.Second
 }
 
 // NewPath returns the path to another peer.
