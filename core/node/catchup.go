@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -21,6 +22,8 @@ const (
 	behindAfter = 5 * time.Second
 	// rateWindow is the time over which rates are measured. They are reported from behindAfter on.
 	rateWindow = 30 * time.Second
+	// recentWindow is how soon a report follows a change for the better.
+	recentWindow = 10 * time.Second
 	// catchUpGrace is how long a member that is behind may be silent before the leader stops
 	// keeping the log for it.
 	catchUpGrace = time.Minute
@@ -34,6 +37,8 @@ const (
 
 // catchUps tracks how far the members have come, during one term of leadership.
 type catchUps struct {
+	transfers singleflight.Group // of snapshots
+
 	mu   sync.Mutex
 	term uint64
 	m    map[raft.ServerID]*catchUp
@@ -299,6 +304,12 @@ func (c *catchUp) sample(now time.Time, received, written uint64) {
 	}
 }
 
+// ratesSince returns the bytes per second that the member has received, and that clients have written.
+func (c *catchUp) ratesSince(s totals) (received, written float64) {
+	seconds := c.totals.at.Sub(s.at).Seconds()
+	return float64(c.totals.received-s.received) / seconds, float64(c.totals.written-s.written) / seconds
+}
+
 // describe returns the text of Member.Behind, and whether the member will not catch up as things
 // stand. logLeft is the size of the entries that it lacks. unfailing is set if no request has failed
 // since it last stored any. cause describes its disk, if that is slow.
@@ -308,8 +319,12 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	if window < behindAfter {
 		return "", false
 	}
-	rate := float64(c.totals.received-oldest.received) / window.Seconds()
-	writes := float64(c.totals.written-oldest.written) / window.Seconds()
+	rate, writes := c.ratesSince(oldest)
+	if i := slices.IndexFunc(c.samples, func(s totals) bool { return c.totals.at.Sub(s.at) < recentWindow }); i > 0 && rate <= writes {
+		if r, w := c.ratesSince(c.samples[i-1]); r > 2*w { // a burst has ended
+			rate, writes = r, w
+		}
+	}
 	snapshotLeft := c.snapshot.size - min(c.snapshot.sent, c.snapshot.size)
 	left, what := float64(logLeft+snapshotLeft), "the log"
 	if c.snapshot.active {

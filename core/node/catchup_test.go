@@ -161,6 +161,43 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	})
 }
 
+// Raft's replication to the replaced member goes on for one more request, beside that to the new one.
+func TestOneSnapshotForAWipedMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.kill(c.slow)
+		c.miss(30 << 10)
+		c.down.Store(true)
+		wiped := c.config("n2")
+		r := wiped.Record()
+		r.Announce = true
+		if _, err := c.leader.Join(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		c.slow = c.start(wiped)
+		c.down.Store(false)
+		c.await("n2 to catch up", c.caughtUp)
+		if time.Sleep(time.Minute); c.snapshots.Load() != 1 {
+			t.Errorf("got %d snapshots, want 1", c.snapshots.Load())
+		}
+	})
+}
+
+// A member is not blamed for writes that have ended.
+func TestReportFollowsRecentRates(t *testing.T) {
+	c, began := catchUp{}, time.Now()
+	for second := range 25 {
+		written := uint64(1 << 10)
+		if second < 10 {
+			written = 1 << 20
+		}
+		c.sample(began.Add(time.Duration(second)*time.Second), 100<<10, written)
+	}
+	if got, stuck := c.describe(990<<10, true, ""); stuck || !strings.HasSuffix(got, "about 11s") {
+		t.Errorf("got %q, want it to catch up in about 11s", got)
+	}
+}
+
 // A member that falls behind while it responds needs no snapshot, even if it is briefly unreachable.
 func TestLogIsKeptForASlowMember(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {

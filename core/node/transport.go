@@ -170,15 +170,24 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.Transport.SetHeartbeatHandler(handle)
 }
 
-// InstallSnapshot implements raft.Transport.
+// InstallSnapshot implements raft.Transport. Calls that send the same snapshot to the same member
+// share one transfer: when a member is replaced under its id, Raft's replication to the former one
+// makes a last request beside the new one.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
-		err = t.Transport.InstallSnapshot(id, t.node.addressOf(id, target), args, resp, data)
-		if t.node.requests.noteAnswer(id, err); err == nil {
-			t.node.requests.noteSent(id, args)
-		}
-		return err == nil && resp.Success, err
+	target = t.node.addressOf(id, target)
+	key := fmt.Sprintf("%q %q %d %d", id, target, args.Term, args.LastLogIndex)
+	answer, err, _ := t.node.catchUps.transfers.Do(key, func() (any, error) {
+		var answer raft.InstallSnapshotResponse
+		err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
+			err = t.Transport.InstallSnapshot(id, target, args, &answer, data)
+			if t.node.requests.noteAnswer(id, err); err == nil {
+				t.node.requests.noteSent(id, args)
+			}
+			return err == nil && answer.Success, err
+		})
+		return answer, err
 	})
+	*resp = answer.(raft.InstallSnapshotResponse)
 	retry := t.node.catchUps.of(args.Term, id).retry
 	t.node.delayRetry(id, args.Term, func() bool { return time.Now().Before(retry) })
 	return err
