@@ -64,6 +64,7 @@ type Config struct {
 	// BootstrapExpect is the number of nodes that form a new cluster together, or 0 if this node is
 	// not started that way.
 	BootstrapExpect int
+	expectErr       error // why -join is too short for -bootstrap-expect
 
 	// ClusterToken must be the same on all of them. Nodes with different tokens do not form a
 	// cluster.
@@ -258,8 +259,8 @@ func (c Config) checkFirstStart() error {
 	if c.tokenErr != nil {
 		return c.tokenErr
 	}
-	if err := c.checkExpected(); err != nil {
-		return err
+	if c.expectErr != nil {
+		return c.expectErr
 	}
 	if c.joinsHTTPS && c.HTTPS == (HTTPS{}) && !c.isSecured() {
 		return cmdline.Usagef("-join names a node that serves HTTPS, so this node must too: give it certificates with -http-cert and -http-key, or a token with -join-token-file")

@@ -431,6 +431,7 @@ func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	if r := &f.cfg.Raft; r.SnapshotBytes == 0 && (r.SnapshotThreshold > defaultThreshold || r.TrailingLogs > defaultTrailing) {
 		r.SnapshotBytes = -1
 	}
+	f.cfg.expectErr = f.cfg.checkExpected() // before etcd's flags or data supply the founders
 	return f.cfg, f.cfg.check()
 }
 
