@@ -23,7 +23,8 @@
 //  2. It asks to join. The leader rejects an id or address that a live member uses, removes a dead
 //     member with the same id and another incarnation, and adds the node as a nonvoter.
 //  3. Only then does the node start Raft. As the id's previous voter with an empty log, it could
-//     have helped to elect a leader that lacks acknowledged entries.
+//     have helped to elect a leader that lacks acknowledged entries. It votes in no election until
+//     its log has its own admission: older configurations mean the id's previous member.
 //  4. The leader sends the log in rounds. When a round takes less than an election timeout, the
 //     node has caught up (Raft thesis, 4.2.1), and becomes a voter unless it asked not to.
 //

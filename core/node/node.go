@@ -66,6 +66,8 @@ type Node struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	close  func() error
+
+	unadmitted atomic.Bool // see mayVote
 }
 
 // Open starts a node from the contents of its store and snapshots. It returns before a leader is
@@ -100,6 +102,10 @@ func Open(cfg Config) (*Node, error) {
 	n.replica.closing, n.replica.onChange = n.ctx, cfg.OnChange
 	n.replica.version.Store(versionIn(cfg.Store))
 	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
+	if err := n.loadJoined(); err != nil {
+		n.cancel()
+		return nil, err
+	}
 	leadership := make(chan bool, 16)
 	n.raft = n.newRaft(leadership)
 	n.replica.lags = n.raft.SnapshotLags
@@ -150,6 +156,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		},
 		ClockError: cfg.clockError,
 		Yields:     n.yields,
+		MayVote:    n.mayVote,
 		Positions:  n.positions,
 		HasSpace:   func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
 		StateBytes: func() uint64 {

@@ -25,6 +25,7 @@
 //   - slowelection.go: on slow disks, every candidate gives up before its votes arrive
 //   - removedleader.go: a leader that removes itself keeps the others from electing one
 //   - forgottenleader.go: a voter that was killed forgets that it follows a leader
+//   - reusedid.go: a joining node votes as the earlier member with its id (tested in core/node)
 //   - disk.go: a leader whose disk hangs cannot tell whether another member would do better
 //
 // Other faults:

@@ -51,6 +51,8 @@ type Config struct {
 	StateBytes func() uint64
 	// Yields reports whether this node should leave leadership to others.
 	Yields func() bool
+	// MayVote reports whether this node may take part in elections. Nil means always.
+	MayVote func() bool
 	// Positions returns, on the leader, the members to keep the log for, each with the entry after
 	// which it needs the log. It may be nil.
 	Positions func() map[raft.ServerID]uint64
@@ -133,7 +135,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, voteStore{r.guard.StableStore(terms), r.mayVote}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
@@ -198,6 +200,10 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		go r.report(divert(rpc))
 		return r.deliverAfter(*rpc, r.untilVote(request), func() {})
 	case *raft.RequestPreVoteRequest:
+		if !r.mayVote() {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.Header(), Term: r.CurrentTerm()}, nil)
+			return false
+		}
 		r.noteCandidate(request)
 		wait, before := r.untilVote(request), func() {}
 		if r.leaderInDoubt() {

@@ -24,7 +24,7 @@ import (
 // that have a leader reject its pre-vote.
 func (r *Raft) campaignIfRemoved() {
 	for await.Sleep(r.ctx, 2*r.config.Raft.ElectionTimeout) {
-		if r.removalUncommitted() && r.wouldWin() {
+		if r.removalUncommitted() && r.mayVote() && r.wouldWin() {
 			r.config.Logger.Info("starting an election because the membership change that removes this node is not committed")
 			r.guard.Enqueue(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.Header()}, RespChan: make(chan raft.RPCResponse, 1)})
 		}

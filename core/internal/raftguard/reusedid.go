@@ -1,0 +1,40 @@
+package raftguard
+
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
+
+// A node that joins receives the log from its start, and hashicorp/raft acts on each configuration in
+// it (runFollower and requestVote in its raft.go). If the node reuses an id, an old configuration
+// lists it as a voter: in the first, the founder is the only one. Should the leader fall silent just
+// then, the node elects itself, or helps another joining node to win, and becomes a second leader
+// that lacks the committed entries.
+//
+// So a node grants no vote, not even to itself, until [Config.MayVote] allows it. A node that is the
+// only voter of its configuration still advances its term, which may cost the cluster an election.
+//
+// This file can be deleted when Raft tells a server from an earlier one with the same id.
+
+// voteTermKey is keyLastVoteTerm in raft.go of hashicorp/raft.
+const voteTermKey = "LastVoteTerm"
+
+var errNotAdmitted = errors.New("this node is joining, and votes only once it has caught up")
+
+func (r *Raft) mayVote() bool { return r.config.MayVote == nil || r.config.MayVote() }
+
+// voteStore withholds votes. Raft counts or grants one only after it has saved it (persistVote in its
+// raft.go).
+type voteStore struct {
+	raft.StableStore
+	mayVote func() bool
+}
+
+// SetUint64 implements raft.StableStore.
+func (s voteStore) SetUint64(key []byte, value uint64) error {
+	if string(key) == voteTermKey && !s.mayVote() {
+		return errNotAdmitted
+	}
+	return s.StableStore.SetUint64(key, value)
+}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// startBehind starts an empty node under id, and gives it the leader's log up to last. The node is
+// connected only to others that were started this way.
+func (net *network) startBehind(id string, leader *testNode, last uint64) *testNode {
+	net.t.Helper()
+	cfg := net.config(id)
+	cfg.Incarnation += 100
+	n := net.start(cfg)
+	request := &raft.AppendEntriesRequest{RPCHeader: leader.raft.Header(), Term: leader.Term()}
+	for i := uint64(1); i <= last; i++ {
+		l := new(raft.Log)
+		if err := leader.cfg.Store.GetLog(i, l); err != nil {
+			net.t.Fatal(err)
+		}
+		request.Entries = append(request.Entries, l)
+	}
+	_, wire := raft.NewInmemTransport("")
+	wire.Connect(n.trans.LocalAddr(), n.trans)
+	var resp raft.AppendEntriesResponse
+	if err := wire.AppendEntries(raft.ServerID(id), n.trans.LocalAddr(), request, &resp); err != nil || !resp.Success {
+		net.t.Fatalf("the entries were refused: %v", err)
+	}
+	return n
+}
+
+// Nodes that reuse ids have received the start of the log, where they are all the voters, and then
+// hear nothing more from the leader.
+func TestJoiningNodesElectNoLeader(t *testing.T) {
+	for _, ids := range [][]string{{"n0"}, {"n0", "n1"}} {
+		for last := uint64(1); last <= 10; last++ {
+			t.Run(fmt.Sprint(ids, last), func(t *testing.T) {
+				bubble(t, func(t *testing.T, net *network) {
+					net.cluster(3)
+					leader := net.leader()
+					net.stop()
+					var nodes []*testNode
+					for _, id := range ids {
+						nodes = append(nodes, net.startBehind(id, leader, last))
+					}
+					for _, when := range []string{"while it joins", "after a restart"} {
+						time.Sleep(10 * time.Second)
+						for i, n := range nodes {
+							if n.raft.State() == raft.Leader {
+								t.Fatalf("%s leads %s", n.ID(), when)
+							}
+							net.kill(n)
+							nodes[i] = net.start(n.cfg)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// The admission is only in the log of a restarted node, and its vote is needed.
+func TestJoinedNodeVotesAfterRestart(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		net.stop()
+		net.start(nodes[1].cfg)
+		net.start(nodes[2].cfg)
+		net.put(net.leader(), "k", "v")
+	})
+}
