@@ -88,7 +88,7 @@ func (c *Cluster) renew(n *node) {
 	c.must(os.RemoveAll(n.data()))
 	n.generations++
 	c.must(n.start())
-	c.must(c.awaitVoter(context.Background(), n))
+	c.must(c.awaitJoined(context.Background(), n))
 }
 
 // drain keeps a node from leading for a while, as an operator would before a restart.

@@ -100,6 +100,19 @@ func startOwn(t *testing.T, n int, flags ...string) *ownCluster {
 	return o
 }
 
+// The founder's disk is lost as soon as the others are ready. They can still admit its replacement.
+func TestFounderIsLostAfterJoin(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, fast...)
+	kill9(o.nodes[0])
+	for _, n := range o.nodes[1:] {
+		if _, err := os.Stat(filepath.Join(n.security(), "ca.key")); err != nil {
+			t.Fatalf("%s is ready without the CA key: %v", n.id, err)
+		}
+	}
+	o.node().start("-join", o.nodes[1].haddr, "-join-token-file", o.join)
+}
+
 func TestSecuredCluster(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)

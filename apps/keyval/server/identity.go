@@ -276,6 +276,7 @@ func (s *server) settle(ctx context.Context) error {
 	defer cancel()
 	if s.await(ctx, func() bool { return s.node.CaughtUp() && s.node.Recorded() }) {
 		s.compareSettings()
+		s.security.FetchKey(ctx)
 		s.security.ReplaceJoinCertificate(ctx)
 	}
 	if s.cfg.Nonvoter && s.votes() {

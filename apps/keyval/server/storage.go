@@ -139,7 +139,7 @@ func (s *server) openUnlessHung(ctx context.Context) error {
 
 // checks returns the readiness checks that package node does not know about.
 func (s *server) checks() []node.Check {
-	checks := s.formed()
+	checks := append(s.formed(), s.hasKey()...)
 	if s.id.monitors.Stall == nil {
 		return checks
 	}
@@ -147,6 +147,19 @@ func (s *server) checks() []node.Check {
 		return append(checks, node.Check{Name: "log_store", Reason: err.Error()})
 	}
 	return append(checks, node.Check{Name: "log_store", OK: true})
+}
+
+// hasKey is a readiness check that fails while a joining node fetches the CA key, so that nobody
+// retires the last node that has it. It ends with the start, because a node can serve without the key.
+func (s *server) hasKey() []node.Check {
+	select {
+	case <-s.served:
+	default:
+		if s.security.AwaitsKey() {
+			return []node.Check{{Name: "ca_key", Reason: "this node is joining, and does not have the cluster's CA key yet"}}
+		}
+	}
+	return nil
 }
 
 // checkLogStore returns an error while a call to the log store hangs.

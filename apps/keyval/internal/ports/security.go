@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
@@ -253,6 +255,35 @@ func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
 	case <-started:
 		s.steps.follow(ctx)
 	case <-ctx.Done():
+	}
+}
+
+// AwaitsKey reports whether the node joins a secured cluster in this run, and lacks the CA key.
+func (s *Security) AwaitsKey() bool {
+	if !s.ca.id.Joining || !s.ca.Required() {
+		return false
+	}
+	own, err := s.ca.folder.Authority()
+	return err == nil && own == nil
+}
+
+// FetchKey gets the CA key for a voter that has just joined, and tries until ctx is done. Until then,
+// the founder's disk may hold the only copy.
+func (s *Security) FetchKey(ctx context.Context) {
+	var err error
+	for s.AwaitsKey() {
+		joined := s.ca.hasJoined(s.ca.id.Node) // the leader's response may overtake the promotion
+		if err = s.ca.fetchKey(ctx); err == nil && joined {
+			return
+		}
+		pause := 5 * time.Millisecond
+		if err != nil {
+			pause = followEvery
+		}
+		if !tick.Wait(ctx, pause) {
+			s.log.Debug("the CA key was not fetched yet", "error", err) // Run retries
+			return
+		}
 	}
 }
 
