@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// startBehind starts an empty node under id, and gives it the leader's log up to last. The node is
-// connected only to others that were started this way.
+// startBehind starts a new incarnation of id, and gives it the leader's log up to last.
 func (net *network) startBehind(id string, leader *testNode, last uint64) *testNode {
 	net.t.Helper()
 	cfg := net.config(id)
@@ -70,5 +69,27 @@ func TestJoinedNodeVotesAfterRestart(t *testing.T) {
 		net.start(nodes[1].cfg)
 		net.start(nodes[2].cfg)
 		net.put(net.leader(), "k", "v")
+	})
+}
+
+// A founder that has campaigned in vain while it joined still becomes a voter.
+func TestFounderRejoinsAfterSilence(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.kill(net.cluster(3)[0])
+		leader := net.leader()
+		net.put(leader, "k", "v")
+		cfg := net.config("n0")
+		cfg.Incarnation += 100
+		r := cfg.Record()
+		r.Announce = true
+		if _, err := leader.Join(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		n := net.startBehind("n0", leader, 1)
+		net.isolate(n)
+		net.await("a campaign", func() bool { return n.Term() > leader.Term()+1 })
+		net.heal(n)
+		net.awaitKey(n, "k", "v")
+		net.await("its vote", func() bool { return n.Recorded() && n.mayVote() })
 	})
 }
