@@ -87,7 +87,12 @@ func TestFounderRejoinsAfterSilence(t *testing.T) {
 		}
 		n := net.startBehind("n0", leader, 1)
 		net.isolate(n)
-		net.await("a campaign", func() bool { return n.Term() > leader.Term()+1 })
+		net.await("a campaign", func() bool { return n.Term() > leader.Term() })
+		term := n.Term()
+		time.Sleep(4 * time.Second)
+		if n.Term() != term {
+			t.Errorf("its term went from %d to %d, and may outrun the cluster's", term, n.Term())
+		}
 		net.heal(n)
 		net.awaitKey(n, "k", "v")
 		net.await("its vote", func() bool { return n.Recorded() && n.mayVote() })

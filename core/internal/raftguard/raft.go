@@ -135,7 +135,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, voteStore{r.guard.StableStore(terms), r.mayVote}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more

@@ -28,13 +28,26 @@ func (r *Raft) mayVote() bool { return r.config.MayVote == nil || r.config.MayVo
 // raft.go).
 type voteStore struct {
 	raft.StableStore
-	mayVote func() bool
+	raft *Raft
 }
 
 // SetUint64 implements raft.StableStore.
 func (s voteStore) SetUint64(key []byte, value uint64) error {
-	if string(key) == voteTermKey && !s.mayVote() {
+	if string(key) == voteTermKey && !s.raft.mayVote() {
+		s.raft.backOff()
 		return errNotAdmitted
 	}
 	return s.StableStore.SetUint64(key, value)
+}
+
+// backOffFactor is how many election timeouts a node waits after it has withheld a vote.
+const backOffFactor = 10
+
+// backOff delays the next campaign. Otherwise the node's term could outrun the cluster's forever, and
+// depose each new leader. noticeSilence undoes it.
+func (r *Raft) backOff() {
+	if r.started.Load() {
+		r.setElectionTimeout(backOffFactor * r.config.Raft.ElectionTimeout)
+		r.CampaignNow() // a candidate restarts its timer instead
+	}
 }
