@@ -91,5 +91,6 @@ const (
 	// RefusedDrained is a leadership transfer to a drained member.
 	RefusedDrained RefusalCode = "drained"
 	// RefusedBehind is the promotion of, or a leadership transfer to, a member that is behind the leader.
+	// It is also a transfer to a member whose disk is too slow to win the election.
 	RefusedBehind RefusalCode = "behind"
 )

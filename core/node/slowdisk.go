@@ -40,6 +40,10 @@ const (
 	slowFor       = 5 * time.Second
 	minSlowWrites = 3
 
+	// electionSyncs is how many syncs a candidate may need: it makes three writes, and some stores
+	// sync twice for each, although only once for an append.
+	electionSyncs = 6
+
 	// recoveryWrites is how many writes must follow a transfer before the disk can count as
 	// recovered. A few are for the election, and the rest replace what Disk.Typical is the median of.
 	recoveryWrites = 10
@@ -184,17 +188,39 @@ func (w *diskWatch) canWrite(id raft.ServerID) bool {
 	return (stored || w.pending >= hungAfter) && tested >= (w.pending-probeAfter)/2 && disk.Latency() < tested/2
 }
 
-// hasHungDisk reports whether a member would have to give up leadership again because of its disk.
-func (n *Node) hasHungDisk(id raft.ServerID) bool {
+// tooSlowToLead reports whether a member's disk hangs, or would probably lose it the election that a
+// transfer starts: the voters campaign themselves if the candidate takes a heartbeat timeout to save
+// its term and vote. If this node's disk is about as slow, the cluster gains nothing by keeping it.
+func (n *Node) tooSlowToLead(id raft.ServerID) bool {
+	own, _ := n.raft.Disk()
 	disk, _ := n.raft.DiskOf(id)
-	return disk.Latency() >= hungAfter
+	limit := max(slowWrite, n.cfg.Timing.HeartbeatTimeout/electionSyncs, 2*own.Typical, 2*own.Last)
+	return disk.Latency() >= min(limit, hungAfter)
 }
 
-// hasSlowDisk reports whether a member's disk hangs, or is much slower than this node's.
+// checkDiskOf returns a [*Refusal] if a member is too slow to lead. It first tests such a disk with
+// an entry, because its last write may be old or an exception.
+func (n *Node) checkDiskOf(ctx context.Context, id raft.ServerID) error {
+	if !n.tooSlowToLead(id) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout)
+	defer cancel()
+	_, _ = n.Propose(ctx, command.Noop()) // only the member's write matters
+	for n.tooSlowToLead(id) {
+		if disk, _ := n.raft.DiskOf(id); !n.pause(ctx) {
+			return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead while its disk takes %v per write, which is too slow to win an election: check what else uses that disk",
+				id, disk.Latency().Round(time.Millisecond))}
+		}
+	}
+	return nil
+}
+
+// hasSlowDisk reports whether a member is too slow to lead, or its disk is much slower than this node's.
 func (n *Node) hasSlowDisk(id raft.ServerID) bool {
 	own, _ := n.raft.Disk()
 	disk, _ := n.raft.DiskOf(id)
-	return n.hasHungDisk(id) || muchSlower(disk, own)
+	return n.tooSlowToLead(id) || muchSlower(disk, own)
 }
 
 // votersThat returns the other voters that respond, are not behind, and satisfy ok.

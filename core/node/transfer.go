@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -57,6 +58,9 @@ func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, er
 	if err != nil {
 		return "", err
 	}
+	if err := n.checkDiskOf(ctx, target.ID); err != nil {
+		return "", err
+	}
 	if err := n.handOverTo(target); errors.As(err, new(*Refusal)) {
 		return "", err
 	} else if err != nil {
@@ -101,7 +105,7 @@ func (n *Node) pause(ctx context.Context) bool {
 // It never returns a drained voter.
 func (n *Node) successorByID(id string) (raft.Server, error) {
 	if id == "" {
-		target, found := n.bestEligible()
+		target, found := n.best(n.mayLead)
 		if _, drained := n.successor(); !found && drained {
 			return target, &Refusal{RefusedDrained, "all other voters that answer are drained: make one eligible with keyval members undrain"}
 		}
@@ -139,6 +143,7 @@ func (n *Node) handOverTo(target raft.Server) error {
 	if n.isBehind(target.ID) {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
+	defer n.noteElection(term, target.ID)
 	defer n.batcher.suspend(n.cfg.Timing.HeartbeatTimeout / 2)()
 	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
 		last := n.raft.LastIndex()
@@ -155,21 +160,28 @@ func (n *Node) handOverTo(target raft.Server) error {
 }
 
 // successor returns the best voter to lead after this node, if any. It picks a drained voter only
-// if there is no other.
+// if there is no other, or the others are too slow to lead.
 func (n *Node) successor() (best raft.Server, found bool) {
-	if best, found = n.bestEligible(); found {
-		return best, true
+	eligible, found := n.best(n.mayLead)
+	if found && !n.tooSlowToLead(eligible.ID) {
+		return eligible, true
 	}
-	return n.mostUpToDate(func(raft.ServerID) bool { return true })
+	other, exists := n.best(func(raft.ServerID) bool { return true })
+	if found && (!exists || n.tooSlowToLead(other.ID)) {
+		return eligible, true
+	}
+	return other, exists
 }
 
-// bestEligible returns the most up-to-date voter that is eligible to lead. It picks one with a slow
-// disk only if there is no other.
-func (n *Node) bestEligible() (best raft.Server, found bool) {
-	if best, found = n.mostUpToDate(func(id raft.ServerID) bool { return n.mayLead(id) && !n.hasSlowDisk(id) }); found {
-		return best, true
+// best returns the most up-to-date voter that may accepts. It picks one with a slow disk only if
+// there is no other, and one that is too slow to lead last.
+func (n *Node) best(may func(raft.ServerID) bool) (best raft.Server, found bool) {
+	for _, slow := range []func(raft.ServerID) bool{n.hasSlowDisk, n.tooSlowToLead} {
+		if best, found = n.mostUpToDate(func(id raft.ServerID) bool { return may(id) && !slow(id) }); found {
+			return best, true
+		}
 	}
-	return n.mostUpToDate(n.mayLead)
+	return n.mostUpToDate(may)
 }
 
 // mostUpToDate returns the other voter with the newest log among those that respond and that may
@@ -255,31 +267,92 @@ func (n *Node) yields() bool {
 }
 
 // maxYieldBackoff is the longest that a leader which should not lead waits between transfer
-// attempts. It backs off because each attempt blocks writes.
+// attempts. It backs off because each attempt blocks writes, or tests a slow disk with an entry.
 const maxYieldBackoff = 10 * time.Second
+
+// After a member has lost the election that a transfer started, a leader which should not lead waits
+// before it asks that member again. The wait doubles, because each attempt leaves the cluster without
+// a leader for seconds.
+const (
+	minElectionBackoff = 15 * time.Second
+	maxElectionBackoff = 5 * time.Minute
+)
+
+// lostElections remembers the members that did not win when this node asked them to lead. It outlasts
+// the term, which such an attempt ends. If leadership alternates between drained nodes, each backs off.
+type lostElections struct {
+	mu sync.Mutex
+	m  map[raft.ServerID]lostElection
+}
+
+type lostElection struct {
+	at      time.Time
+	backoff time.Duration
+}
+
+// add records that id has lost.
+func (l *lostElections) add(id raft.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.m == nil {
+		l.m = make(map[raft.ServerID]lostElection)
+	}
+	maps.DeleteFunc(l.m, func(_ raft.ServerID, e lostElection) bool { return time.Since(e.at) > 4*maxElectionBackoff })
+	l.m[id] = lostElection{time.Now(), min(max(2*l.m[id].backoff, minElectionBackoff), maxElectionBackoff)}
+}
+
+func (l *lostElections) forget(id raft.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.m, id)
+}
+
+// recent reports whether it is too early to ask id again.
+func (l *lostElections) recent(id raft.ServerID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e, lost := l.m[id]
+	return lost && time.Since(e.at) < e.backoff
+}
+
+// noteElection records the outcome of a transfer to target that began in term.
+func (n *Node) noteElection(term uint64, target raft.ServerID) {
+	if now, _ := n.Leader(); now.ID == string(target) {
+		n.lost.forget(target)
+	} else if n.handedOver.Load() == term { // otherwise it was never asked
+		n.lost.add(target)
+		n.log.Warn("a member that was asked to lead has not won the election", "id", target)
+	}
+}
 
 // yieldLeadership transfers leadership as soon as possible whenever this node should not lead. ctx
 // ends when leadership is lost.
 func (n *Node) yieldLeadership(ctx context.Context) {
 	soon := n.cfg.Timing.HeartbeatTimeout / 10
-	pause, failed := time.Duration(0), soon
+	pause, failed, warned := time.Duration(0), soon, false
 	for await.Sleep(ctx, pause) {
 		if n.mayLead(n.raftID()) {
 			pause = tick.Until(reconcileInterval)
 			continue
 		}
 		pause = soon
-		target, found := n.bestEligible()
-		if !found || n.hasHungDisk(target.ID) {
+		target, found := n.best(func(id raft.ServerID) bool { return n.mayLead(id) && !n.lost.recent(id) })
+		if !found {
 			continue
 		}
 		to, err := n.MoveLeadership(ctx, string(target.ID))
 		switch {
 		case err == nil:
 			n.log.Info("transferred leadership because this node is drained or being demoted", "to", to)
-		case !errors.As(err, new(*Refusal)): // a refusal means that no other member can lead yet
-			failed = min(2*failed, maxYieldBackoff)
-			pause = failed
+			continue
+		case !errors.As(err, new(*Refusal)):
+		case !n.tooSlowToLead(target.ID):
+			continue // no other member can lead yet
+		case !warned:
+			warned = true
+			n.log.Warn("this node keeps leading although it is drained or being demoted", "reason", err)
 		}
+		failed = min(2*failed, maxYieldBackoff)
+		pause = failed
 	}
 }

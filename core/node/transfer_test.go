@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -334,5 +336,123 @@ func TestDrainedNodesElectOneOfThem(t *testing.T) {
 		}
 		back := net.start(nodes[4].cfg)
 		net.await("the one that may lead", func() bool { return net.leader() == back })
+	})
+}
+
+// slowAmongDrained starts a cluster in which n0 leads, n1 is drained, and n2 has a slow disk.
+func (net *network) slowAmongDrained() []*testNode {
+	net.t.Helper()
+	nodes := net.clusterOnDisks(3)
+	if err := net.leader().SetDrained(net.t.Context(), "n1", true); err != nil {
+		net.t.Fatal(err)
+	}
+	setSync(700*time.Millisecond, nodes[2])
+	net.put(nodes[0], "k", "v")
+	time.Sleep(3 * time.Second)
+	return nodes
+}
+
+// A transfer to a member that is too slow to win is refused, until its disk has recovered.
+func TestTransferToSlowDisk(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.slowAmongDrained()
+		defer setSync(0, nodes...)
+		leader, term := nodes[0], nodes[0].Term()
+		for _, id := range []string{"n2", ""} {
+			_, err := leader.MoveLeadership(t.Context(), id)
+			if refusedAs(t, "to a slow member", err, RefusedBehind); err == nil || !strings.Contains(err.Error(), "disk takes 700ms") {
+				t.Fatalf("got %v, want an error that names the disk", err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if got := net.leader().Term(); got != term {
+			t.Fatalf("the term went from %d to %d", term, got)
+		}
+		setSync(0, nodes[2]) // no write shows this
+		if to, err := leader.MoveLeadership(t.Context(), "n2"); err != nil || to != "n2" {
+			t.Errorf("after its recovery: %s, %v", to, err)
+		}
+	})
+}
+
+func TestDrainedLeaderWaitsForSlowDisk(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.slowAmongDrained()
+		defer setSync(0, nodes...)
+		term := nodes[0].Term()
+		if err := nodes[0].SetDrained(t.Context(), "n0", true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second)
+		if got := net.leader().Term(); got != term {
+			t.Errorf("the term went from %d to %d", term, got)
+		}
+		setSync(0, nodes[2])
+		net.await("the one that may lead", func() bool { return net.leader() == nodes[2] })
+	})
+}
+
+func TestHandOverPrefersDrainedToTooSlow(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.slowAmongDrained()
+		defer setSync(0, nodes...)
+		nodes[0].HandOver()
+		if nodes[1].handedOver.Load() == 0 && nodes[1].raft.State() != raft.Leader {
+			t.Errorf("n1 has not taken over: %s", net.roles())
+		}
+	})
+}
+
+// voteless is a transport on which the requests of n2 for votes and pre-votes fail while lose is set.
+type voteless struct {
+	*raft.InmemTransport
+	lose *atomic.Bool
+}
+
+func (v voteless) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if v.lose.Load() && string(args.ID) == "n2" {
+		return errors.New("lost")
+	}
+	return v.InmemTransport.RequestVote(id, target, args, resp)
+}
+
+func (v voteless) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if v.lose.Load() && string(args.ID) == "n2" {
+		return errors.New("lost")
+	}
+	return v.InmemTransport.RequestPreVote(id, target, args, resp)
+}
+
+func (voteless) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// Drained leaders back off from a member that loses its elections for a reason they cannot see.
+func TestLostTransfersBackOff(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var lose atomic.Bool
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return voteless{l.(*raft.InmemTransport), &lose} }
+		nodes := net.cluster(3)
+		lose.Store(true)
+		for _, id := range []string{"n1", "n0"} {
+			if err := net.leader().SetDrained(t.Context(), id, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		led := make(map[uint64]bool)
+		for range 1800 {
+			time.Sleep(100 * time.Millisecond)
+			led[nodes[0].established.Load()], led[nodes[1].established.Load()] = true, true
+		}
+		// Each of the two tries at most four times in three minutes.
+		if elections := len(led) - 2; elections > 8 || elections < 2 {
+			t.Errorf("got %d elections, want 2 to 8", elections)
+		}
+		lose.Store(false)
+		for began := time.Now(); nodes[2].established.Load() == 0; time.Sleep(time.Second) {
+			if time.Since(began) > maxElectionBackoff {
+				t.Fatal("n2 was not asked again")
+			}
+		}
 	})
 }
