@@ -255,8 +255,25 @@ func (x *Examination) judgeReach(r *Report, p port) {
 		for _, l := range in {
 			from = append(from, l.from)
 		}
+		// A probe of the Raft address waits for the member's disk.
+		late := p.code == raftPort.code && !slices.ContainsFunc(in, func(l link) bool { return !strings.HasPrefix(l.failure, "no response within") })
+		heard := late && x.heardDespite(m, in)
+		if heard && m.hasSlowLog() {
+			continue // reported as slow-log
+		}
 		r.add(p.code, m.ID, "%s cannot reach its %s address %s: %s", list(from), p.name, in[0].addr, in[0].failure)
+		if heard || late && m.hasSlowLog() {
+			r.last().Remedy = "a slow disk delays the response: check the disk of " + m.ID + " first, and then the network"
+		}
 	}
+}
+
+// heardDespite reports whether m answers the leader's heartbeats, although the leader's probe is
+// among the failed ones.
+func (x *Examination) heardDespite(m *Member, failed []link) bool {
+	leader := x.leader()
+	silence, known := m.silence()
+	return leader != nil && known && silence < time.Second && slices.ContainsFunc(failed, func(l link) bool { return l.from == leader.ID })
 }
 
 func filter[T any](all []T, keep func(T) bool) []T {

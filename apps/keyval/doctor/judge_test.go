@@ -222,6 +222,32 @@ func TestHealthyCluster(t *testing.T) {
 	}
 }
 
+// A probe of the Raft address waits for the member's disk, unlike a heartbeat.
+func TestProbeOfSlowDisk(t *testing.T) {
+	const timedOut = "no response within 1.5s"
+	for _, c := range []struct {
+		name, failure string
+		from          int
+		log           appends
+		codes, remedy string
+	}{
+		{"slow writes", timedOut, 0, appends{count: 1, seconds: 4}, "slow-log", "disk"},
+		{"no write has returned", timedOut, 0, appends{}, "raft-unreachable", "disk of node2"},
+		{"only a follower's probe", timedOut, 1, appends{}, "raft-unreachable", "firewalls"},
+		{"a follower's probe, and slow writes", timedOut, 1, appends{count: 1, seconds: 4}, "raft-unreachable slow-log", "disk of node2"},
+		{"refused", "connection refused", 0, appends{count: 1, seconds: 4}, "raft-unreachable slow-log", "firewalls"},
+	} {
+		x, r := healthy(3), NewReport()
+		x.Members[c.from].Diagnostics.Peers = []api.PeerReach{{ID: "node2", RaftAddr: "b", RaftError: c.failure}}
+		x.Members[2].log = c.log
+		x.Diagnose(r)
+		r.Finish(nil)
+		if strings.Join(codes(r), " ") != c.codes || !strings.Contains(r.Findings[0].Remedy, c.remedy) {
+			t.Errorf("%s: got %+v, want %s with a remedy about %q", c.name, r.Findings, c.codes, c.remedy)
+		}
+	}
+}
+
 // Each fault is found, and nothing else is reported.
 func TestFaults(t *testing.T) {
 	for _, f := range faults() {

@@ -42,6 +42,11 @@ func (m *Member) judge(r *Report) {
 	}
 }
 
+// hasSlowLog reports whether judge finds the member's log store slow.
+func (m *Member) hasSlowLog() bool {
+	return m.Diagnostics != nil && m.Diagnostics.Yielded != "" || m.log.mean() > slowWrite
+}
+
 // recent returns the member's recent request counts, which are zero if unknown.
 func (m *Member) recent() api.RecentRequests {
 	if m.Status == nil || m.Status.Usage == nil || m.Status.Usage.Requests == nil {
