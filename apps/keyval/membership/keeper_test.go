@@ -86,6 +86,22 @@ func TestLogsAdviceWithoutKnownPeers(t *testing.T) {
 	}
 }
 
+func TestLogsRefusedAddress(t *testing.T) {
+	const reason = "member a is alive at old and cannot also be at a"
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", api.ProblemType)
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(api.Problem{Code: "id_clash", Detail: reason})
+	}))
+	defer s.Close()
+	var said bytes.Buffer
+	k := &Keeper{Node: open(t), Client: New(slog.New(slog.NewTextHandler(&said, nil))), Addrs: []string{s.Listener.Addr().String()}}
+	k.ask(t.Context())
+	if !strings.Contains(said.String(), reason) {
+		t.Errorf("the log lacks the reason: %q", said.String())
+	}
+}
+
 type fakeCompared struct {
 	members []node.Member
 	got     map[string]map[uint64]uint64
