@@ -118,7 +118,7 @@ func TestMemberWithoutCertificatesNamesRemedy(t *testing.T) {
 	n.awaitProgress()
 	kill9(n)
 	restore := hide(t, n.security())
-	for _, flag := range []string{"-secure", "-join-token-file=" + o.join, "-join-token-file=deleted.token"} {
+	for _, flag := range []string{"-secure", "-join-token-file=" + o.join, "-join-token-file=deleted.token", "-join=" + o.nodes[0].haddr} {
 		n.refusesToStart(1, []string{"belongs to a secured cluster", "restore " + n.security()}, flag)
 	}
 	restore()

@@ -36,7 +36,7 @@ func (s *server) checkRestart(context.Context) error {
 	if !s.id.stateful {
 		return unusable
 	}
-	if (c.isSecured() || c.tokenErr != nil) && !c.securityFolder().Exists() {
+	if (c.isSecured() || c.tokenErr != nil || s.security.UsedCA(s.id.store)) && !c.securityFolder().Exists() {
 		if err := s.checkWithoutCA(); err != nil {
 			return err
 		}
@@ -47,8 +47,8 @@ func (s *server) checkRestart(context.Context) error {
 	return nil
 }
 
-// checkWithoutCA handles a member that has -secure or a token, but no certificates. It may have lost
-// them, its cluster may have turned security off, or it is about to be secured.
+// checkWithoutCA handles a member that has -secure, a token or a secured past, but no certificates. It
+// may have lost them, its cluster may have turned security off, or it is about to be secured.
 func (s *server) checkWithoutCA() error {
 	c := s.cfg
 	state, err := s.readStoredState()

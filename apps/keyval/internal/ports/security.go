@@ -129,6 +129,10 @@ func (s *Security) Load(id Identity, waiting func(reason string)) error {
 	return s.steps.restore()
 }
 
+// UsedCA reports whether the node that owns store used the cluster's CA when it last ran, and has no
+// certificates of the operator's to take its place.
+func (s *Security) UsedCA(store raft.StableStore) bool { return s.followsCluster() && usesCA(store) }
+
 // Invited reports whether an existing cluster issued the node's join token. In that case there is
 // no cluster to form, whatever -bootstrap-expect says.
 func (s *Security) Invited() bool { return s.ca.invited() }
@@ -200,7 +204,7 @@ func (s *Security) ConfigureNode(c *node.Config) {
 // UseNode makes certificate checks use the state of n from now on.
 func (s *Security) UseNode(n *node.Node, trail *audit.Trail) error {
 	if s.ca.inUse() {
-		if err := errors.Join(s.ca.folder.Confirm(), n.ReadAhead()); err != nil {
+		if err := errors.Join(s.ca.folder.Confirm(), s.steps.noteStep(s.ca.step()), n.ReadAhead()); err != nil {
 			return err
 		}
 	}
@@ -215,7 +219,16 @@ func (s *Security) EnableAuth(ctx context.Context) error {
 	if !s.ca.inUse() {
 		return nil
 	}
-	return s.ca.enableAuth(ctx)
+	if err := s.ca.enableAuth(ctx); err != nil || !s.ca.founded {
+		return err
+	}
+	// Until the first step is recorded, clients would be told that encryption is off.
+	if now := s.steps.observe(); next(now).verb == recordInitial {
+		if err := s.steps.advance(ctx, now); err != nil {
+			s.log.Debug("the cluster's encryption is not recorded yet", "error", err) // Run retries
+		}
+	}
+	return nil
 }
 
 // ConfigureAPI sets the options that depend on certificates.

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
@@ -68,6 +70,31 @@ func (s *steps) checkNeverSecured() error {
 		return nil
 	}
 	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or join again with an empty data directory", f.CA())
+}
+
+// usesCAKey is the key in the stable store that says whether the node uses the cluster's CA. Unlike
+// the progress file, it outlasts the loss of the security folder.
+const usesCAKey = "UsesClusterCA"
+
+func usesCA(store raft.StableStore) bool {
+	uses, _ := store.GetUint64([]byte(usesCAKey)) // a missing key may be an error
+	return uses != 0
+}
+
+// noteStep updates usesCAKey.
+func (s *steps) noteStep(to pb.Encryption) error {
+	uses := to >= sent
+	if uses == usesCA(s.id.Store) {
+		return nil
+	}
+	var value uint64
+	if uses {
+		value = 1
+	}
+	if err := s.id.Store.SetUint64([]byte(usesCAKey), value); err != nil {
+		return fmt.Errorf("record whether this node is secured: %w", err)
+	}
+	return nil
 }
 
 // startRenewal starts renewing certificates, fetching the CA key and recording the members' keys.
@@ -237,6 +264,9 @@ func (s *steps) complete(p authority.Progress) error {
 		if err := s.folder.SetProgress(p); err != nil {
 			return err
 		}
+	}
+	if err := s.noteStep(p.Step); err != nil {
+		return err
 	}
 	s.progress = p
 	return nil

@@ -23,6 +23,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -55,7 +56,7 @@ type loneNode struct {
 	t         *testing.T
 	dir       string // empty for an in-memory node
 	token     pinned.Token
-	store     *raft.InmemStore
+	store     *memstore.Store
 	snapshots *node.MemorySnapshots
 	transport *switchable
 }
@@ -71,7 +72,7 @@ func withFounder(t *testing.T, dir string, token pinned.Token, test func(*loneNo
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(25 * 365 * 24 * time.Hour) // a bubble starts in 2000, before a CA is valid
-		n := &loneNode{t: t, dir: dir, token: token, store: raft.NewInmemStore(), snapshots: new(node.MemorySnapshots)}
+		n := &loneNode{t: t, dir: dir, token: token, store: memstore.New(), snapshots: new(node.MemorySnapshots)}
 		n.start(true)
 		defer func() { n.stop() }()
 		test(n)
@@ -95,7 +96,7 @@ func (n *loneNode) start(founding bool) {
 		JoinToken: n.token, Transport: "tcp", Hosts: []string{"localhost"}, Peers: membership.New(log), Logger: log,
 	})
 	n.must(err)
-	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir}
+	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir, Store: n.store}
 	n.must(n.Load(id, nil))
 	n.ConfigureServer(new(http.Server), new(connQueue), nil)
 	n.must(n.EnsureCertificate(ctx, id))
@@ -230,6 +231,9 @@ func TestLoneFounderWithSharedSecretRequiresLogin(t *testing.T) {
 		}
 		if !n.ca.folder.Trusts(token.Authority) {
 			n.t.Error("the CA is not the one that the secret names")
+		}
+		if got := n.node.Encryption().Step; got != required {
+			n.t.Errorf("the first request would see the step %v, want %v", got, required)
 		}
 	})
 }
