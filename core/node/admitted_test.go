@@ -63,7 +63,7 @@ func TestJoiningNodesElectNoLeader(t *testing.T) {
 
 // The admission is only in the log of a restarted node, and its vote is needed.
 func TestJoinedNodeVotesAfterRestart(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	bubble(t, func(_ *testing.T, net *network) {
 		nodes := net.cluster(3)
 		net.stop()
 		net.start(nodes[1].cfg)
