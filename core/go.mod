@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20261227121038-eb1419b44047
+	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39
 	github.com/forkbikash/keyval/transport v0.0.0-20261227054529-13028cd1b3cc
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-immutable-radix/v2 v2.1.0

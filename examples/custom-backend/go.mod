@@ -43,7 +43,7 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261227121038-eb1419b44047 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261227123314-84872f7d2f9f // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
