@@ -44,8 +44,8 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261227123314-84872f7d2f9f // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261227054529-13028cd1b3cc // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20261228044321-b1726e7626d0 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261228044321-b1726e7626d0 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20261226194315-8b9885ef6024
-	github.com/forkbikash/keyval/transport v0.0.0-20261227054529-13028cd1b3cc
+	github.com/forkbikash/keyval/storage v0.0.0-20261228044321-b1726e7626d0
+	github.com/forkbikash/keyval/transport v0.0.0-20261228044321-b1726e7626d0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
