@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123803-5ee5a8d2a8bc
 	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39
-	github.com/forkbikash/keyval/core v0.0.0-20261227123314-84872f7d2f9f
+	github.com/forkbikash/keyval/core v0.0.0-20261228044322-2c692f513cdb
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
