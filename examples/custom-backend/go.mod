@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261227123803-5ee5a8d2a8bc
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228044323-763220e34236
 	github.com/forkbikash/keyval/bench v0.0.0-20261227123804-d1986218fb23
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
