@@ -155,6 +155,25 @@ func TestMetersAfterRouteChange(t *testing.T) {
 	})
 }
 
+// A far member that learns its new distance holds back the near ones only briefly.
+func TestRouteChangeSparesNearMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, size = 100_000_000, 2_000_000
+		var uplink Uplink
+		var transfers sync.WaitGroup
+		for _, trip := range []time.Duration{20 * time.Millisecond, 40 * time.Millisecond, 70 * time.Millisecond, 140 * time.Millisecond} {
+			p := uplink.NewPath()
+			p.NoteHeartbeat(time.Millisecond)
+			transfers.Go(func() {
+				if took, _ := transfer(t, NewMeter(p), new(server), size, rate, trip); trip < 50*time.Millisecond && took > 2*time.Second {
+					t.Errorf("at %v it took %v", trip, took)
+				}
+			})
+		}
+		transfers.Wait()
+	})
+}
+
 // A transfer to a distant peer causes a longer queue than one to a near peer tolerates.
 func TestDistantMeterLeavesAShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

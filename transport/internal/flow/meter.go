@@ -137,13 +137,18 @@ func (m *Meter) adjust(p *piece, delay time.Duration) {
 		m.base = min(delay, trip+reportTime)
 	case m.base == 0 || delay < m.base:
 		m.base = delay
+	case limit == minBytes && delay >= m.base+minQueue/8 && m.path.uplink.drained():
+		if delay > m.base+minQueue { // the route is longer now, and no queue starved this transfer
+			m.path.uplink.endDrain()
+		}
+		m.base = delay
 	case limit == minBytes && !m.path.uplink.queues():
 		m.base = delay // the delay is not this node's doing, and yielding to it would stop the transfer
 		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
 	if limit == minBytes && p.inFlight <= minBytes*3/2 && delay > m.base+queue {
-		m.path.uplink.noteStarved()
+		m.path.uplink.noteStarved(delay)
 	}
 	fits, grown := int64(float64(p.inFlight)*float64(m.base+queue)/float64(delay)), 2*p.inFlight
 	if limit >= cautiousBytes {

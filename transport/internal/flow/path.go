@@ -12,8 +12,8 @@ import (
 
 // An Uplink is what all paths of a node may share. The zero value is ready to use.
 type Uplink struct {
-	queued  atomic.Pointer[time.Time] // see noteQueue
-	starved atomic.Pointer[time.Time] // see noteStarved
+	queued atomic.Pointer[time.Time] // see noteQueue
+	drain  atomic.Pointer[drain]     // the last one
 }
 
 // noteQueue is called by a transfer that meets a queue and could send less, or is about to send more.
@@ -28,17 +28,38 @@ func (u *Uplink) queues() bool {
 
 // noteStarved is called by a transfer that meets a delay although it sends the minimum, while others
 // cause a queue. It can tell whether that delay is their queue only if they drain it.
-func (u *Uplink) noteStarved() {
-	if at := u.starved.Load(); at == nil || time.Since(*at) > 10*time.Second {
-		u.starved.Store(new(time.Now()))
+func (u *Uplink) noteStarved(delay time.Duration) {
+	if d := u.drain.Load(); d == nil || time.Since(d.began) > 10*time.Second {
+		now := time.Now()
+		u.drain.Store(&drain{began: now, ends: now.Add(3 * time.Second), settle: 2 * delay})
+	}
+}
+
+// A drain is a period in which no transfer causes a queue.
+type drain struct {
+	began, ends time.Time
+	settle      time.Duration // how long it takes until every transfer has met the empty path
+}
+
+func (d *drain) lasts() bool { return d != nil && time.Now().Before(d.ends) }
+
+// drained reports whether a drain has emptied the queues, so that any delay is distance.
+func (u *Uplink) drained() bool {
+	d, queued := u.drain.Load(), u.queued.Load()
+	return d.lasts() && time.Since(d.began) >= d.settle && (queued == nil || time.Since(*queued) >= d.settle)
+}
+
+// endDrain ends the drain as soon as the other transfers have measured their distance, because it
+// holds back writes.
+func (u *Uplink) endDrain() {
+	d := u.drain.Load()
+	if ends := time.Now().Add(d.settle); ends.Before(d.ends) {
+		u.drain.CompareAndSwap(d, &drain{d.began, ends, d.settle})
 	}
 }
 
 // drains reports whether transfers should cause no queue for now.
-func (u *Uplink) drains() bool {
-	at := u.starved.Load()
-	return at != nil && time.Since(*at) < 3*time.Second
-}
+func (u *Uplink) drains() bool { return u.drain.Load().lasts() }
 
 // NewPath returns the path to another peer.
 func (u *Uplink) NewPath() *Path { return &Path{uplink: u} }
