@@ -193,6 +193,10 @@ func measure(b *testing.B, plugs app.Plugs, r *result) {
 // warmUpRounds is the number of writes per client that prepare connections, files and pipelines.
 const warmUpRounds = 5
 
+// warmUpTrips is how many round trips to the farthest follower a transport gets to learn the delays,
+// which begin only after the cluster has formed.
+const warmUpTrips = 15
+
 // startWarm starts a cluster that runs until tb ends, and warms it up.
 func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
 	tb.Helper()
@@ -208,8 +212,14 @@ func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
 			tb.Error(err)
 		}
 	})
-	if _, err := c.write(times(warmUpRounds * s.clients)); err != nil {
-		tb.Fatal(err)
+	warm := time.Now()
+	if s.clients > 1 { // a single small write is below any limit of a transport
+		warm = warm.Add(warmUpTrips * s.network.roundTrips[s.nodes-2])
+	}
+	for first := true; first || time.Now().Before(warm); first = false {
+		if _, err := c.write(times(warmUpRounds * s.clients)); err != nil {
+			tb.Fatal(err)
+		}
 	}
 	return c
 }
