@@ -47,8 +47,9 @@ func (s *server) checkRestart(context.Context) error {
 	return nil
 }
 
-// checkWithoutCA handles a member that has -secure, a token or a secured past, but no certificates. It
-// may have lost them, its cluster may have turned security off, or it is about to be secured.
+// checkWithoutCA handles a member that has no certificates, although it has -secure or a token, or last
+// ran with the cluster's CA. It may have lost them, its cluster may have turned security off, or it is
+// about to be secured.
 func (s *server) checkWithoutCA() error {
 	c := s.cfg
 	state, err := s.readStoredState()

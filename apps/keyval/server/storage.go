@@ -149,8 +149,9 @@ func (s *server) checks() []node.Check {
 	return append(checks, node.Check{Name: "log_store", OK: true})
 }
 
-// hasKey is a readiness check that fails while a joining node fetches the CA key, so that nobody
-// retires the last node that has it. It ends with the start, because a node can serve without the key.
+// hasKey is a readiness check that fails while a joining node fetches the CA key, so that an
+// operator does not remove the only node that has it. The check applies only during startup, because a
+// node can serve without the key.
 func (s *server) hasKey() []node.Check {
 	select {
 	case <-s.served:
