@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228071045-4b10cf2f8167
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228072015-fdf370bf0fc9
 )
 
 require (
