@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228072015-fdf370bf0fc9
-	github.com/forkbikash/keyval/bench v0.0.0-20261228071046-d7e945cacaa1
+	github.com/forkbikash/keyval/bench v0.0.0-20261228072016-23298528857a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
