@@ -25,8 +25,10 @@ func TestClientsDetectReplacedCluster(t *testing.T) {
 	}
 	watch := c.command("watch", "-prefix", "a/")
 	leader := c.command("elect", "boss", "ann")
+	// A candidate that does not yet know that it leads would campaign again in the new cluster.
+	await(t, "ann to lead", func() error { return printed(leader, "ann leads") })
 	observer := c.command("elect", "boss")
-	await(t, "ann to lead", func() error { return printed(observer, "ann leads") })
+	await(t, "the observer to see ann", func() error { return printed(observer, "ann leads") })
 	await(t, "the watch to begin", func() error {
 		n.put("a/seen", "old")
 		return printed(watch, "a/seen")
