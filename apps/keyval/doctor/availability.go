@@ -258,11 +258,11 @@ func (x *Examination) judgeReach(r *Report, p port) {
 		// A probe of the Raft address waits for the member's disk.
 		late := p.code == raftPort.code && !slices.ContainsFunc(in, func(l link) bool { return !strings.HasPrefix(l.failure, "no response within") })
 		heard := late && x.heardDespite(m, in)
-		if heard && m.hasSlowLog() {
+		if heard && m.slowLog() != "" {
 			continue // reported as slow-log
 		}
 		r.add(p.code, m.ID, "%s cannot reach its %s address %s: %s", list(from), p.name, in[0].addr, in[0].failure)
-		if heard || late && m.hasSlowLog() {
+		if heard || late && m.slowLog() != "" {
 			r.last().Remedy = "a slow disk delays the response: check the disk of " + m.ID + " first, and then the network"
 		}
 	}

@@ -32,19 +32,23 @@ func (m *Member) judge(r *Report) {
 	if recent := m.recent(); recent.RateLimited >= minRefusals && !isThrottled(m.Err) {
 		r.add("throttled", m.ID, "the rate limit refused %d requests in the last %ds", recent.RateLimited, recent.Seconds)
 	}
-	if d := m.Diagnostics; d != nil && d.Yielded != "" {
-		r.add("slow-log", m.ID, "gave up leadership, and its disk has not recovered: %s", d.Yielded)
-	} else if mean := m.log.mean(); mean > slowWrite {
-		r.add("slow-log", m.ID, "%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
+	if problem := m.slowLog(); problem != "" {
+		r.add("slow-log", m.ID, "%s", problem)
 	}
 	if m.Diagnostics != nil {
 		m.judgeDiagnostics(r)
 	}
 }
 
-// hasSlowLog reports whether judge finds the member's log store slow.
-func (m *Member) hasSlowLog() bool {
-	return m.Diagnostics != nil && m.Diagnostics.Yielded != "" || m.log.mean() > slowWrite
+// slowLog describes how the member's log store is slow, or returns "" if it is not.
+func (m *Member) slowLog() string {
+	if d := m.Diagnostics; d != nil && d.Yielded != "" {
+		return "gave up leadership, and its disk has not recovered: " + d.Yielded
+	}
+	if mean := m.log.mean(); mean > slowWrite {
+		return fmt.Sprintf("%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
+	}
+	return ""
 }
 
 // recent returns the member's recent request counts, which are zero if unknown.
