@@ -216,10 +216,12 @@ func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
 	if s.clients > 1 { // a single small write is below any limit of a transport
 		warm = warm.Add(warmUpTrips * s.network.roundTrips[s.nodes-2])
 	}
-	for first := true; first || time.Now().Before(warm); first = false {
+	for {
 		if _, err := c.write(times(warmUpRounds * s.clients)); err != nil {
 			tb.Fatal(err)
 		}
+		if time.Now().After(warm) {
+			return c
+		}
 	}
-	return c
 }
