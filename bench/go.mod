@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228072015-fdf370bf0fc9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228074957-5e64cace8d9e
 	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39
 	github.com/forkbikash/keyval/core v0.0.0-20261228071044-c3cb99529b86
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

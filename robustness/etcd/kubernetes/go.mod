@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/robustness/etcd/kubernetes
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228072015-fdf370bf0fc9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228074957-5e64cace8d9e
 	go.etcd.io/etcd/client/v3 v3.7.0
 	go.uber.org/zap v1.27.1
 	golang.org/x/sys v0.51.0
