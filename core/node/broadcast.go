@@ -17,10 +17,15 @@ import (
 // allows, that is a notice on the pipeline that carried the entry, which needs no goroutine and no
 // response.
 
-// broadcastInterval is the maximum gap between entries under a continuous write load. Such entries
-// carry the commit index of their predecessors, so the leader checks only this often whether the
-// last one needs a broadcast. Writers must not pay for it.
-const broadcastInterval = time.Millisecond
+const (
+	// Writes are continuous if the pause between one's answer and the next is below continuousPause,
+	// which is about the round trip to a nearby client.
+	continuousPause = 250 * time.Microsecond
+
+	// Continuous writes carry the commit index of their predecessors, so the leader checks only
+	// every broadcastInterval whether the last one needs a broadcast. Writers must not pay for it.
+	broadcastInterval = time.Millisecond
+)
 
 // broadcastCommits sends the commit index to the followers. ctx ends when this node stops leading
 // in term.
@@ -56,7 +61,7 @@ type commitBroadcaster struct {
 
 // committed is called for each commit once it is applied. A lone write is broadcast immediately.
 func (b *commitBroadcaster) committed(at *position) {
-	if b.node.batcher.pause() < broadcastInterval {
+	if b.node.batcher.pause() < continuousPause {
 		b.wake.Send()
 	} else {
 		b.broadcast(at)

@@ -49,6 +49,29 @@ func TestSequentialWritesCarryCommitIndex(t *testing.T) {
 	})
 }
 
+// Writes with short pauses are not a continuous load: followers show each of them without waiting
+// for the next.
+func TestFollowersLearnOfWritesWithShortPauses(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes, leader := net.cluster(3), net.leader()
+		time.Sleep(time.Second)
+		for i := range 20 {
+			value := fmt.Sprint(i)
+			net.put(leader, "k", value)
+			time.Sleep(300 * time.Microsecond)
+			shown := 0
+			for _, n := range nodes {
+				if string(n.Get([]byte("k")).Value) == value {
+					shown++
+				}
+			}
+			if shown < 2 { // the broadcast may overtake the entry on its way to the third node
+				t.Errorf("write %s: 300 µs later %d nodes show it, want a majority", value, shown)
+			}
+		}
+	})
+}
+
 // lateEntries is a transport that delays requests to n1 that have entries.
 type lateEntries struct{ slowLink }
 
