@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228074957-5e64cace8d9e
 	github.com/forkbikash/keyval/client v0.0.0-20261228043840-87338e001b39
-	github.com/forkbikash/keyval/core v0.0.0-20261228071044-c3cb99529b86
+	github.com/forkbikash/keyval/core v0.0.0-20261228082522-afbe2a799e47
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
