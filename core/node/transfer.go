@@ -37,8 +37,17 @@ func (n *Node) HandOver() {
 
 // MoveLeadership transfers leadership to the voter id, or to the most up-to-date voter if id is
 // empty. It returns the new leader once it is elected. It returns a [*Refusal] if the target cannot
-// lead now or is drained. Other errors are those of [Node.Propose].
+// lead now, is drained, or loses the election. Other errors are those of [Node.Propose].
 func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, err error) {
+	leader, err = n.moveLeadership(ctx, id)
+	if err == nil && id != "" && leader != id {
+		return "", &Refusal{RefusedUnreachable, fmt.Sprintf("%s did not win the election, and %s leads instead: check its links to the other voters with keyval doctor", id, leader)}
+	}
+	return leader, err
+}
+
+// moveLeadership is like MoveLeadership, but accepts any winner of the election.
+func (n *Node) moveLeadership(ctx context.Context, id string) (leader string, err error) {
 	if !n.awaitEstablished(ctx) {
 		return "", n.notLeader(ctx)
 	}
@@ -340,7 +349,7 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 		if !found {
 			continue
 		}
-		to, err := n.MoveLeadership(ctx, string(target.ID))
+		to, err := n.moveLeadership(ctx, string(target.ID))
 		switch {
 		case err == nil:
 			n.log.Info("transferred leadership because this node is drained or being demoted", "to", to)

@@ -427,6 +427,24 @@ func (voteless) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.A
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+// A transfer fails if its target loses the election, whoever wins it.
+func TestLostTransferFails(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var lose atomic.Bool
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return voteless{l.(*raft.InmemTransport), &lose} }
+		nodes := net.cluster(3)
+		lose.Store(true)
+		time.AfterFunc(100*time.Millisecond, func() { // n1 campaigns before the transfer times out
+			request := &raft.TimeoutNowRequest{RPCHeader: nodes[0].raft.Header()}
+			_ = nodes[0].trans.TimeoutNow("n1", nodes[1].trans.LocalAddr(), request, new(raft.TimeoutNowResponse))
+		})
+		leader, err := nodes[0].MoveLeadership(t.Context(), "n2")
+		if err == nil || !strings.Contains(err.Error(), "n2 did not win the election, and n1 leads") {
+			t.Errorf("got %q, %v; want an error that names the winner", leader, err)
+		}
+	})
+}
+
 // Drained leaders back off from a member that loses its elections for a reason they cannot see.
 func TestLostTransfersBackOff(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
