@@ -68,6 +68,10 @@ type catchUp struct {
 	totals  totals   // since the member fell behind
 	samples []totals // of the last rateWindow
 
+	// A large request counts only when it has arrived, which distorts the rate of any fixed window.
+	arrived     time.Time // when totals.received last grew
+	requestRate float64   // bytes per second since the arrival before that; 0 if that was recent
+
 	began, logged time.Time
 	report        string // see Member.Behind
 }
@@ -262,6 +266,7 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 		current.next, current.failed = p.next, p.failed
 		if now.Sub(last.sent) >= 2*behindAfter { // its silence is reported instead
 			current.samples, current.failures = nil, 0
+			current.arrived, current.requestRate = time.Time{}, 0
 			return
 		}
 		current.sample(now, received, written)
@@ -299,6 +304,13 @@ func (c *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtU
 func (c *catchUp) sample(now time.Time, received, written uint64) {
 	c.totals = totals{now, c.totals.received + received, c.totals.written + written}
 	c.samples = append(c.samples, c.totals)
+	if received > 0 {
+		c.requestRate = 0
+		if took := now.Sub(c.arrived); !c.arrived.IsZero() && took >= behindAfter {
+			c.requestRate = float64(received) / took.Seconds()
+		}
+		c.arrived = now
+	}
 	for len(c.samples) > 1 && now.Sub(c.samples[1].at) >= rateWindow {
 		c.samples = c.samples[1:]
 	}
@@ -319,9 +331,17 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	if window < behindAfter {
 		return "", false
 	}
-	rate, writes := c.ratesSince(oldest)
+	inFlight := c.large > c.index && !c.snapshot.active && unfailing && cause == "" // a large request
+	measured := inFlight && c.requestRate > 0
+	ratesSince := func(s totals) (rate, writes float64) {
+		if rate, writes = c.ratesSince(s); measured {
+			rate = c.requestRate
+		}
+		return rate, writes
+	}
+	rate, writes := ratesSince(oldest)
 	if i := slices.IndexFunc(c.samples, func(s totals) bool { return c.totals.at.Sub(s.at) < recentWindow }); i > 0 && rate <= writes {
-		if r, w := c.ratesSince(c.samples[i-1]); r > 2*w { // a burst has ended
+		if r, w := ratesSince(c.samples[i-1]); r > 2*w { // a burst has ended
 			rate, writes = r, w
 		}
 	}
@@ -333,7 +353,7 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	// Until the window is full, allow for what a large request in flight may add to the rate. Later that
 	// would hide a link that is too slow, because its requests keep growing.
 	unseen := 0.0
-	if c.large > c.index && !c.snapshot.active && unfailing && cause == "" && (window < rateWindow || rate == 0) {
+	if inFlight && !measured && (window < rateWindow || rate == 0) {
 		unseen = float64(c.largeSize) / window.Seconds()
 	}
 	report = "behind by " + sizeText(left)

@@ -293,6 +293,54 @@ func TestReportAllowsForLargeRequests(t *testing.T) {
 	}
 }
 
+// The verdict does not depend on when the last large request arrived.
+func TestReportIsSteadyBetweenLargeRequests(t *testing.T) {
+	const kib, interval = 1 << 10, 40
+	for written, want := range map[uint64]string{
+		100 * kib: "will not catch up, because it receives the log at 50KiB/s while clients write 100KiB/s",
+		40 * kib:  "receives the log at 50KiB/s, and will catch up",
+	} {
+		c, began := catchUp{index: 1, large: 2, largeSize: interval * 50 * kib}, time.Now()
+		for second := range 5 * interval {
+			received := uint64(0)
+			if second%interval == interval-1 {
+				received = interval * 50 * kib
+			}
+			c.sample(began.Add(time.Duration(second)*time.Second), received, written)
+			if got, _ := c.describe(5000*kib, true, ""); second >= 2*interval && !strings.Contains(got, want) {
+				t.Errorf("after %d s: got %q, want %q", second, got, want)
+				break
+			}
+		}
+	}
+}
+
+// A member that falls far behind while it runs is not ready until it has caught up.
+func TestMemberThatIsBehindIsNotReady(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		problems := func() (all string) {
+			for _, check := range c.slow.Ready() {
+				all += check.Reason
+			}
+			return all
+		}
+		c.await("readiness", func() bool { return problems() == "" })
+		c.rate.Store(2 << 10)
+		stop := c.write()
+		time.Sleep(10 * time.Second)
+		if got := problems(); got != "" {
+			t.Errorf("a few seconds behind: %s", got)
+		}
+		time.Sleep(time.Minute)
+		if got := problems(); !strings.Contains(got, "behind the leader") {
+			t.Errorf("a minute behind: got %q, want it to be behind the leader", got)
+		}
+		stop()
+		c.await("readiness", func() bool { return problems() == "" })
+	})
+}
+
 // A member is reported even if nothing can be committed without it.
 func TestReportWhileWritesWait(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {

@@ -323,18 +323,30 @@ func (n *Node) Ready() []Check {
 		check("leader", led, "no leader is known: an election is under way, or too few members are up"),
 		check("member", n.belongs(), "this node is not a member of the cluster, or is still joining"),
 	}
-	applied, _ := n.state().Index()
-	reason := "no leader has reported a commit index yet"
-	if target := n.catchUpTo.Load(); target != 0 {
-		reason = fmt.Sprintf("applied index %d of %d", applied, target-1)
-	}
-	checks = append(checks, check("caught_up", n.CaughtUp(), reason))
+	lag := n.lag(led)
+	checks = append(checks, check("caught_up", lag == "", lag))
 	failed := n.replica.failed.Load()
 	if failed != nil {
 		return append(checks, check("state", false, (*failed).Error()))
 	}
 	_, diverged := n.divergence()
 	return append(checks, check("state", diverged == "", diverged))
+}
+
+// lag says how this node's state is too old for traffic, or returns "" if it is not. Its age counts
+// only while there is a leader to catch up with, and from when a secured node refuses reads.
+func (n *Node) lag(led bool) string {
+	if !n.CaughtUp() {
+		if target := n.catchUpTo.Load(); target != 0 {
+			applied, _ := n.state().Index()
+			return fmt.Sprintf("applied index %d of %d", applied, target-1)
+		}
+		return "no leader has reported a commit index yet"
+	}
+	if age, known := n.age(); led && known && age > maxLeaderless {
+		return fmt.Sprintf("this node's data is %v behind the leader's", age.Round(time.Second))
+	}
+	return ""
 }
 
 func check(name string, ok bool, reason string) Check {

@@ -71,7 +71,7 @@ func (m *Member) judgeReadiness(r *Report) {
 				r.add("state", m.ID, "%s", c.Reason)
 			case c.Name == "log_store":
 				r.add("log-store", m.ID, "%s", c.Reason)
-			case c.Name == "caught_up":
+			case c.Name == "caught_up" && !m.Status.CaughtUp:
 				r.add("not-ready", m.ID, "started %v ago and is still catching up: %s", m.uptime(), c.Reason)
 			default:
 				r.add("not-ready", m.ID, "%s", c.Reason)
