@@ -102,13 +102,13 @@ func (c *Client) Self(ctx context.Context) (s api.Self, err error) {
 // Users lists all users, sorted by name.
 func (c *Client) Users(ctx context.Context) ([]api.User, error) {
 	var all api.Users
-	err := c.getJSON(ctx, "/users", &all)
+	err := c.getJSON(ctx, "/users"+linearizableQuery, &all)
 	return all.Users, err
 }
 
 // User returns the named user.
 func (c *Client) User(ctx context.Context, name string) (u api.User, err error) {
-	err = c.getJSON(ctx, userPath(name), &u)
+	err = c.getJSON(ctx, userPath(name)+linearizableQuery, &u)
 	return u, err
 }
 
@@ -140,13 +140,13 @@ func (c *Client) RevokeRole(ctx context.Context, user, role string) error {
 // Roles lists all roles, sorted by name.
 func (c *Client) Roles(ctx context.Context) ([]api.Role, error) {
 	var all api.Roles
-	err := c.getJSON(ctx, "/roles", &all)
+	err := c.getJSON(ctx, "/roles"+linearizableQuery, &all)
 	return all.Roles, err
 }
 
 // Role returns the named role with its permissions and rights.
 func (c *Client) Role(ctx context.Context, name string) (r api.Role, err error) {
-	err = c.getJSON(ctx, rolePath(name), &r)
+	err = c.getJSON(ctx, rolePath(name)+linearizableQuery, &r)
 	return r, err
 }
 
@@ -172,9 +172,9 @@ func (c *Client) RevokePermission(ctx context.Context, role string, g api.Grant)
 
 // Tokens lists the caller's tokens, or those of all users if allUsers is true.
 func (c *Client) Tokens(ctx context.Context, allUsers bool) ([]api.Token, error) {
-	path := "/tokens"
+	path := "/tokens" + linearizableQuery
 	if allUsers {
-		path += "?all=true"
+		path += "&all=true"
 	}
 	var all api.Tokens
 	err := c.getJSON(ctx, path, &all)

@@ -32,10 +32,10 @@ func TestAccessRequests(t *testing.T) {
 			_, err := c.LogIn(ctx, api.Login{Name: "ann", Password: "s"})
 			return err
 		},
-		"DELETE /login ": func(c *client.Client) error { return c.LogOut(ctx) },
-		"GET /login ":    func(c *client.Client) error { _, err := c.Self(ctx); return err },
-		"GET /users ":    func(c *client.Client) error { _, err := c.Users(ctx); return err },
-		"GET /users/a%2Fb ": func(c *client.Client) error {
+		"DELETE /login ":                       func(c *client.Client) error { return c.LogOut(ctx) },
+		"GET /login ":                          func(c *client.Client) error { _, err := c.Self(ctx); return err },
+		"GET /users?consistency=linearizable ": func(c *client.Client) error { _, err := c.Users(ctx); return err },
+		"GET /users/a%2Fb?consistency=linearizable ": func(c *client.Client) error {
 			_, err := c.User(ctx, "a/b")
 			return err
 		},
@@ -46,10 +46,10 @@ func TestAccessRequests(t *testing.T) {
 		`PUT /users/ann/password {"password":"s"}`: func(c *client.Client) error {
 			return c.SetPassword(ctx, "ann", api.Password{Password: "s"})
 		},
-		"PUT /users/ann/roles/app ":    func(c *client.Client) error { return c.GrantRole(ctx, "ann", "app") },
-		"DELETE /users/ann/roles/app ": func(c *client.Client) error { return c.RevokeRole(ctx, "ann", "app") },
-		"GET /roles ":                  func(c *client.Client) error { _, err := c.Roles(ctx); return err },
-		"GET /roles/app ":              func(c *client.Client) error { _, err := c.Role(ctx, "app"); return err },
+		"PUT /users/ann/roles/app ":                func(c *client.Client) error { return c.GrantRole(ctx, "ann", "app") },
+		"DELETE /users/ann/roles/app ":             func(c *client.Client) error { return c.RevokeRole(ctx, "ann", "app") },
+		"GET /roles?consistency=linearizable ":     func(c *client.Client) error { _, err := c.Roles(ctx); return err },
+		"GET /roles/app?consistency=linearizable ": func(c *client.Client) error { _, err := c.Role(ctx, "app"); return err },
 		`POST /roles {"name":"app","permissions":[{"access":"read","prefix":"user/"}],"rights":[]}`: func(c *client.Client) error {
 			return c.AddRole(ctx, api.Role{Name: "app", Permissions: []api.Permission{read}, Rights: []string{}})
 		},
@@ -60,8 +60,8 @@ func TestAccessRequests(t *testing.T) {
 		`POST /roles/app/revoke {"right":"members"}`: func(c *client.Client) error {
 			return c.RevokePermission(ctx, "app", api.Grant{Right: api.RightMembers})
 		},
-		"GET /tokens ":          func(c *client.Client) error { _, err := c.Tokens(ctx, false); return err },
-		"GET /tokens?all=true ": func(c *client.Client) error { _, err := c.Tokens(ctx, true); return err },
+		"GET /tokens?consistency=linearizable ":          func(c *client.Client) error { _, err := c.Tokens(ctx, false); return err },
+		"GET /tokens?consistency=linearizable&all=true ": func(c *client.Client) error { _, err := c.Tokens(ctx, true); return err },
 		`POST /tokens {"kind":"join","ttl":60}`: func(c *client.Client) error {
 			_, err := c.AddToken(ctx, api.NewToken{Kind: api.TokenJoin, TTL: 60})
 			return err

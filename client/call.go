@@ -140,7 +140,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		switch kindOf(err) {
 		case permanent:
 			if errors.Is(outcome, ErrUnknownOutcome) && dependsOnState(err) {
-				return response{}, fmt.Errorf("%w: %w", outcome, err)
+				return response{}, fmt.Errorf("%w: one attempt may still take effect, and its retry was refused: %w", outcome, err)
 			}
 			return response{}, err
 		case indeterminate:

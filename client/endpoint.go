@@ -234,12 +234,16 @@ func (c *Client) awaitAnswer(a *probeScope, e *endpoint, unused int, turn uint64
 	time.AfterFunc(failureCooldown, func() { c.awaitAnswer(a, e, unused, now) })
 }
 
-// probe sends e a request. Any response counts, and open records it.
+// probe sends e a request. Any response counts, and open records it. A node that responds but is
+// not ready, as on the minority side of a partition, would let the next call time out too.
 func (c *Client) probe(ctx context.Context, e *endpoint) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if resp, err := c.open(ctx, e, &call{method: http.MethodHead, path: "/status"}); err == nil {
+	resp, err := c.open(ctx, e, &call{method: http.MethodHead, path: "/readyz"})
+	if err == nil {
 		_ = resp.Body.Close() // it is empty
+	} else if refused := (*Error)(nil); errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable {
+		e.skipUntil.Store(c.clock() + int64(maxCooldown))
 	}
 }
 

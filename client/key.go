@@ -188,6 +188,9 @@ func (c *Client) Count(ctx context.Context, r Range, options ...ReadOption) (cou
 	return *counted.Count, counted.Revision, nil
 }
 
+// linearizableQuery lets a read see the client's own changes to data that has no revision.
+const linearizableQuery = "?" + paramConsistency + "=linearizable"
+
 func (c *Client) getJSON(ctx context.Context, path string, into any) error {
 	return c.doJSON(ctx, &call{method: http.MethodGet, path: path}, into)
 }

@@ -24,7 +24,7 @@ func (c *Client) Usage(ctx context.Context, prefix string, limit int) (r api.Usa
 // Quotas lists the quotas of the prefixes that the user may read, or all if the user may set them.
 func (c *Client) Quotas(ctx context.Context) ([]api.Quota, error) {
 	var all api.Quotas
-	err := c.getJSON(ctx, "/quotas?consistency=linearizable", &all)
+	err := c.getJSON(ctx, "/quotas"+linearizableQuery, &all)
 	return all.Quotas, err
 }
 
