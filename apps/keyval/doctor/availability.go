@@ -152,12 +152,16 @@ func (x *Examination) judgeQuorum(r *Report) {
 	}
 	voters := 0
 	var missing []string
+	var cutOff []*Finding // of voters that run without contact to the leader
 	for _, m := range x.Members {
-		if m.votes() {
-			voters++
-			if !x.running(m) {
-				missing = append(missing, m.ID)
-			}
+		if !m.votes() {
+			continue
+		}
+		voters++
+		if !x.running(m) {
+			missing = append(missing, m.ID)
+		} else if i := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.Code == "unheard" && f.Node == m.ID }); i >= 0 {
+			cutOff = append(cutOff, &r.Findings[i])
 		}
 	}
 	quorum, up := voters/2+1, voters-len(missing)
@@ -179,6 +183,10 @@ func (x *Examination) judgeQuorum(r *Report) {
 		r.last().Remedy = "an election takes a few seconds; if this persists, check that the voters can reach each other's Raft addresses"
 	case voters > 2 && up == quorum:
 		r.add("no-majority-to-spare", "", "%s: %s", count, x.quorumRisk())
+	case voters > 2 && up-len(cutOff) == quorum:
+		for _, f := range cutOff { // a finding of its own would come before the cause
+			f.Message += ": " + x.quorumRisk()
+		}
 	}
 }
 

@@ -160,7 +160,7 @@ var Conditions = []Condition{
 
 	{"one-voter", Note, "there is one voter, and losing its disk loses all data", "add two more nodes, or make backups"},
 	{"even-voters", Note, "the number of voters is even, so the last one adds no fault tolerance", "add a voter, or remove one"},
-	{"drained", Note, "a member is drained, as for maintenance", "after the maintenance, run keyval members undrain NODE"},
+	{"drained", Note, "a member is drained, as for maintenance", "unless it should never lead, run keyval members undrain NODE after the maintenance"},
 	{"versions", Note, "members run different releases", "finish the upgrade"},
 	{"few-files", Note, "a node's open file limit is low, which limits its connections", "raise the limit (LimitNOFILE, ulimit -n)"},
 	{"quota-over-memory", Note, "the quota lets the state outgrow the memory of a node", "lower it with keyval settings quota_bytes=SIZE, or give NODE more memory"},

@@ -138,7 +138,8 @@ func faults() []fault {
 			silent(x.Members[1])
 			x.Members[1].Err = &client.Error{Problem: api.Problem{Status: 503, Detail: "this node is starting"}}
 		}, "this node is starting"},
-		{"unheard", 3, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s"},
+		{"unheard", 5, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s"},
+		{"unheard", 3, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s: one more failure stops all writes"},
 		{"http-unreachable", 3, func(x *Examination) {
 			x.Members[1].Err, x.Members[1].Status, x.Members[1].Diagnostics = errors.New("refused"), nil, nil
 		}, "running, but not reachable from here"},

@@ -154,12 +154,21 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 	for _, e := range between(a.pending, o.Since, o.Until) {
 		noteAbsence(away, e)
 	}
+	if o.Leader == "" || o.Leader == leader {
+		return away
+	}
 	// A leader that was cut off blames all others. If they elected one of theirs without it, they
-	// were not away.
-	if _, cutOff := away[leader]; cutOff && o.Leader != "" && o.Leader != leader {
-		maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool {
-			return e.Kind == api.KindMemberSilent && slices.Equal(e.SeenBy, []string{leader})
-		})
+	// were not away. On a link that drops packets, they notice its absence only after a timeout.
+	blamedByLeader := func(e api.TimelineEvent) bool {
+		return e.Kind == api.KindMemberSilent && slices.Equal(e.SeenBy, []string{leader})
+	}
+	for _, e := range between(a.pending, o.Until, o.Until.Add(requestTimeout)) {
+		if e.Kind == api.KindMemberSilent && e.Node == leader && blamedByLeader(away[o.Leader]) {
+			noteAbsence(away, e)
+		}
+	}
+	if _, cutOff := away[leader]; cutOff {
+		maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool { return blamedByLeader(e) })
 	}
 	return away
 }
