@@ -365,6 +365,7 @@ func readFailure(err error) error {
 	}
 	var code string
 	var restored *leaderlink.RestoredError
+	var leaderless *node.LeaderlessError
 	switch {
 	case errors.As(err, &restored):
 		// Go clients of earlier releases reset their last seen revision only on this code.
@@ -372,7 +373,7 @@ func readFailure(err error) error {
 			status: http.StatusServiceUnavailable, code: codeRevisionNotReached, newest: &restored.Newest,
 			detail: err.Error() + ". Read without min_revision",
 		}
-	case errors.As(err, new(*node.LeaderlessError)):
+	case errors.As(err, &leaderless) && !leaderless.Behind:
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeTooStale, retry: true,
 			detail: err.Error() + ": ask another node, or start members until a majority is up; without one, stop this node and save its data with keyval log backup",

@@ -34,7 +34,7 @@ func (n *Node) Access() *access.Rules {
 const maxLeaderless = 30 * time.Second
 
 // CheckAccessCurrent reports whether [Node.Access] may be outdated. The error wraps [ErrTooStale]
-// if access is enforced and the node has heard from no leader for 30 seconds. Otherwise it is
+// if access is enforced and the node's state is over 30 seconds old. Otherwise it is
 // [ErrNotCaughtUp] until the node has caught up after its start. It does not block.
 func (n *Node) CheckAccessCurrent() error {
 	if n.Access().Enforced() {
@@ -54,13 +54,11 @@ func (n *Node) checkLeaderContact(age time.Duration, known bool) error {
 	if !n.Access().Enforced() {
 		return nil
 	}
-	if !known { // a leader has brought it up to date at some point since it was opened
-		age = time.Since(n.opened)
-	}
-	if age <= maxLeaderless {
+	if age = n.ageBound(age, known); age <= maxLeaderless {
 		return nil
 	}
-	return &LeaderlessError{age}
+	_, led := n.Leader()
+	return &LeaderlessError{Silence: age, Behind: led}
 }
 
 // preauthorize returns an error if c's user lacks permission, which keeps c out of the log. It

@@ -16,7 +16,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // thinLink limits the rate of entries and snapshots to n2.
@@ -325,6 +327,12 @@ func TestMemberThatIsBehindIsNotReady(t *testing.T) {
 			}
 			return all
 		}
+		for _, change := range []*pb.Command{command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}), command.Enforce(true)} {
+			if r, err := c.leader.Propose(t.Context(), change); err != nil || r.Err != nil {
+				t.Fatal(r.Err, err)
+			}
+		}
+		c.slow.MarkCatchUp(c.leader.applied().index)
 		c.await("readiness", func() bool { return problems() == "" })
 		c.rate.Store(2 << 10)
 		stop := c.write()
@@ -335,6 +343,9 @@ func TestMemberThatIsBehindIsNotReady(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got := problems(); !strings.Contains(got, "behind the leader") {
 			t.Errorf("a minute behind: got %q, want it to be behind the leader", got)
+		}
+		if err := c.slow.CheckAccessCurrent(); !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "behind the leader") {
+			t.Errorf("a minute behind, reads fail with %v, want it to be behind the leader", err)
 		}
 		stop()
 		c.await("readiness", func() bool { return problems() == "" })

@@ -43,13 +43,17 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("this node is not the leader: %s at %s is", e.Leader.ID, e.Leader.HTTPAddr)
 }
 
-// LeaderlessError means that access is enforced, and that this node has been without a leader for too
-// long to know who has access. It wraps [ErrTooStale].
+// LeaderlessError means that access is enforced, and that this node has been without a leader, or
+// behind it, for too long to know who has access. It wraps [ErrTooStale].
 type LeaderlessError struct {
 	Silence time.Duration
+	Behind  bool // it has a leader, but has not caught up with it
 }
 
 func (e *LeaderlessError) Error() string {
+	if e.Behind {
+		return fmt.Sprintf("this node's data is %v behind the leader's, so permissions may be outdated", e.Silence.Round(time.Second))
+	}
 	return fmt.Sprintf("this node has heard from no leader for %v, so permissions may be outdated", e.Silence.Round(time.Second))
 }
 

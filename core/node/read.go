@@ -445,6 +445,15 @@ func (n *Node) age() (age time.Duration, known bool) {
 	return age, !asOf.IsZero()
 }
 
+// ageBound turns the results of age into an upper bound. A node that has caught up was current at
+// some point since it was opened.
+func (n *Node) ageBound(age time.Duration, known bool) time.Duration {
+	if !known {
+		return time.Since(n.opened)
+	}
+	return age
+}
+
 // Read is the answer to a read of one key.
 type Read struct {
 	Value          []byte // must not be modified

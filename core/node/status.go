@@ -343,7 +343,7 @@ func (n *Node) lag(led bool) string {
 		}
 		return "no leader has reported a commit index yet"
 	}
-	if age, known := n.age(); led && known && age > maxLeaderless {
+	if age := n.ageBound(n.age()); led && age > maxLeaderless {
 		return fmt.Sprintf("this node's data is %v behind the leader's", age.Round(time.Second))
 	}
 	return ""
