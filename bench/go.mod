@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228082523-33fa3a0163ca
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228090528-04735066f166
 	github.com/forkbikash/keyval/client v0.0.0-20261228090526-cdb0481dc340
 	github.com/forkbikash/keyval/core v0.0.0-20261228090527-26e84b670313
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
