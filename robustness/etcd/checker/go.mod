@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228090528-04735066f166
-	github.com/forkbikash/keyval/robustness v0.0.0-20261228082524-44734afc23d4
+	github.com/forkbikash/keyval/robustness v0.0.0-20261228090529-b22efa4d6cb0
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.etcd.io/etcd/tests/v3 v3.7.4
