@@ -50,32 +50,6 @@ func TestSilentNodeIsWaitedForOnce(t *testing.T) {
 	})
 }
 
-// A node without a leader responds to probes, but lets reads wait. It takes a small share of the time.
-func TestNodeThatIsNotReadyIsAvoided(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		read := member("follower", says("8", struct{}{}))
-		cutOff := func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/readyz" {
-				w.WriteHeader(http.StatusServiceUnavailable)
-				return
-			}
-			member("follower", hangs)(w, r)
-		}
-		c := (&network{nodes: map[string]http.HandlerFunc{"a": read, "b": cutOff, "c": read}}).client(t)
-		const reads, pause = 1000, 100 * time.Millisecond
-		began := time.Now()
-		for range reads {
-			if _, err := c.Get(t.Context(), "k"); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(pause)
-		}
-		if waited := time.Since(began) - reads*pause; waited > reads*pause/5 {
-			t.Errorf("reads waited for %v in %v", waited, reads*pause)
-		}
-	})
-}
-
 // The same holds for a former leader, even if the program's deadline is shorter than the client's
 // timeout.
 func TestSilentLeaderIsAbandoned(t *testing.T) {
@@ -100,6 +74,32 @@ func TestSilentLeaderIsAbandoned(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if err := put(); err != nil {
 			t.Errorf("there has been another leader for a while: %v", err)
+		}
+	})
+}
+
+// A node without a leader responds to probes, but reads time out there. The client rarely retries it.
+func TestNodeThatIsNotReadyIsAvoided(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		read := member("follower", says("8", struct{}{}))
+		cutOff := func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/readyz" {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			member("follower", hangs)(w, r)
+		}
+		c := (&network{nodes: map[string]http.HandlerFunc{"a": read, "b": cutOff, "c": read}}).client(t)
+		const reads, pause = 1000, 100 * time.Millisecond
+		began := time.Now()
+		for range reads {
+			if _, err := c.Get(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(pause)
+		}
+		if waited := time.Since(began) - reads*pause; waited > reads*pause/5 {
+			t.Errorf("reads waited for %v in %v", waited, reads*pause)
 		}
 	})
 }

@@ -333,8 +333,8 @@ func (n *Node) Ready() []Check {
 	return append(checks, check("state", diverged == "", diverged))
 }
 
-// lag says how this node's state is too old for traffic, or returns "" if it is not. Its age counts
-// only while there is a leader to catch up with, and from when a secured node refuses reads.
+// lag returns the reason why this node's state is too old to serve traffic, or "". While there is a
+// leader, the limit is the age at which a secured node refuses reads.
 func (n *Node) lag(led bool) string {
 	if !n.CaughtUp() {
 		if target := n.catchUpTo.Load(); target != 0 {

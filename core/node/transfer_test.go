@@ -427,13 +427,20 @@ func (voteless) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.A
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// A transfer fails if its target loses the election, whoever wins it.
+// votelessCluster starts three nodes, and drops the vote requests of n2 until lose is cleared.
+func (net *network) votelessCluster() (nodes []*testNode, lose *atomic.Bool) {
+	net.t.Helper()
+	lose = new(atomic.Bool)
+	net.wrap = func(l raft.LoopbackTransport) raft.Transport { return voteless{l.(*raft.InmemTransport), lose} }
+	nodes = net.cluster(3)
+	lose.Store(true)
+	return nodes, lose
+}
+
+// A transfer fails if another member wins the election.
 func TestLostTransferFails(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
-		var lose atomic.Bool
-		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return voteless{l.(*raft.InmemTransport), &lose} }
-		nodes := net.cluster(3)
-		lose.Store(true)
+		nodes, _ := net.votelessCluster()
 		time.AfterFunc(100*time.Millisecond, func() { // n1 campaigns before the transfer times out
 			request := &raft.TimeoutNowRequest{RPCHeader: nodes[0].raft.Header()}
 			_ = nodes[0].trans.TimeoutNow("n1", nodes[1].trans.LocalAddr(), request, new(raft.TimeoutNowResponse))
@@ -448,10 +455,7 @@ func TestLostTransferFails(t *testing.T) {
 // Drained leaders back off from a member that loses its elections for a reason they cannot see.
 func TestLostTransfersBackOff(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
-		var lose atomic.Bool
-		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return voteless{l.(*raft.InmemTransport), &lose} }
-		nodes := net.cluster(3)
-		lose.Store(true)
+		nodes, lose := net.votelessCluster()
 		for _, id := range []string{"n1", "n0"} {
 			if err := net.leader().SetDrained(t.Context(), id, true); err != nil {
 				t.Fatal(err)
