@@ -30,7 +30,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20261228115643-35722d9ec78a // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261228090527-26e84b670313 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20261228115644-adfcf58c4452 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang-jwt/jwt/v5 v5.3.1 // indirect
