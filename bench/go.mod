@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228090528-04735066f166
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228115645-31cc84244ae2
 	github.com/forkbikash/keyval/client v0.0.0-20261228115643-35722d9ec78a
 	github.com/forkbikash/keyval/core v0.0.0-20261228115644-adfcf58c4452
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
