@@ -53,20 +53,18 @@ func TestSequentialWritesCarryCommitIndex(t *testing.T) {
 // for the next.
 func TestFollowersLearnOfWritesWithShortPauses(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
+		// Without notices, a broadcast may overtake its entry, and is retried a millisecond later.
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return noticeLink{l, new(atomic.Int32)} }
 		nodes, leader := net.cluster(3), net.leader()
 		time.Sleep(time.Second)
 		for i := range 20 {
 			value := fmt.Sprint(i)
 			net.put(leader, "k", value)
 			time.Sleep(300 * time.Microsecond)
-			shown := 0
 			for _, n := range nodes {
-				if string(n.Get([]byte("k")).Value) == value {
-					shown++
+				if got := string(n.Get([]byte("k")).Value); got != value {
+					t.Errorf("write %s: 300 µs later %s shows %q", value, n.ID(), got)
 				}
-			}
-			if shown < 2 { // the broadcast may overtake the entry on its way to the third node
-				t.Errorf("write %s: 300 µs later %d nodes show it, want a majority", value, shown)
 			}
 		}
 	})
