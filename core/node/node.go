@@ -126,6 +126,7 @@ func Open(cfg Config) (*Node, error) {
 	if n.votes() && !n.hasOtherVoters() {
 		n.raft.CampaignNow()
 	}
+	n.probeVoters()
 	n.wg.Go(n.sweep)
 	n.loadPurged()
 	n.wg.Go(n.finishPurges)
@@ -143,7 +144,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify, Received: n.requests.noteReceived,
+		Verify: fsm.Verify, Received: n.noteReceived,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()

@@ -45,8 +45,9 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	// just restarted would wait. So a silent member is tried at the usual interval for a while.
 	timeout := t.node.cfg.Timing.HeartbeatTimeout
 	for began := time.Now(); ; {
+		returned := t.node.silences.returned.Next()
 		err := t.appendEntries(id, target, args, resp)
-		if err == nil || time.Since(began) > 5*timeout || !await.Sleep(t.node.ctx, timeout/10) || !t.node.mayDelay(id, args.Term) {
+		if err == nil || time.Since(began) > 5*timeout || !await.SleepOrWake(t.node.ctx, timeout/10, returned) || !t.node.mayDelay(id, args.Term) {
 			return err
 		}
 	}
@@ -88,8 +89,9 @@ func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
 
 // delayRetry waits while wait returns true, and mayDelay does.
 func (n *Node) delayRetry(id raft.ServerID, term uint64, wait func() bool) {
-	for wait() && n.mayDelay(id, term) {
-		if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/20) {
+	for {
+		returned := n.silences.returned.Next()
+		if !wait() || !n.mayDelay(id, term) || !await.SleepOrWake(n.ctx, n.cfg.Timing.HeartbeatTimeout/20, returned) {
 			return
 		}
 	}
@@ -378,6 +380,8 @@ const silenceReminder = 10 * time.Minute
 // silences tracks the members that do not respond to this node. hashicorp/raft logs every attempt;
 // the node logs one line when a member stops responding and one when it is back.
 type silences struct {
+	returned await.Signal // signals that a silent member has responded, or has sent a probe
+
 	mu sync.Mutex
 	m  map[raft.ServerID]silence
 }
@@ -409,6 +413,7 @@ func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err
 	}
 	log := n.log.With("member", string(id), "raft_addr", string(target))
 	if err == nil {
+		s.returned.Send()
 		if delete(s.m, id); !last.logged.IsZero() {
 			log.Info("a member is responding again", "after", now.Sub(last.since).Round(time.Second))
 		}
@@ -473,8 +478,25 @@ func (n *Node) addressOf(id raft.ServerID, target raft.ServerAddress) raft.Serve
 	return target
 }
 
-// Reach probes another member at its known Raft address. The probe has no term, so it has no side
-// effects. It takes as long as the transport allows.
+// probeVoters tells the leader that this node has started, so that it need not wait for its next attempt.
+func (n *Node) probeVoters() {
+	for _, s := range n.servers() {
+		if s.Suffrage == raft.Voter && s.ID != n.raftID() {
+			n.wg.Go(func() { _ = n.Reach(string(s.ID)) }) // the leader keeps trying in any case
+		}
+	}
+}
+
+// noteReceived is called for each request from another node.
+func (n *Node) noteReceived(request any) {
+	n.requests.noteReceived(request)
+	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 && n.silences.has(raft.ServerID(r.ID)) {
+		n.silences.returned.Send()
+	}
+}
+
+// Reach probes another member at its known Raft address. The probe has no term, so Raft ignores it.
+// It takes as long as the transport allows.
 func (n *Node) Reach(id string) error {
 	for _, s := range n.servers() {
 		if string(s.ID) != id {

@@ -59,6 +59,27 @@ func TestReach(t *testing.T) {
 	})
 }
 
+// A member that has restarted does not wait for the leader's next attempt to reach it.
+func TestRestartedMemberWakesLeader(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		away, leader := net.cluster(3)[2], net.leader()
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { // connects it before it starts
+			l.Connect(leader.trans.LocalAddr(), leader.trans)
+			leader.trans.Connect(l.LocalAddr(), l)
+			return l
+		}
+		for range 10 {
+			net.kill(away)
+			time.Sleep(2 * time.Second)
+			away = net.start(away.cfg)
+			if time.Sleep(time.Millisecond); leader.silences.has(away.raftID()) {
+				t.Errorf("%s has started, and the leader has not noticed", away.ID())
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
 // A returning member gets its entries immediately, however long Raft's backoff has become.
 func TestReturningMemberCatchesUpImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {

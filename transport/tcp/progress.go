@@ -29,6 +29,10 @@ const (
 
 	// reportDelay lets several reads share a report.
 	reportDelay = 2 * time.Millisecond
+
+	// The first promptBytes of a connection are reported at once. Until then the sender may have
+	// only a few KiB in flight, and a fast link would be idle during the delay.
+	promptBytes = 1 << 20
 )
 
 // A reporter writes the reports of an accepted connection.
@@ -38,6 +42,7 @@ type reporter struct {
 	writing sync.Mutex // held while a report or a response is written; acquired before mu
 
 	mu         sync.Mutex
+	total      int64
 	unreported int64
 	timer      *time.Timer
 }
@@ -47,8 +52,13 @@ func (r *reporter) note(n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.unreported == 0 {
-		r.timer = time.AfterFunc(reportDelay, func() { _ = r.before(func() error { return nil }) }) // the next read fails too
+		delay := reportDelay
+		if r.total < promptBytes {
+			delay = 0
+		}
+		r.timer = time.AfterFunc(delay, func() { _ = r.before(func() error { return nil }) }) // the next read fails too
 	}
+	r.total += n
 	r.unreported += n
 }
 
