@@ -85,19 +85,29 @@ func (t sizedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serv
 	if err != nil {
 		return nil, err
 	}
-	return sizedPipeline{p, t.raft}, nil
+	return &sizedPipeline{p, t.raft, maxRequestBytes}, nil
 }
 
 type sizedPipeline struct {
 	raft.AppendPipeline
-	raft *Raft
+	raft   *Raft
+	budget int // bytes for the next request
 }
 
 // AppendEntries implements raft.AppendPipeline. It allows the maximum, because Raft sends the rest
 // only with the next new entry, or after CommitTimeout. After a failure, Raft leaves the pipeline.
-func (p sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.raft.fit(args, maxRequestBytes)
-	return p.AppendPipeline.AppendEntries(args, resp)
+//
+// On a thin link the maximum takes minutes, in which the follower stores nothing and shows no
+// progress. So after a slow request, the next one is sized to take a few seconds.
+func (p *sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	const seconds = 5
+	size, began := p.raft.fit(args, p.budget), time.Now()
+	f, err := p.AppendPipeline.AppendEntries(args, resp)
+	p.budget = maxRequestBytes
+	if took := time.Since(began); took > time.Second {
+		p.budget = min(max(int(float64(size)/took.Seconds())*seconds, firstRequestBytes), maxRequestBytes)
+	}
+	return f, err
 }
 
 // fit makes request carry as many entries as fit into budget, but at least one, and returns their size.

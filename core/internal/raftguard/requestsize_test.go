@@ -3,6 +3,7 @@ package raftguard
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -70,4 +71,35 @@ func TestRequestSize(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A follower that falls behind on a thin link stores entries every few seconds.
+func TestPipelineRequestsStayShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &lab{t, false, map[string]*raft.InmemTransport{}}
+		a := l.start("a", setup{
+			wire: func(w *raft.InmemTransport) raft.Transport {
+				return pipelinedWire{slowWire: slowWire{w, "b", time.Millisecond, 250_000}}
+			},
+			config: func(c *raft.Config) { c.MaxAppendEntries = ReadEntries },
+		}, "a")
+		l.leader(a)
+		b := l.start("b", setup{}, "a")
+		if err := a.AddNonvoter("b", "b", 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		value := make([]byte, 100_000)
+		for i := range 4 {
+			before := b.LastIndex()
+			for range 70 { // four times what the link carries
+				a.Apply(value, 0)
+				time.Sleep(100 * time.Millisecond)
+			}
+			if b.LastIndex() == before {
+				t.Errorf("period %d: the follower has stored nothing in 7 s", i)
+			}
+		}
+		time.Sleep(5 * time.Minute) // for the rest
+	})
 }
