@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // sender is the authenticated origin of a call under one version of the rules. It is immutable.
@@ -151,7 +152,20 @@ func (s *Service) checkToken(from *sender, text string) (err error) {
 		return errNoCredentials
 	}
 	from.user, from.token, err = s.cfg.Credentials.Token(text)
+	if errors.Is(err, credentials.ErrInvalid) && s.isNewToken(text) {
+		return errNewToken
+	}
 	return err
+}
+
+// errNewToken is like [credentials.ErrInvalid], for a token that may be valid if this node is behind.
+var errNewToken = fmt.Errorf("%w", credentials.ErrInvalid)
+
+// isNewToken reports whether the token's id is higher than any that this node knows to be assigned.
+func (s *Service) isNewToken(text string) bool {
+	id, _, parsed := credentials.ParseToken(text)
+	n, ok := s.cfg.Freshness.(interface{ Registry() node.Registry })
+	return parsed && ok && id > n.Registry().LastID()
 }
 
 // checkPassword authenticates a name and a password that came from the address from.

@@ -271,12 +271,20 @@ func (s *Service) MayJoin() (done func(), err error) {
 }
 
 // retryIfOutdated runs an access check. This node may not yet know of a new user, token or right, so
-// it catches up and checks again before it refuses.
+// it catches up and checks again before it refuses. If it cannot catch up, it does not call a new token
+// invalid, because the client would not try another node.
 func (s *Service) retryIfOutdated(ctx context.Context, check func() error) error {
 	version := s.rules().Changes()
 	err := check()
-	if err != nil && mayBeOutdated(err) && s.refreshRules(ctx, version) {
-		return check()
+	if err == nil || !mayBeOutdated(err) {
+		return err
+	}
+	changed, failed := s.refreshRules(ctx, version)
+	if changed {
+		err = check()
+	}
+	if failed && errors.Is(err, errNewToken) {
+		return fmt.Errorf("%w to check this token, which is new or belongs to another cluster", node.ErrTooStale)
 	}
 	return err
 }
@@ -296,47 +304,56 @@ const (
 
 type rulesSync struct {
 	mu   sync.Mutex
-	next chan struct{} // closed when the pending sync completes; nil if none is pending
-	last time.Time     // when the last sync started
+	next *pendingSync // nil if none is pending
+	last time.Time    // when the last sync started
+}
+
+type pendingSync struct {
+	done chan struct{}
+	err  error // set before done is closed
 }
 
 // SyncRules brings this node's access rules up to date with the cluster, unless ctx ends first.
 // Concurrent callers share one read barrier, which starts after the call.
-func (s *Service) SyncRules(ctx context.Context) {
+func (s *Service) SyncRules(ctx context.Context) { s.syncRules(ctx) }
+
+func (s *Service) syncRules(ctx context.Context) (ok bool) {
 	n := &s.rulesSync
 	n.mu.Lock()
-	done := n.next
-	if done == nil {
-		done = make(chan struct{})
-		n.next = done
+	p := n.next
+	if p == nil {
+		p = &pendingSync{done: make(chan struct{})}
+		n.next = p
 		s.background.after(rulesSyncInterval-time.Since(n.last), func(ctx context.Context) {
-			defer close(done)
+			defer close(p.done)
 			n.mu.Lock()
 			n.next, n.last = nil, time.Now()
 			n.mu.Unlock()
 			ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 			defer cancel()
-			_, _ = s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}) // callers check whether the rules changed
+			_, p.err = s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 		})
 	}
 	n.mu.Unlock()
 	select {
-	case <-done:
+	case <-p.done:
+		return p.err == nil
 	case <-ctx.Done():
 	case <-s.background.ctx.Done():
 	}
+	return false
 }
 
 // refreshRules catches up with the cluster, and reports whether the rules now differ from the given
 // version. They may have changed before the call.
-func (s *Service) refreshRules(ctx context.Context, version uint64) bool {
+func (s *Service) refreshRules(ctx context.Context, version uint64) (changed, failed bool) {
 	if s.rules().Changes() != version {
-		return true
+		return true, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 	defer cancel()
-	s.SyncRules(ctx)
-	return s.rules().Changes() != version
+	failed = !s.syncRules(ctx)
+	return s.rules().Changes() != version, failed
 }
 
 // AwaitRules returns once this node's rules are recent enough to act on. After a restart or a

@@ -107,8 +107,11 @@ func (c *Caller) Forward(ctx context.Context, send func(onBehalfOf string) (unau
 			return err
 		}
 		unauthenticated, err := send(onBehalfOf)
-		if err != nil || !unauthenticated || onBehalfOf != "" || !c.s.refreshRules(ctx, version) {
+		if err != nil || !unauthenticated || onBehalfOf != "" {
 			return err
+		}
+		if changed, _ := c.s.refreshRules(ctx, version); !changed {
+			return nil
 		}
 		// Access control was just enabled and nothing was changed, so retry with the user.
 	}

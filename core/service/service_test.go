@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/forkbikash/keyval/core/access"
@@ -24,6 +25,8 @@ type fixture struct {
 	Link
 	s     *Service
 	index uint64
+
+	barrierErr error
 
 	rootID string
 	bearer string // root's
@@ -65,7 +68,11 @@ func (*fixture) ProposeAll(context.Context, []*commandpb.Command) ([]fsm.Result,
 	return nil, node.ErrNoLeader
 }
 
-func (*fixture) ReadBarrier(context.Context, node.ReadOptions) (time.Duration, error) { return 0, nil }
+func (f *fixture) Registry() node.Registry { return f.State }
+
+func (f *fixture) ReadBarrier(context.Context, node.ReadOptions) (time.Duration, error) {
+	return 0, f.barrierErr
+}
 
 func (*fixture) RecordUses(context.Context, node.Peer, map[uint64]int64) error { return nil }
 
@@ -108,6 +115,30 @@ func TestWhichRequestsAreRateLimited(t *testing.T) {
 			if got := errors.As(err, new(*ratelimit.ExceededError)); got != tt.want {
 				t.Errorf("a second request: got %v, want it limited: %v", err, tt.want)
 			}
+		})
+	}
+}
+
+func TestUnknownToken(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		ahead            uint64 // of the last id that the node knows
+		barrierErr, want error
+	}{
+		{"new id", 1, nil, credentials.ErrInvalid},
+		{"new id without a leader", 1, node.ErrNoLeader, node.ErrTooStale},
+		{"old id without a leader", 0, node.ErrNoLeader, credentials.ErrInvalid},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t, true, false)
+				f.barrierErr = tt.barrierErr
+				secret, _ := credentials.NewSecret()
+				from := client{presented: Credentials{Token: credentials.FormatToken(f.LastID()+tt.ahead, secret)}}
+				if _, err := f.request(t, from).Enter(PolicyOf("GET /keys")); !errors.Is(err, tt.want) {
+					t.Errorf("got %v, want %v", err, tt.want)
+				}
+			})
 		})
 	}
 }
