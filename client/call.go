@@ -152,7 +152,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 			}
 		}
 		hold := c.requestedDelay(r, err)
-		if until, _ := ctx.Deadline(); hold > time.Until(until) {
+		if until, _ := ctx.Deadline(); hold > max(time.Until(until), 0) {
 			return response{}, fmt.Errorf("%w: %w before the node accepts a retry: %w", outcome, context.DeadlineExceeded, err)
 		}
 		sleep(ctx, max(hold, backoff(try)))

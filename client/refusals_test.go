@@ -68,3 +68,24 @@ func TestErrorOmitsReasonOfNodeThatDied(t *testing.T) {
 		}
 	})
 }
+
+func TestErrorHasReasonAfterLastAttemptTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]http.HandlerFunc{"a": refuses(leaderless)}}
+		time.AfterFunc(time.Second, func() {
+			n.set("a", func(w http.ResponseWriter, r *http.Request) {
+				hangs(w, r)
+				time.Sleep(time.Millisecond) // as in real time, the deadline has passed when the attempt returns
+			})
+		})
+		c, err := client.New([]string{"a"}, client.Options{Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Get(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), leaderless.Detail) {
+			t.Errorf("got %v, want the reason of a", err)
+		}
+		time.Sleep(time.Minute) // for the client's probes
+	})
+}

@@ -347,6 +347,12 @@ func TestMemberThatIsBehindIsNotReady(t *testing.T) {
 		if err := c.slow.CheckAccessCurrent(); !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "behind the leader") {
 			t.Errorf("a minute behind, reads fail with %v, want it to be behind the leader", err)
 		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		ask := func(ctx context.Context, _ Peer) (uint64, error) { return c.leader.ReadIndex(ctx) }
+		if _, err := c.slow.ReadBarrier(ctx, ReadOptions{Consistency: ReadLinearizable, AskLeader: ask}); !errors.Is(err, ErrTooStale) {
+			t.Errorf("a minute behind, a linearizable read fails with %v, want %v", err, ErrTooStale)
+		}
 		stop()
 		c.await("readiness", func() bool { return problems() == "" })
 	})

@@ -149,7 +149,22 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 	if err != nil {
 		return err
 	}
-	return n.awaitApplied(ctx, index)
+	return n.awaitReadIndex(ctx, index)
+}
+
+// awaitReadIndex is like awaitApplied, but a node that is far behind soon says so. The client would
+// otherwise time out without a reason, while another node could serve it.
+func (n *Node) awaitReadIndex(ctx context.Context, index uint64) error {
+	if n.applied().index >= index || n.ageBound(n.age()) <= maxLeaderless {
+		return n.awaitApplied(ctx, index)
+	}
+	soon, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout)
+	defer cancel()
+	err := n.awaitApplied(soon, index)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fmt.Errorf("%w: it is behind the leader, and keyval members shows its progress", ErrTooStale)
+	}
+	return err
 }
 
 func (n *Node) awaitApplied(ctx context.Context, index uint64) error {

@@ -73,6 +73,9 @@ func (m *Member) judgeReadiness(r *Report) {
 				r.add("log-store", m.ID, "%s", c.Reason)
 			case c.Name == "caught_up" && !m.Status.CaughtUp:
 				r.add("not-ready", m.ID, "started %v ago and is still catching up: %s", m.uptime(), c.Reason)
+			case c.Name == "caught_up":
+				r.add("not-ready", m.ID, "%s", c.Reason)
+				r.last().Remedy = "use other members until it has caught up: keyval members shows its progress"
 			default:
 				r.add("not-ready", m.ID, "%s", c.Reason)
 			}

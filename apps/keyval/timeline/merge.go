@@ -171,7 +171,7 @@ var reasons = map[string]string{
 	"prefix_quota_exceeded":  "a prefix was full",
 	"shutting_down":          "a node was stopping",
 	"not_caught_up":          "it had not caught up since its start",
-	"too_stale":              "it was out of contact with the leader",
+	"too_stale":              "it was far behind the leader, or had none",
 	"outcome_unknown":        "the request timed out, so the outcome is unknown",
 	"internal":               "an internal error; its log has the details",
 }

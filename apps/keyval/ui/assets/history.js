@@ -111,8 +111,8 @@ export async function withValues({ key, revision }, signal) {
 
 /** @param {unknown} failure */
 export function historyFailure(failure) {
-  const withoutLeader = failure instanceof Problem && failure.code === 'too_stale'
-  if (withoutLeader) return 'Without a leader, this node cannot check permissions, so it hides the history. To read it from a data directory, see docs/recovery.md.'
+  const outdated = failure instanceof Problem && failure.code === 'too_stale'
+  if (outdated) return 'This node is far behind or has no leader, so it cannot check permissions, and hides the history. Ask another node, or see docs/recovery.md.'
   return tooOld(failure) ? unrecorded : `Cannot read the history: ${messageOf(failure)}.`
 }
 
