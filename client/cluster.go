@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -65,21 +67,43 @@ func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 
 // Timeline returns the events and figures of a period, which any one node collects from all
 // members. It needs no leader. The zero query asks for the last hour. If the node runs a release
-// without a timeline, Timeline tries the other endpoints.
+// without a timeline, or reaches no member that knows a leader, Timeline tries the other
+// endpoints.
 func (c *Client) Timeline(ctx context.Context, q api.TimelineQuery) (t api.Timeline, err error) {
 	const collecting = 2 * time.Second // the node's wait for a member that does not answer
 	r := &call{method: http.MethodGet, path: "/timeline?" + q.Encode(), extraTime: collecting}
 	err = c.doJSON(ctx, r, &t)
-	if refused, is := errors.AsType[*Error](err); !is || refused.Status != http.StatusNotFound {
+	refused, is := errors.AsType[*Error](err)
+	if older := is && refused.Status == http.StatusNotFound; !older && (err != nil || !mayBeCutOff(t) || len(c.endpoints) == 1) {
 		return t, err
 	}
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	bodies := make(chan []byte, len(c.endpoints))
 	for _, e := range c.endpoints {
-		if a, err := c.send(ctx, e, r, time.Now().Add(min(c.timeout, attemptTimeout)+collecting)); err == nil {
-			err = unmarshal(a.body, &t)
-			return t, err
+		asking.Go(func() {
+			a, _ := c.send(ctx, e, r, time.Now().Add(min(c.timeout, attemptTimeout)+collecting)) // a failure has no body
+			bodies <- a.body
+		})
+	}
+	for range c.endpoints {
+		var other api.Timeline
+		if unmarshal(<-bodies, &other) != nil {
+			continue
+		}
+		if t, err = other, nil; !mayBeCutOff(t) {
+			break
 		}
 	}
 	return t, err
+}
+
+// mayBeCutOff reports whether t may come from the minority side of a partition.
+func mayBeCutOff(t api.Timeline) bool {
+	return slices.ContainsFunc(t.Members, func(m api.MemberTimeline) bool { return m.Error != "" }) &&
+		!slices.ContainsFunc(t.Members, func(m api.MemberTimeline) bool { return m.Leader != "" })
 }
 
 // RemoveMember removes a member from the cluster. Unless force is true, the cluster refuses if

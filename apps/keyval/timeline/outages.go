@@ -78,6 +78,11 @@ func (l *leadership) end(during []api.TimelineEvent, members int) (at time.Time,
 	return at, orderly
 }
 
+// steppedDown reports whether the leader itself recorded the end of its leadership.
+func (l *leadership) steppedDown() bool {
+	return slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
+}
+
 // between returns the sorted events from one time up to another. A zero time is no limit.
 func between(seen []api.TimelineEvent, from, to time.Time) []api.TimelineEvent {
 	index := func(t time.Time) int {
@@ -108,12 +113,16 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 			continue
 		}
 		var why []string
-		o.Nodes, why = blame(l, absent.during(o, l.leader))
+		if away := absent.during(o, l.leader); orderly && len(away) == 0 && l.steppedDown() {
+			o.Nodes, why = []string{l.leader}, []string{"the leader " + l.leader + " handed over, and the election was slow"}
+		} else {
+			o.Nodes, why = blame(l, away)
+		}
 		all, causes = append(all, o), append(causes, why)
 	}
 	countLostWrites(all, seen)
 	for i := range all {
-		all[i].Message = outageText(all[i], causes[i])
+		all[i].Message = outageText(all[i], causes[i], members)
 	}
 	return all
 }
@@ -175,8 +184,7 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 
 // blame returns the members that caused an outage, and phrases that say how.
 func blame(l *leadership, away map[string]api.TimelineEvent) (nodes, why []string) {
-	steppedDown := slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
-	if _, known := away[l.leader]; !known && len(l.losses) > 0 && (!steppedDown || len(away) == 0) {
+	if _, known := away[l.leader]; !known && len(l.losses) > 0 && (!l.steppedDown() || len(away) == 0) {
 		away[l.leader] = api.TimelineEvent{Kind: api.KindLeaderLost}
 	}
 	nodes = slices.AppendSeq([]string{}, maps.Keys(away))
@@ -228,10 +236,18 @@ func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 	}
 }
 
-func outageText(o api.Outage, why []string) string {
+func outageText(o api.Outage, why []string, members []api.MemberTimeline) string {
+	var present []string
+	for _, m := range members {
+		if m.Error == "" {
+			present = append(present, m.ID)
+		}
+	}
 	text := "There is no leader"
 	if !o.Until.IsZero() {
 		text = "There was no leader for " + durationText(o.Until.Sub(o.Since))
+	} else if len(present) < len(members) { // the others may have one
+		text = list(present) + " can reach no leader"
 	}
 	if why != nil {
 		text += ": " + strings.Join(why, ", and ")

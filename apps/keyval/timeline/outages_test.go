@@ -63,8 +63,11 @@ func TestOutages(t *testing.T) {
 		"and its own account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a crashed or was killed.",
 		}},
+		"a slow transfer": {"10 abc replaced a 1; 12 abc found b 2", "", "abc", []string{
+			"10-12 [a] There was no leader for 2.0 s: the leader a handed over, and the election was slow. Then b was elected.",
+		}},
 		"a lost quorum": {quorum, "bc", "", []string{
-			"10- [b c] There is no leader: b and c became unreachable. 40 writes were rejected.",
+			"10- [b c] a can reach no leader: b and c became unreachable. 40 writes were rejected.",
 		}},
 		"and its return": {quorum + "; 29 a back b; 30 ab found a 2", "c", "ab", []string{
 			"10-30 [b c] There was no leader for 20 s: b and c became unreachable. Then a was elected.",
