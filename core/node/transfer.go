@@ -39,11 +39,27 @@ func (n *Node) HandOver() {
 // empty. It returns the new leader once it is elected. It returns a [*Refusal] if the target cannot
 // lead now, is drained, or loses the election. Other errors are those of [Node.Propose].
 func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, err error) {
+	term := n.Term()
 	leader, err = n.moveLeadership(ctx, id)
+	if errors.Is(err, ErrNoLeader) && n.handedOver.Load() == term {
+		leader, err = n.awaitLateElection(ctx)
+	}
 	if err == nil && id != "" && leader != id {
 		return "", &Refusal{RefusedUnreachable, fmt.Sprintf("%s did not win the election, and %s leads instead: check its links to the other voters with keyval doctor", id, leader)}
 	}
 	return leader, err
+}
+
+// awaitLateElection is called when a transfer has timed out after its target was asked to lead. With
+// slow disks, that member may still win. The error must not invite a retry, which would move leadership again.
+func (n *Node) awaitLateElection(ctx context.Context) (leader string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	n.awaitOtherLeader(ctx)
+	if now, known := n.Leader(); known && now.ID != n.cfg.ID {
+		return now.ID, nil
+	}
+	return "", fmt.Errorf("%w: the member that was asked to lead has not won its election yet", ErrUnknownOutcome)
 }
 
 // moveLeadership is like MoveLeadership, but accepts any winner of the election.
@@ -133,6 +149,9 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 		case !n.mayLead(s.ID):
 			return s, &Refusal{RefusedDrained, fmt.Sprintf("%s is drained and cannot lead until you run keyval members undrain %s", id, id)}
 		case time.Since(n.contacts.last(s.ID).sent) >= n.cfg.Timing.HeartbeatTimeout:
+			if n.lost.recent(s.ID) {
+				return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s has not answered since it was asked to lead, and may still take over: check with keyval members", id)}
+			}
 			return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer", id)}
 		}
 		return s, nil

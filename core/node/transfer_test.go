@@ -452,6 +452,33 @@ func TestLostTransferFails(t *testing.T) {
 	})
 }
 
+// lateTransfers is a transport on which a member starts its election some time after it was asked to.
+type lateTransfers struct {
+	slowLink
+	delay time.Duration
+}
+
+func (l lateTransfers) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+	time.AfterFunc(l.delay, func() { _ = l.slowLink.TimeoutNow(id, target, args, new(raft.TimeoutNowResponse)) })
+	return nil
+}
+
+// A transfer that may succeed after Raft has given up on it is not reported as having no effect.
+func TestLateTransfer(t *testing.T) {
+	for delay, want := range map[time.Duration]error{1500 * time.Millisecond: nil, 5 * time.Second: ErrUnknownOutcome} {
+		bubble(t, func(t *testing.T, net *network) {
+			net.wrap = func(l raft.LoopbackTransport) raft.Transport { return lateTransfers{slowLink{l}, delay} }
+			nodes := net.cluster(3)
+			time.Sleep(time.Second)
+			if _, err := nodes[0].MoveLeadership(t.Context(), "n2"); !errors.Is(err, want) {
+				t.Errorf("an election after %v: got %v, want %v", delay, err, want)
+			}
+			net.stop()
+			time.Sleep(time.Minute) // for the late requests
+		})
+	}
+}
+
 // Drained leaders back off from a member that loses its elections for a reason they cannot see.
 func TestLostTransfersBackOff(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
