@@ -219,6 +219,21 @@ func TestIncidentWithoutRecords(t *testing.T) {
 	}
 }
 
+// A follower that is cut off finds all others unreachable, but only it was away.
+func TestAbsencesInPartition(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	got := p.eval(`import('./incidents.js').then(({ absences }) => {
+		const at = (seconds) => new Date(1e12 + 1000 * seconds).toISOString()
+		const all = (kind, seconds) => ['ab', 'ba', 'ca'].map(([node, by]) => ({ at: at(seconds), kind, node, seen_by: [by] }))
+		const lost = { at: at(0), until: at(60), kind: 'leader_lost', node: 'b', seen_by: ['a'] }
+		const events = [lost, ...all('member_silent', 3), ...all('member_back', 60)]
+		return absences({ at: at(200), outages: [], events, members: [] }).map((a) => a.node).join()
+	})`)
+	if got != "a" {
+		t.Errorf("got absences of %q, want only one of a", got)
+	}
+}
+
 // A revert of a prefix changes nothing if a key has changed since the dry run.
 func TestRevertPrefix(t *testing.T) {
 	c := start(t, 1)

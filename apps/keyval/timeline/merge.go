@@ -198,7 +198,11 @@ func describe(e *api.TimelineEvent) {
 	case api.KindWritesFailed:
 		e.Message = fmt.Sprintf("%s failed on %s: %s", writes(e.Count), e.Node, why)
 	case api.KindSyncSlow:
-		e.Message = fmt.Sprintf("%s took a second or more for %s to its log", e.Node, writes(e.Count))
+		took := durationText(e.Until.Sub(e.At))
+		e.Message = fmt.Sprintf("%s had %s to its log within %s that each took a second or more", e.Node, writes(e.Count), took)
+		if e.Count == 1 {
+			e.Message = fmt.Sprintf("%s took %s for a write to its log", e.Node, took)
+		}
 	}
 }
 

@@ -195,7 +195,7 @@ func TestPausesClockStepsAndSlowSyncs(t *testing.T) {
 	r.noteGap(now, 5*time.Second, 5*time.Second-time.Hour)
 	r.Synced(999 * time.Millisecond)
 	r.Synced(10 * time.Second)
-	wantMessages(t, r.Local(always).Events, "a was paused for up to 21 s", "a took a second or more for 1 write to its log", "the clock of a jumped back by 1 h")
+	wantMessages(t, r.Local(always).Events, "a was paused for up to 21 s", "a took 10 s for a write to its log", "the clock of a jumped back by 1 h")
 }
 
 func TestMetricsOfMembersAreCombined(t *testing.T) {

@@ -42,9 +42,11 @@ const returns = new Set(['member_back', 'node_started', 'member_removed'])
 export function absences(timeline, drained = []) {
   const { events, members, at } = timeline
   const outages = outageSpans(timeline)
-  // A leader that was cut off blames all others. The outage names the members that were really away.
+  // A member that was cut off blames all others. The outage names the members that were really away,
+  // and so does the loss of a leader that kept leading.
+  const cutOff = [...outages, ...events.filter((e) => e.kind === 'leader_lost' && e.until).map((e) => ({ ...spanOf(e), nodes: e.seen_by }))]
   const mistaken = (/** @type {Event} */ e) => e.kind === 'member_silent' &&
-    outages.some((o) => overlaps(widened(o, second), spanOf(e)) && !o.nodes?.includes(e.node ?? '') && e.seen_by.every((id) => o.nodes?.includes(id)))
+    cutOff.some((o) => overlaps(widened(o, second), spanOf(e)) && !o.nodes?.includes(e.node ?? '') && e.seen_by.every((id) => o.nodes?.includes(id)))
   /** @type {Absence[]} */
   const all = []
   for (const event of events.filter((e) => !mistaken(e))) {
