@@ -373,6 +373,26 @@ func TestReportWhileWritesWait(t *testing.T) {
 	})
 }
 
+func TestQuorumDoesNotCountMemberThatIsBehind(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.miss(20 << 10)
+		c.awaitReport("behind by")
+		for name, err := range map[string]error{
+			"demotion": c.leader.SetVoting(t.Context(), "n1", false),
+			"removal":  c.leader.Remove(t.Context(), "n1", false),
+		} {
+			if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != RefusedQuorum {
+				t.Errorf("%s of the healthy follower: got %v, want the refusal %q", name, err, RefusedQuorum)
+			}
+		}
+		if err := c.leader.SetVoting(t.Context(), "n2", false); err != nil {
+			t.Errorf("demotion of the member that is behind: %v", err)
+		}
+		c.await("n2 to catch up", c.caughtUp)
+	})
+}
+
 func TestFailingSnapshotsBackOff(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		c := newThinCluster(net, func(*Config) {})

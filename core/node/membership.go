@@ -165,7 +165,8 @@ func (n *Node) member(id string) (found raft.Server, others []raft.ServerID, err
 	return found, others, nil
 }
 
-// checkQuorum returns a refusal, ending with help, if too few of voters respond to form a quorum.
+// checkQuorum returns a refusal, ending with help, if too few of voters respond to form a quorum. It also
+// refuses if that quorum needs a member that is far behind, for which all writes would wait.
 func (n *Node) checkQuorum(ctx context.Context, id string, voters []raft.ServerID, help string) error {
 	var mu sync.Mutex
 	var alive []raft.ServerID
@@ -180,10 +181,17 @@ func (n *Node) checkQuorum(ctx context.Context, id string, voters []raft.ServerI
 		})
 	}
 	asking.Wait()
-	if need := len(voters)/2 + 1; len(alive) < need {
-		slices.Sort(alive)
+	slices.Sort(alive)
+	need := len(voters)/2 + 1
+	if len(alive) < need {
 		return &Refusal{RefusedQuorum, fmt.Sprintf("without %s the cluster would have %d voters, needs %d of them and only %d answer (%s): %s",
 			id, len(voters), need, len(alive), names(alive), help)}
+	}
+	behind := slices.DeleteFunc(slices.Clone(alive), func(v raft.ServerID) bool {
+		return !n.isBehind(v) || n.catchUps.of(n.Term(), v).report == ""
+	})
+	if len(alive)-len(behind) < need {
+		return &Refusal{RefusedQuorum, fmt.Sprintf("without %s all writes would wait for %s to catch up: try again when keyval members shows no member behind", id, names(behind))}
 	}
 	return nil
 }
