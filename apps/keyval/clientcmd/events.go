@@ -202,7 +202,7 @@ func timelineGaps(t api.Timeline) (gaps []string) {
 		gaps = append(gaps, "metrics are not shown: they require the metrics permission")
 	}
 	if slices.Contains(t.Hidden, api.HiddenAccess) {
-		gaps = append(gaps, "users and roles are not shown: they require the root role, and a node in contact with a leader")
+		gaps = append(gaps, "users and roles are not shown: they require the root role, and a node that is up to date")
 	}
 	return gaps
 }

@@ -139,6 +139,9 @@ func (x *Examination) judgeRoles(r *Report) {
 		r.add("one-voter", "", "the cluster has one voter")
 	case voters == 2:
 		r.add("two-voters", "", "the cluster has two voters and needs both")
+		if i := slices.IndexFunc(x.Members, func(m *Member) bool { return m.Joining }); i >= 0 {
+			r.last().Remedy = "wait until " + x.Members[i].ID + " has joined"
+		}
 	case voters%2 == 0:
 		r.add("even-voters", "", "%d voters tolerate no more failures than %d", voters, voters-1)
 	}

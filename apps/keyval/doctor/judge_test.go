@@ -312,3 +312,21 @@ func TestRemovalNeedsAMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestMinorityDoesNotSpeakForCluster(t *testing.T) {
+	x := healthy(5)
+	for _, m := range x.Members[2:] {
+		m.Err, m.LastContactMS, m.Status, m.Diagnostics, m.Readiness = errors.New("timed out"), nil, nil, nil, nil
+	}
+	if got, want := x.healthWithoutLeader("node0").Title, "node0 cannot reach a majority"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestThirdVoterIsJoining(t *testing.T) {
+	x, r := healthy(3), NewReport()
+	x.Members[2].Role, x.Members[2].Joining = "nonvoter", true
+	if x.judgeRoles(r); r.last().Remedy != "wait until node2 has joined" {
+		t.Errorf("got %+v, want the advice to wait", r.Findings)
+	}
+}

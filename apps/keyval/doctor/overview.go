@@ -91,13 +91,30 @@ func (x *Examination) health(self string, problems []Finding) api.Health {
 }
 
 func (x *Examination) healthWithoutLeader(self string) api.Health {
-	h := api.Health{Severity: string(Critical), Title: "No leader: writes are unavailable", Detail: "Reads may return stale data."}
+	h := api.Health{Severity: string(Critical), Title: "No leader: writes are unavailable", Detail: "Reads may return stale data, or fail."}
 	reachesOthers := slices.ContainsFunc(x.Members, func(m *Member) bool { return m.ID != self && (x.running(m) || isUnavailable(m.Err)) })
 	if len(x.Members) > 1 && !reachesOthers {
 		h.Title, h.Isolated = self+" cannot reach any other member", true
 		h.Detail = "It has no leader and cannot accept writes. If the other members are running, they may have elected a leader without it."
+	} else if x.missesMajority() {
+		h.Title = self + " cannot reach a majority"
+		h.Detail = "It has no leader and cannot accept writes. If the missing members are running, they may have elected a leader without it."
 	}
 	return h
+}
+
+// missesMajority reports whether the voters that did not respond could form a quorum.
+func (x *Examination) missesMajority() bool {
+	voters, missing := 0, 0
+	for _, m := range x.Members {
+		if !m.votes() {
+			continue
+		}
+		if voters++; !x.running(m) && !isUnavailable(m.Err) {
+			missing++
+		}
+	}
+	return 2*missing > voters
 }
 
 // health returns the member's most severe problem as a label.

@@ -31,6 +31,7 @@ func explainsOutages(e api.TimelineEvent) bool {
 type leadership struct {
 	leader string
 	since  time.Time
+	dated  bool                // since is at most the time that the leader itself recorded
 	losses []api.TimelineEvent // by each member that lost the leader for good
 }
 
@@ -43,8 +44,12 @@ func leaderships(seen []api.TimelineEvent) (all []*leadership) {
 		}
 	}
 	for _, e := range seen {
-		if l := byTerm[e.Term]; l != nil && e.Kind == api.KindLeaderLost && e.Until.IsZero() {
+		switch l := byTerm[e.Term]; {
+		case l == nil:
+		case e.Kind == api.KindLeaderLost && e.Until.IsZero():
 			l.losses = append(l.losses, e)
+		case e.Kind == api.KindLeaderElected && slices.Contains(e.SeenBy, l.leader):
+			l.dated = true
 		}
 	}
 	for _, term := range slices.Sorted(maps.Keys(byTerm)) {
@@ -100,6 +105,7 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
 	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
 	var causes [][]string
+	var undated []int // indexes in all
 	for i, l := range terms {
 		var o api.Outage
 		if i+1 < len(terms) {
@@ -118,11 +124,17 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 		} else {
 			o.Nodes, why = blame(l, away)
 		}
+		if i+1 < len(terms) && slices.Contains(o.Nodes, o.Leader) && !terms[i+1].dated { // those who saw it were cut off from it
+			undated = append(undated, len(all))
+		}
 		all, causes = append(all, o), append(causes, why)
 	}
 	countLostWrites(all, seen)
 	for i := range all {
 		all[i].Message = outageText(all[i], causes[i], members)
+	}
+	for _, i := range undated {
+		all[i].Message += " The records of " + all[i].Leader + " are missing, so it may have been elected earlier."
 	}
 	return all
 }

@@ -78,6 +78,9 @@ func TestOutages(t *testing.T) {
 		"and is missed only after the election": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 12 bc found c 2; 17 c silent a", "", "bc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
 		}},
+		"and only its records remain": {"10 a lost a 1; 10 a silent b; 10 a silent c; 60 a found c 2", "bc", "a", []string{
+			"10-60 [b c] There was no leader for 50 s: b and c became unreachable. Then c was elected. No running member recorded a rejected or failed write. The records of c are missing, so it may have been elected earlier.",
+		}},
 		"all lose power": {"10 abc node_crashed; 50 abc node_started; 52 abc found c 2", "", "abc", []string{
 			"10-52 [a b c] There was no leader for 42 s: the leader a, b and c crashed or were killed. Then c was elected. No running",
 		}},

@@ -203,7 +203,7 @@ export function eventList({ events, omitted_events: omitted = 0, hidden }, span,
     all.length > limit && el('p.more', null, el('button', { type: 'button', onclick: showMore }, 'Show more events')),
     (omitted > 0 || hidden?.includes('access')) && el('footer.muted', null,
       omitted > 0 && el('p', null, `${count(omitted, 'older event is', 'older events are')} not shown. Zoom in to see them.`),
-      hidden?.includes('access') && el('p', null, isUnrestricted() ? 'Events about users and roles are hidden until this node is in contact with a leader.'
+      hidden?.includes('access') && el('p', null, isUnrestricted() ? 'Events about users and roles are hidden until this node is up to date.'
         : 'Events about users and roles require the root role.')),
   ]
 }
