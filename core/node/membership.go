@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -166,7 +167,8 @@ func (n *Node) member(id string) (found raft.Server, others []raft.ServerID, err
 }
 
 // checkQuorum returns a refusal, ending with help, if too few of voters respond to form a quorum. It also
-// refuses if that quorum needs a member that is far behind, for which all writes would wait.
+// refuses if that quorum needs a member that is behind, for which all writes would wait. If ctx has
+// ended, nil proves nothing.
 func (n *Node) checkQuorum(ctx context.Context, id string, voters []raft.ServerID, help string) error {
 	var mu sync.Mutex
 	var alive []raft.ServerID
@@ -187,13 +189,28 @@ func (n *Node) checkQuorum(ctx context.Context, id string, voters []raft.ServerI
 		return &Refusal{RefusedQuorum, fmt.Sprintf("without %s the cluster would have %d voters, needs %d of them and only %d answer (%s): %s",
 			id, len(voters), need, len(alive), names(alive), help)}
 	}
-	behind := slices.DeleteFunc(slices.Clone(alive), func(v raft.ServerID) bool {
-		return !n.isBehind(v) || n.catchUps.of(n.Term(), v).report == ""
-	})
-	if len(alive)-len(behind) < need {
-		return &Refusal{RefusedQuorum, fmt.Sprintf("without %s all writes would wait for %s to catch up: try again when keyval members shows no member behind", id, names(behind))}
+	if behind := n.awaitStored(ctx, alive, need); behind != nil && ctx.Err() == nil {
+		return &Refusal{RefusedQuorum, fmt.Sprintf("without %s the quorum needs %s to catch up first: keyval doctor shows the progress", id, names(behind))}
 	}
 	return nil
+}
+
+// awaitStored waits briefly until need of the voters have stored all that is committed now. If too few
+// do, it returns the others.
+func (n *Node) awaitStored(ctx context.Context, voters []raft.ServerID, need int) (behind []raft.ServerID) {
+	timeout := n.cfg.Timing.HeartbeatTimeout
+	ctx, cancel := context.WithTimeout(ctx, 2*max(timeout, time.Second))
+	defer cancel()
+	behind = slices.Clone(voters)
+	for commit := n.raft.CommitIndex(); ; {
+		behind = slices.DeleteFunc(behind, func(v raft.ServerID) bool { return v == n.raftID() || n.contacts.last(v).lastIndex >= commit })
+		if len(voters)-len(behind) >= need {
+			return nil
+		}
+		if !await.Sleep(ctx, timeout/50) {
+			return behind
+		}
+	}
 }
 
 func names(ids []raft.ServerID) string {
