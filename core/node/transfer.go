@@ -53,7 +53,7 @@ func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, er
 // awaitLateElection is called when a transfer has timed out after its target was asked to lead. With
 // slow disks, that member may still win. The error must not invite a retry, which would move leadership again.
 func (n *Node) awaitLateElection(ctx context.Context) (leader string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout*3/2)
 	defer cancel()
 	n.awaitOtherLeader(ctx)
 	if now, known := n.Leader(); known && now.ID != n.cfg.ID {
@@ -237,7 +237,7 @@ func (n *Node) SetDrained(ctx context.Context, id string, drained bool) error {
 		return err
 	}
 	if drained && id == n.cfg.ID {
-		_, _ = n.MoveLeadership(ctx, "") // yieldLeadership keeps trying
+		_, _ = n.moveLeadership(ctx, "") // yieldLeadership keeps trying
 	}
 	return nil
 }

@@ -25,21 +25,28 @@ const (
 	maxElectionGrowth = 4
 )
 
-// voteTimes limits the election timeout in the newest term in which this node has had a response.
+// voteTimes limits the election timeout in the newest term in which this node was a candidate.
 type voteTimes struct {
 	mu    sync.Mutex
 	term  uint64
 	limit time.Duration
 }
 
-// RequestVote implements raft.Transport. It extends the election timeout if the vote was slow.
+// RequestVote implements raft.Transport. It extends the election timeout if this node's disk is
+// slow, and again if the vote was slower still.
 func (t sizedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	began := time.Now()
+	extend := func() {
+		if t.raft.started.Load() && !rule.Off(rule.SlowElection) {
+			disk, _ := t.raft.Disk() // its last write was for this election
+			own := voteWrites * disk.Latency()
+			t.raft.expectElection(args.Term, own+max(own, time.Since(began)))
+		}
+	}
+	extend()
 	err := t.Transport.RequestVote(id, target, args, resp)
-	if err == nil && t.raft.started.Load() && !rule.Off(rule.SlowElection) { // a dead voter says nothing about the others
-		disk, _ := t.raft.Disk() // its last write was for this election
-		own := voteWrites * disk.Latency()
-		t.raft.expectElection(args.Term, own+max(own, time.Since(began)))
+	if err == nil { // a dead voter says nothing about the others
+		extend()
 	}
 	return err
 }

@@ -46,3 +46,21 @@ func TestSlowElection(t *testing.T) {
 		return false
 	})
 }
+
+// A candidate with a slow disk waits for the votes of its first term.
+func TestSlowElectionTakesOneTerm(t *testing.T) {
+	fault(t, func(l *lab) bool {
+		start := func(id string, timeout time.Duration) *node {
+			return l.start(id, setup{store: slowVotes{raft.NewInmemStore()}, config: func(c *raft.Config) {
+				c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = timeout, timeout, timeout/2
+				c.PreVoteDisabled = id == "a" // as in a leadership transfer
+			}}, "a", "b")
+		}
+		start("b", time.Hour)
+		time.Sleep(time.Hour) // until it may vote
+		a := start("a", shortTimeout)
+		term := a.CurrentTerm()
+		time.Sleep(5 * time.Second)
+		return a.State() != raft.Leader || a.CurrentTerm() != term+1
+	})
+}
