@@ -335,7 +335,7 @@ func refusedCommand(err error) *failure {
 	case errors.Is(err, fsm.ErrReused):
 		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyReused, detail: err.Error() + "; nothing was changed: choose a new key for each write"}
 	case errors.Is(err, fsm.ErrForgotten):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyExpired, detail: err.Error() + ": too many other writes have completed since. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
+		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyExpired, detail: err.Error() + ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
 	case errors.Is(err, fsm.ErrAnswerGone):
 		return &failure{status: http.StatusUnprocessableEntity, code: codeAnswerGone, detail: err.Error() + ": this time nothing was changed"}
 	case errors.Is(err, fsm.ErrNoSession):

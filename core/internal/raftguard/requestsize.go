@@ -104,7 +104,7 @@ func (p *sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raf
 	size, began := p.raft.fit(args, p.budget), time.Now()
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
 	p.budget = maxRequestBytes
-	if took := time.Since(began); took > time.Second {
+	if took := time.Since(began); took > time.Second/10 {
 		p.budget = min(max(int(float64(size)/took.Seconds())*seconds, firstRequestBytes), maxRequestBytes)
 	}
 	return f, err
