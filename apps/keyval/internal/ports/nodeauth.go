@@ -229,7 +229,7 @@ func (c *clusterCA) catchUp(ctx context.Context) *api.Problem {
 // the leader is behind. Nodes of all releases retry on the code no_leader.
 func notCaughtUp(id string, hasLeader bool, err error) *api.Problem {
 	p := noLeader()
-	if hasLeader && errors.Is(err, context.DeadlineExceeded) {
+	if hasLeader && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, node.ErrTooStale)) {
 		p.Detail = id + " is still catching up with the log, and so cannot tell whether the certificate is still valid: wait until it has, as keyval doctor shows"
 	}
 	return p

@@ -34,6 +34,9 @@ const (
 
 	// rotateGrace lets requests finish that members sent with their old certificates.
 	rotateGrace = time.Second
+
+	// maxReconnect is how long a rotation waits at most for the leader to reconnect to a member.
+	maxReconnect = 3 * time.Second
 )
 
 // bindKeys records the key that each member presents at its address, while this node leads and
@@ -210,17 +213,38 @@ func (r *rotation) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return sleep(ctx, rotateGrace)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
-	case <-time.After(rotateGrace):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// distrust makes the members trust only the next CA.
+// distrust makes the members trust only the next CA. That closes their older connections, and a leader
+// that must reconnect to all its distant followers at once loses its quorum. So the leader comes last,
+// and leaves each follower time to reconnect.
 func (r *rotation) distrust(ctx context.Context) error {
-	return r.each(func(m node.Member) error { return r.give(ctx, m, r.steps[2]) })
+	var self node.Member
+	err := r.each(func(m node.Member) error {
+		if m.ID == r.ca.id.ID {
+			self = m
+			return nil
+		}
+		began := time.Now()
+		if err := r.give(ctx, m, r.steps[2]); err != nil {
+			return err
+		}
+		return sleep(ctx, min(2*time.Since(began), maxReconnect)) // the step needed a new connection too
+	})
+	if err != nil {
+		return err
+	}
+	return r.give(ctx, self, r.steps[2])
 }
 
 // finish revokes all join tokens, including any created with an old certificate in the meantime,
@@ -294,7 +318,19 @@ func (r *rotation) call(ctx context.Context, m node.Member, path string, step au
 		conn, _, err := r.ca.dialMember(ctx, m)
 		return conn, err
 	})
-	return unwrapRefusal(client.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
+	return sendStep(ctx, client, m.HTTPAddr, path, step, answer)
+}
+
+// sendStep retries a step that the member refuses for lack of a leader. An earlier step may just have
+// closed the connection on which the member asks its leader about the sender.
+func sendStep(ctx context.Context, client *membership.Client, addr, path string, step authority.Key, answer any) error {
+	const attempts, pause = 3, 500 * time.Millisecond
+	for attempt := 1; ; attempt++ {
+		err := client.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, addr, path, step, answer)
+		if !membership.NoLeader(err) || attempt == attempts || sleep(ctx, pause) != nil {
+			return unwrapRefusal(err)
+		}
+	}
 }
 
 // prepareAuthority returns once both ports trust the given CAs. The caller holds changing.

@@ -365,6 +365,7 @@ func TestNotCaughtUpNamesTheCause(t *testing.T) {
 		want      string
 	}{
 		{true, context.DeadlineExceeded, "node2 is still catching up"},
+		{true, node.ErrTooStale, "node2 is still catching up"},
 		{false, context.DeadlineExceeded, "cannot reach a leader"},
 		{true, errors.New("connection refused"), "cannot reach a leader"},
 	} {
