@@ -123,7 +123,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 	}
 	end, within := time.Now().Add(c.timeout+r.extraTime), c.timeout
 	if r.repeatable() {
-		within = min(within, attemptTimeout)
+		within = c.firstAttemptTimeout(ctx, len(r.body))
 	}
 	a, err := c.try(ctx, r, within)
 	if err == nil { // the common case needs no timers
@@ -168,6 +168,21 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 // attemptTimeout limits the first attempt of a repeatable request. The limit doubles after
 // each attempt that times out.
 const attemptTimeout = 3 * time.Second
+
+// firstAttemptTimeout extends attemptTimeout by the time that a body of the given size takes on a thin
+// link, as long as half of the call's time remains for another node.
+func (c *Client) firstAttemptTimeout(ctx context.Context, size int) time.Duration {
+	const bytesPerSecond = 32 << 10
+	within := attemptTimeout
+	if size >= bytesPerSecond {
+		left := c.timeout
+		if deadline, ok := ctx.Deadline(); ok {
+			left = min(left, time.Until(deadline))
+		}
+		within = max(within, min(within+time.Duration(size/bytesPerSecond)*time.Second, left/2))
+	}
+	return min(within, c.timeout)
+}
 
 // try sends r once and waits at most within for the response.
 func (c *Client) try(ctx context.Context, r *call, within time.Duration) (response, error) {

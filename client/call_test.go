@@ -309,3 +309,20 @@ func TestForgottenWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeWriteOnThinLinkIsSentOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		thin := member("leader", func(w http.ResponseWriter, r *http.Request) {
+			select {
+			case <-time.After(12 * time.Second):
+				says("8", written)(w, r)
+			case <-r.Context().Done():
+			}
+		})
+		n := &network{nodes: map[string]http.HandlerFunc{"a": thin}}
+		_, err := n.client(t).Put(t.Context(), "k", make([]byte, 700_000))
+		if sent := n.hosts(http.MethodPut); err != nil || len(sent) != 1 {
+			t.Errorf("got %v after attempts at %q, want one that succeeds", err, sent)
+		}
+	})
+}

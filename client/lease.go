@@ -211,7 +211,8 @@ func (l *Lease) Detach() {
 // renew renews the lease until it ends. Jitter spreads out the renewals of leases that were
 // granted together.
 func (l *Lease) renew() {
-	var refused refusals // since the last renewal
+	var refused refusals                  // since the last renewal
+	took := l.ttl - time.Until(l.Until()) // by the grant, and then by the last renewal
 	for failures := 0; ; {
 		if failures == 0 {
 			sleep(l.held, time.Until(l.Until())-l.ttl*2/3-rand.N(l.ttl/12))
@@ -223,16 +224,17 @@ func (l *Lease) renew() {
 			return
 		}
 		sent := time.Now()
-		// The timeout below leaves time for several attempts.
 		r := renewal(l.id, l.state)
 		r.refusals = refused
-		_, err := l.client.try(l.held, r, min(attemptTimeout, time.Until(l.lostAt())/3))
+		// Leave time for several attempts, unless the cluster is too far away for that.
+		left := time.Until(l.lostAt())
+		_, err := l.client.try(l.held, r, min(attemptTimeout, max(left/3, min(took*3/2, left*3/4))))
 		if err != nil {
 			err = l.client.checkReplaced(l.held, r, err) // ends the lease if the cluster was replaced
 		}
 		switch {
 		case err == nil:
-			failures, refused = 0, nil
+			failures, refused, took = 0, nil, time.Since(sent)
 			l.renewed(sent)
 		case errors.Is(err, ErrLeaseNotFound):
 			l.end(fmt.Errorf("%w: %w", ErrLeaseLost, err))

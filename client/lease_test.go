@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
@@ -183,6 +184,23 @@ func TestSlowGrant(t *testing.T) {
 		l.Detach()
 		if _, err := c.GrantLease(t.Context(), 0); err == nil {
 			t.Error("a lease of no time was granted")
+		}
+	})
+}
+
+func TestShortLeaseOfDistantCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(480 * time.Millisecond)
+			says("1", api.Lease{ID: "1", TTL: 2})(w, r)
+		})}}
+		l, err := n.client(t).GrantLease(t.Context(), 2*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Detach()
+		if time.Sleep(time.Minute); l.Err() != nil {
+			t.Error(l.Err())
 		}
 	})
 }
