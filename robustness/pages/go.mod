@@ -9,6 +9,6 @@ require (
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20261228115643-35722d9ec78a // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
