@@ -40,7 +40,7 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261228115644-adfcf58c4452 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261228071043-f48e7abe17ea // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261228131431-009240c9db39 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
