@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/version"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -141,7 +142,8 @@ func (c *cluster) endpoints() []string {
 	return all
 }
 
-// awaitAll waits until every running node knows the leader.
+// awaitAll waits until every running node knows the leader, and has its final storage version. A new
+// etcd cluster serves clients before its members have agreed on that.
 func (c *cluster) awaitAll(t *testing.T) {
 	t.Helper()
 	await(t, "all nodes know the leader", func(ctx context.Context) error {
@@ -153,6 +155,8 @@ func (c *cluster) awaitAll(t *testing.T) {
 				return fmt.Errorf("%s knows no leader", m.name)
 			case s.IsLearner:
 				return fmt.Errorf("%s has not learned of its vote", m.name)
+			case version.Cluster(s.StorageVersion) != version.Cluster(s.Version):
+				return fmt.Errorf("%s still has storage version %q", m.name, s.StorageVersion)
 			}
 		}
 		return nil

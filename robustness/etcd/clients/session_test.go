@@ -94,6 +94,13 @@ first() {
 	true
 }
 
+# synced returns when every endpoint has applied what was committed before.
+synced() {
+	for endpoint in $(echo "$ETCDCTL_ENDPOINTS" | tr , ' '); do
+		until ETCDCTL_ENDPOINTS=$endpoint etcdctl get synced > /dev/null 2>&1; do sleep 0.1; done
+	done
+}
+
 # of leader|follower N prints column N of the status of such a node: 1 is where it is, 2 its id.
 of() {
 	case $1 in leader) leads=true ;; *) leads=false ;; esac
@@ -227,7 +234,12 @@ func TestEtcdctl(t *testing.T) {
 
 func runOnEtcd(t *testing.T, program, file string) {
 	all := readSession(t, file)
-	for i, said := range startProgram(t, program, 3, newCertificates(t)).run(t, all) {
+	// A follower of etcd answers about leases and permissions from its own state, which may lag.
+	nodes := 1
+	if filepath.Base(file) == "cluster.txt" {
+		nodes = 3
+	}
+	for i, said := range startProgram(t, program, nodes, newCertificates(t)).run(t, all) {
 		if said != all[i].etcd && !update() {
 			t.Errorf("%s\nprints\n%s\nand not\n%s", all[i].command, said, all[i].etcd)
 		}
