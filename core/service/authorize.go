@@ -313,11 +313,9 @@ type pendingSync struct {
 	err  error // set before done is closed
 }
 
-// SyncRules brings this node's access rules up to date with the cluster, unless ctx ends first.
+// SyncRules brings this node's access rules up to date with the cluster, and reports whether it could.
 // Concurrent callers share one read barrier, which starts after the call.
-func (s *Service) SyncRules(ctx context.Context) { s.syncRules(ctx) }
-
-func (s *Service) syncRules(ctx context.Context) (ok bool) {
+func (s *Service) SyncRules(ctx context.Context) (ok bool) {
 	n := &s.rulesSync
 	n.mu.Lock()
 	p := n.next
@@ -352,7 +350,7 @@ func (s *Service) refreshRules(ctx context.Context, version uint64) (changed, fa
 	}
 	ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 	defer cancel()
-	failed = !s.syncRules(ctx)
+	failed = !s.SyncRules(ctx)
 	return s.rules().Changes() != version, failed
 }
 
