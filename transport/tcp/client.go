@@ -46,46 +46,6 @@ func (n *network) dial(to peer) (link, error) {
 	return newLink(c, path.(*flow.Path)), nil
 }
 
-// acquire returns an idle connection to a peer, or a new one.
-func (n *network) acquire(to peer) (link, error) {
-	for {
-		l, ok := n.popIdle(to)
-		if !ok {
-			return n.dial(to)
-		}
-		if !l.retired.Load() {
-			return l, nil
-		}
-		_ = l.Close()
-	}
-}
-
-func (n *network) popIdle(to peer) (l link, ok bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	idle := n.idle[to]
-	if len(idle) == 0 {
-		return link{}, false
-	}
-	last := len(idle) - 1
-	l, idle[last] = idle[last], link{}
-	n.idle[to] = idle[:last]
-	return l, true
-}
-
-// release keeps l for the next request, or closes it.
-func (n *network) release(to peer, l link) {
-	n.mu.Lock()
-	keep := !n.closed && len(n.idle[to]) < n.layer.settings.pool
-	if keep {
-		n.idle[to] = append(n.idle[to], l)
-	}
-	n.mu.Unlock()
-	if !keep {
-		_ = l.Close()
-	}
-}
-
 // exchange sends a request and reads its response, within timeout. See [stream.readResponse].
 func (l link) exchange(kind byte, request, response any, data io.Reader, timeout time.Duration) (refusal, err error) {
 	if err := l.SetDeadline(time.Now().Add(timeout)); err != nil {
@@ -101,7 +61,11 @@ func (l link) exchange(kind byte, request, response any, data io.Reader, timeout
 }
 
 func (n *network) call(to peer, kind byte, request, response any) error {
-	l, err := n.acquire(to)
+	acquire := n.acquire
+	if heartbeat.Is(request) {
+		acquire = n.acquireSoonest
+	}
+	l, err := acquire(to)
 	if err != nil {
 		return err
 	}

@@ -307,6 +307,7 @@ type conn struct {
 	raw     net.Conn
 	owner   *layer
 	inbound bool
+	to      peer // of a dialed connection
 	forget  sync.Once
 	recheck secure.Recheck
 
@@ -361,6 +362,7 @@ func (l *layer) connect(ctx context.Context, want, address string, deadline time
 	if err != nil {
 		return nil, err
 	}
+	c.to = peer{raft.ServerID(want), raft.ServerAddress(address)}
 	if err := l.dialHandshake(c, want, address, deadline); err != nil {
 		_ = c.Close()
 		if refused := (*untrustedError)(nil); errors.As(err, &refused) {

@@ -45,18 +45,28 @@ func certificate(c io.ReadWriter) *x509.Certificate {
 
 var _ rafttransport.Switchable = (*network)(nil)
 
-// SetEncryption implements rafttransport.Switchable.
+// SetEncryption implements rafttransport.Switchable. Requests use the old connections until their
+// replacements are ready, for which it waits at most the handshake timeout.
 func (n *network) SetEncryption(e rafttransport.Encryption) error {
 	var err error
 	if e.TLS, err = secure.Config(e.TLS); err != nil {
 		return fmt.Errorf("tcp transport: %w", err)
 	}
-	n.layer.setEncryption(e)
+	outdated := n.layer.setEncryption(e)
+	var peers []peer
+	for _, c := range outdated {
+		peers = append(peers, c.to)
+	}
+	n.dialSpares(peers)
+	for _, c := range outdated {
+		c.retired.Store(true)
+	}
 	return nil
 }
 
-// setEncryption switches to e and ends the connections that do not match it.
-func (l *layer) setEncryption(e rafttransport.Encryption) {
+// setEncryption switches to e. Of the connections that do not match it, it closes the accepted ones
+// and returns the dialed ones.
+func (l *layer) setEncryption(e rafttransport.Encryption) (outdated []*conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.encryption = e
@@ -65,10 +75,11 @@ func (l *layer) setEncryption(e rafttransport.Encryption) {
 		case !c.introduced || l.wants(c): // introduced rechecks those still in the handshake
 		case c.inbound:
 			c.raw.Close()
-		default:
-			c.retired.Store(true)
+		case !c.retired.Load():
+			outdated = append(outdated, c)
 		}
 	}
+	return outdated
 }
 
 func (l *layer) currentEncryption() rafttransport.Encryption {
