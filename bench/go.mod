@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228131433-ea47f00e4091
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228155645-9e860805b93d
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550
 	github.com/forkbikash/keyval/core v0.0.0-20261228155644-0715e77e1e39
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
