@@ -1,9 +1,11 @@
 package tcp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -69,7 +71,25 @@ func (n *network) call(to peer, kind byte, request, response any) error {
 	if err != nil {
 		return err
 	}
-	var refusal error
+	refusal, err := n.callOn(l, to, kind, request, response)
+	return cmp.Or(err, refusal)
+}
+
+// vote is like call, but tries the next connection if an idle one turns out to be closed. A follower
+// does not use its connections, so the peer may have restarted since. Raft would not ask again in
+// this term, and a repeated request does no harm.
+func (n *network) vote(to peer, kind byte, request, response any) error {
+	for l, ok := n.reuse(to); ok; l, ok = n.reuse(to) {
+		refusal, err := n.callOn(l, to, kind, request, response)
+		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			return cmp.Or(err, refusal)
+		}
+	}
+	return n.call(to, kind, request, response)
+}
+
+// callOn makes one request on l, and then releases or closes it.
+func (n *network) callOn(l link, to peer, kind byte, request, response any) (refusal, err error) {
 	timeout, began := n.layer.settings.timeout, time.Now()
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && l.marks(r) {
 		refusal, err = l.transfer(kind, request, response, nil, func(int64) time.Duration { return timeout })
@@ -78,13 +98,13 @@ func (n *network) call(to peer, kind byte, request, response any) error {
 	}
 	if err != nil {
 		_ = l.Close()
-		return err
+		return nil, err
 	}
 	if heartbeat.Is(request) {
 		l.path.NoteHeartbeat(time.Since(began))
 	}
 	n.release(to, l)
-	return refusal
+	return refusal, nil
 }
 
 // AppendEntries implements raft.Transport. Heartbeats go through it too.
@@ -94,12 +114,12 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestVote implements raft.Transport.
 func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return n.call(peer{id, target}, requestVote, args, resp)
+	return n.vote(peer{id, target}, requestVote, args, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return n.call(peer{id, target}, requestPreVote, args, resp)
+	return n.vote(peer{id, target}, requestPreVote, args, resp)
 }
 
 // TimeoutNow implements raft.Transport.

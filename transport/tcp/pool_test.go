@@ -102,3 +102,18 @@ func TestRequestsDoNotWaitForNewEncryption(t *testing.T) {
 		t.Errorf("after the switch: %v", err)
 	}
 }
+
+func TestVoteReachesRestartedPeer(t *testing.T) {
+	a, addr := open(t, rafttransport.Config{ID: "a"}), testbed.FreeAddr(t)
+	for range 2 {
+		b := open(t, rafttransport.Config{ID: "b", Bind: addr})
+		testbed.Serve(t, b, testbed.GrantVotes)
+		if err := testbed.VoteOf("b", a, b.LocalAddr()); err != nil {
+			t.Fatal(err)
+		}
+		a.dialSpares([]peer{{"b", b.LocalAddr()}})
+		if err := b.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
