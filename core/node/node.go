@@ -51,6 +51,7 @@ type Node struct {
 	ledSince    atomic.Pointer[time.Time] // when that happened; set before established
 	handingOver chan struct{}             // held during a leadership transfer
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
+	neededUntil atomic.Pointer[time.Time] // see supportSuccessor
 	lost        lostElections
 
 	startupLog startupLog
@@ -185,6 +186,7 @@ func (n *Node) shutdown() error {
 	// handed to the state machine.
 	drained := n.batcher.close(drainTimeout)
 	n.HandOver()
+	n.supportSuccessor()
 	if !drained { // the state machine may wait for a slow disk
 		_ = n.raft.Flush()
 		n.batcher.close(drainTimeout)

@@ -167,7 +167,7 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 // request for the target's entries in a channel, and the next transfer blocks on that channel until
 // the target has caught up (leadershipTransfer in its raft.go). So that one is refused.
 func (n *Node) handOverTo(target raft.Server) error {
-	term := n.Term()
+	term, began := n.Term(), time.Now()
 	if n.isBehind(target.ID) {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
@@ -184,7 +184,16 @@ func (n *Node) handOverTo(target raft.Server) error {
 	if !n.awaitOtherLeader(ctx) {
 		return fmt.Errorf("no leader was elected within %v", transferTimeout)
 	}
+	n.neededUntil.Store(new(time.Now().Add(min(2*time.Since(began), n.cfg.Timing.HeartbeatTimeout))))
 	return nil
+}
+
+// supportSuccessor delays a node that stops right after a transfer. Its successor may need it for a
+// quorum until it has connected to the other voters, which takes twice as many round trips as the transfer.
+func (n *Node) supportSuccessor() {
+	if until := n.neededUntil.Load(); until != nil {
+		time.Sleep(time.Until(*until))
+	}
 }
 
 // successor returns the best voter to lead after this node, if any. It picks a drained voter only

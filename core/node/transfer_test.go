@@ -505,3 +505,53 @@ func TestLostTransfersBackOff(t *testing.T) {
 		}
 	})
 }
+
+// distantLink delays requests by a round trip, and fails those for which cut reports true.
+type distantLink struct {
+	*raft.InmemTransport
+	roundTrip time.Duration
+	cut       func(from, to raft.ServerAddress) bool
+}
+
+func (l distantLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if time.Sleep(l.roundTrip); l.cut(l.LocalAddr(), target) {
+		return errors.New("not connected yet")
+	}
+	return l.InmemTransport.AppendEntries(id, target, args, resp)
+}
+
+func (l distantLink) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	time.Sleep(l.roundTrip)
+	return l.InmemTransport.RequestVote(id, target, args, resp)
+}
+
+func (distantLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+func TestClosingLeaderStaysWhileSuccessorConnects(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		const roundTrip = 240 * time.Millisecond
+		var connecting atomic.Bool
+		var old *testNode
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport {
+			return distantLink{l.(*raft.InmemTransport), roundTrip, func(from, to raft.ServerAddress) bool {
+				return connecting.Load() && from != old.trans.LocalAddr() && to != old.trans.LocalAddr()
+			}}
+		}
+		net.cluster(3)
+		time.Sleep(5 * time.Second)
+		old = net.leader()
+		term := old.Term()
+		connecting.Store(true)
+		old.HandOver()
+		time.AfterFunc(5*roundTrip/2, func() { connecting.Store(false) })
+		if err := old.Close(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if got := net.leader().Term() - term; got != 1 {
+			t.Errorf("got %d elections, want 1", got)
+		}
+	})
+}
