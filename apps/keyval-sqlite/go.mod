@@ -40,7 +40,7 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261228155644-0715e77e1e39 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261228155643-b370f36dc648 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261228161901-857682105580 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
