@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228155645-9e860805b93d
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228161913-f3285f305b65
 )
 
 require (
