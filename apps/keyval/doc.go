@@ -57,6 +57,7 @@
 // # Tests
 //
 //   - fleet: runs clusters of real processes, for tests and benchmarks
+//   - internal/freeport: checks that an address is free
 //   - process: end-to-end tests of the binary
 //   - walkthrough: runs the commands in the documentation
 package main

@@ -7,6 +7,8 @@ import (
 	"net"
 	"strconv"
 	"sync"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/freeport"
 )
 
 // Ports come from below the ephemeral range (32768 and up on Linux, 49152 elsewhere).
@@ -32,7 +34,7 @@ type portRange struct {
 func reservePorts() (*portRange, error) {
 	var err error
 	for _, i := range rand.Perm(portRanges) {
-		r := &portRange{first: firstPort + i*rangeSize, probe: tryListen}
+		r := &portRange{first: firstPort + i*rangeSize, probe: freeport.Check}
 		if r.reservation, err = net.Listen("tcp", loopback(r.first)); err == nil {
 			return r, nil
 		}
@@ -71,14 +73,6 @@ func (r *portRange) free(n int) (addrs []string, err error) {
 		return nil, fmt.Errorf("%d of %d addresses are free: %w", len(addrs), n, err)
 	}
 	return addrs, nil
-}
-
-func tryListen(addr string) error {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return err
-	}
-	return l.Close()
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

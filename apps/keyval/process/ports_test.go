@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/freeport"
 )
 
 // host is the loopback address of this run's nodes. Where all of 127.0.0.0/8 is loopback, as on Linux,
@@ -85,12 +87,8 @@ func freeOn(t *testing.T, host string, first, end int) string {
 			continue
 		}
 		addr := net.JoinHostPort(host, strconv.Itoa(port))
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
+		if freeport.Check(addr) != nil {
 			continue
-		}
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
 		}
 		ports.given[port] = true
 		return addr
