@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228161913-f3285f305b65
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228224926-a499ce83a137
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550
 	github.com/forkbikash/keyval/core v0.0.0-20261228161912-a23eeb7c2c4d
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228161913-f3285f305b65
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228224926-a499ce83a137
 )
 
 require (
