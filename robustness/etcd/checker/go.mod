@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228224926-a499ce83a137
-	github.com/forkbikash/keyval/robustness v0.0.0-20261228161914-9723b51c7d95
+	github.com/forkbikash/keyval/robustness v0.0.0-20261228224950-97ce45103be4
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.etcd.io/etcd/tests/v3 v3.7.4
