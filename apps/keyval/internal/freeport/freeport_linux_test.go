@@ -32,7 +32,7 @@ func TestReleaseFreesInheritedSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer inherited.Close()
+	defer inherited.Close() //nolint:errcheck // only a copy
 	if err := release(l); err != nil {
 		t.Fatal(err)
 	}
