@@ -62,12 +62,13 @@ func (l link) exchange(kind byte, request, response any, data io.Reader, timeout
 	return l.readResponse(response)
 }
 
-func (n *network) call(to peer, kind byte, request, response any) error {
-	acquire := n.acquire
+func (n *network) call(to peer, kind byte, request, response any) (err error) {
+	var l link
 	if heartbeat.Is(request) {
-		acquire = n.acquireSoonest
+		l, err = n.acquireForHeartbeat(to)
+	} else {
+		l, err = n.acquire(to, kind != appendEntries) // elections are urgent
 	}
-	l, err := acquire(to)
 	if err != nil {
 		return err
 	}
@@ -79,13 +80,23 @@ func (n *network) call(to peer, kind byte, request, response any) error {
 // does not use its connections, so the peer may have restarted since. Raft would not ask again in
 // this term, and a repeated request does no harm.
 func (n *network) vote(to peer, kind byte, request, response any) error {
-	for l, ok := n.reuse(to); ok; l, ok = n.reuse(to) {
+	for l, ok := n.reuse(to, true); ok; l, ok = n.reuse(to, true) {
 		refusal, err := n.callOn(l, to, kind, request, response)
 		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			return cmp.Or(err, refusal)
 		}
 	}
+	if startsCampaign(request) {
+		go n.dialForLeading(to)
+	}
 	return n.call(to, kind, request, response)
+}
+
+// startsCampaign reports whether a request for a vote is a candidate's first. A leadership transfer
+// has no pre-vote.
+func startsCampaign(request any) bool {
+	vote, ok := request.(*raft.RequestVoteRequest)
+	return !ok || vote.LeadershipTransfer
 }
 
 // callOn makes one request on l, and then releases or closes it.
@@ -100,10 +111,11 @@ func (n *network) callOn(l link, to peer, kind byte, request, response any) (ref
 		_ = l.Close()
 		return nil, err
 	}
-	if heartbeat.Is(request) {
+	isHeartbeat := heartbeat.Is(request)
+	if isHeartbeat {
 		l.path.NoteHeartbeat(time.Since(began))
 	}
-	n.release(to, l)
+	n.release(to, l, isHeartbeat)
 	return refusal, nil
 }
 
@@ -130,7 +142,7 @@ func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *
 // InstallSnapshot implements raft.Transport. It sends exactly args.Size bytes of data. The
 // connection is not reused, because the peer may respond without having read them all.
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	l, err := n.acquire(peer{id, target})
+	l, err := n.acquire(peer{id, target}, false)
 	if err != nil {
 		return err
 	}

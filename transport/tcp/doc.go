@@ -22,7 +22,7 @@
 //
 // [rafttransport.Config.Arg] accepts these optional, comma-separated settings:
 //
-//	pool=N       idle connections kept for each peer; default 3
+//	pool=N       idle connections kept for each peer, besides one for heartbeats; default 3
 //	timeout=DUR  how long a peer may neither answer nor read on; default 10s, and up to
 //	             three times that during a snapshot
 //	inflight=N   requests in one pipeline before the sender waits; by default 2, and up

@@ -1,29 +1,81 @@
 package tcp
 
 // This file keeps dialed connections between requests. A new one takes three round trips with TLS,
-// and a leader whose heartbeats wait that long for distant followers steps down.
+// and a leader whose heartbeats wait that long for distant followers steps down. So does one whose
+// heartbeats wait behind a commit broadcast, because Raft does not see that response. Heartbeats
+// therefore keep a connection for themselves.
 
 import (
 	"slices"
 	"sync"
-	"time"
 )
 
-// acquire returns an idle connection to a peer, or a new one.
-func (n *network) acquire(to peer) (link, error) {
-	if l, ok := n.reuse(to); ok {
+// A pool holds the unused connections to a peer. It is guarded by network.mu.
+type pool struct {
+	idle     []link
+	reserved chan link // holds the connection for heartbeats
+	waiting  int       // heartbeats that have no connection yet
+}
+
+// pool returns the pool for a peer. The caller holds n.mu.
+func (n *network) pool(to peer) *pool {
+	if n.pools[to] == nil {
+		n.pools[to] = &pool{reserved: make(chan link, 1)}
+	}
+	return n.pools[to]
+}
+
+// pop removes a connection. An urgent request prefers the one for heartbeats.
+func (p *pool) pop(urgent bool) (l link, ok bool) {
+	if urgent {
+		select {
+		case l = <-p.reserved:
+			return l, true
+		default:
+		}
+	}
+	if len(p.idle) == 0 {
+		return link{}, false
+	}
+	last := len(p.idle) - 1
+	l, p.idle[last] = p.idle[last], link{}
+	p.idle = p.idle[:last]
+	return l, true
+}
+
+// reuse returns an unused connection that is not retired.
+func (n *network) reuse(to peer, urgent bool) (link, bool) {
+	for {
+		n.mu.Lock()
+		l, ok := n.pool(to).pop(urgent)
+		n.mu.Unlock()
+		if !ok || !l.retired.Load() {
+			return l, ok
+		}
+		_ = l.Close()
+	}
+}
+
+// acquire returns an unused connection to a peer, or a new one.
+func (n *network) acquire(to peer, urgent bool) (link, error) {
+	if l, ok := n.reuse(to, urgent); ok {
 		return l, nil
 	}
 	return n.dial(to)
 }
 
-// reuseInterval is how often acquireSoonest looks for an idle connection. Nearby peers connect sooner.
-const reuseInterval = 20 * time.Millisecond
-
-// acquireSoonest is like acquire, but also takes a connection that becomes idle while it dials. A new
-// leader has only the one on which it asked for a vote, and sends its first entry on that.
-func (n *network) acquireSoonest(to peer) (link, error) {
-	if l, ok := n.reuse(to); ok {
+// acquireForHeartbeat is like acquire, but also takes a connection that is released while it dials.
+func (n *network) acquireForHeartbeat(to peer) (link, error) {
+	n.mu.Lock()
+	p := n.pool(to)
+	p.waiting++
+	n.mu.Unlock()
+	defer func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		p.waiting--
+	}()
+	if l, ok := n.reuse(to, true); ok {
 		return l, nil
 	}
 	dialed, failed, done := make(chan link), make(chan error, 1), make(chan struct{})
@@ -37,7 +89,7 @@ func (n *network) acquireSoonest(to peer) (link, error) {
 		select {
 		case dialed <- l:
 		case <-done:
-			n.release(to, l)
+			n.release(to, l, false)
 		}
 	}()
 	for {
@@ -46,48 +98,36 @@ func (n *network) acquireSoonest(to peer) (link, error) {
 			return l, nil
 		case err := <-failed:
 			return link{}, err
-		case <-time.After(reuseInterval):
-			if l, ok := n.reuse(to); ok {
+		case l := <-p.reserved:
+			if !l.retired.Load() {
 				return l, nil
 			}
+			_ = l.Close()
 		}
 	}
 }
 
-// reuse returns an idle connection that is not retired.
-func (n *network) reuse(to peer) (link, bool) {
-	for {
-		l, ok := n.popIdle(to)
-		if !ok || !l.retired.Load() {
-			return l, ok
-		}
-		_ = l.Close()
-	}
-}
-
-func (n *network) popIdle(to peer) (l link, ok bool) {
+// release keeps l for the next request, or closes it. If l has carried a heartbeat, or one is
+// waiting, it is reserved for heartbeats.
+func (n *network) release(to peer, l link, heartbeat bool) {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	idle := n.idle[to]
-	if len(idle) == 0 {
-		return link{}, false
-	}
-	last := len(idle) - 1
-	l, idle[last] = idle[last], link{}
-	n.idle[to] = idle[:last]
-	return l, true
-}
-
-// release keeps l for the next request, or closes it.
-func (n *network) release(to peer, l link) {
-	n.mu.Lock()
-	keep := !n.closed && len(n.idle[to]) < n.layer.settings.pool
-	if keep {
-		n.idle[to] = append(n.idle[to], l)
+	p := n.pool(to)
+	switch {
+	case !n.closed && (heartbeat || p.waiting > 0) && len(p.reserved) == 0:
+		p.reserved <- l
+	case !n.closed && len(p.idle) < n.layer.settings.pool:
+		p.idle = append(p.idle, l)
+	default:
+		defer l.Close() //nolint:errcheck // it is unused
 	}
 	n.mu.Unlock()
-	if !keep {
-		_ = l.Close()
+}
+
+// dialForLeading adds a connection besides the one on which a candidate asks for a vote. If it wins,
+// its heartbeats keep one, and its first entries need the other.
+func (n *network) dialForLeading(to peer) {
+	if l, err := n.dial(to); err == nil {
+		n.release(to, l, false)
 	}
 }
 
@@ -106,7 +146,8 @@ func (n *network) dialSpares(peers []peer) {
 				_ = l.Close()
 				return
 			}
-			n.idle[to] = slices.Insert(n.idle[to], 0, l) // so that reuse finds the retired ones first
+			p := n.pool(to)
+			p.idle = slices.Insert(p.idle, 0, l) // so that reuse finds the retired ones first
 		})
 	}
 	dials.Wait()

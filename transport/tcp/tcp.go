@@ -103,7 +103,7 @@ func newNetwork(c rafttransport.Config, addr string) (*network, error) {
 	return &network{
 		layer: newLayer(c, o, rafttransport.Encryption{TLS: conf}, log),
 		addr:  raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
-		idle: map[peer][]link{}, pipelines: map[*pipeline]struct{}{},
+		pools: map[peer]*pool{}, pipelines: map[*pipeline]struct{}{},
 	}, nil
 }
 
@@ -131,7 +131,7 @@ type network struct {
 
 	mu        sync.Mutex
 	closed    bool
-	idle      map[peer][]link
+	pools     map[peer]*pool
 	pipelines map[*pipeline]struct{}
 	readers   sync.WaitGroup // of the pipelines
 }
@@ -166,13 +166,12 @@ func (n *network) closeLinks() {
 	for p := range n.pipelines {
 		p.end(raft.ErrTransportShutdown)
 	}
-	for _, idle := range n.idle {
-		for _, l := range idle {
+	for _, p := range n.pools {
+		for l, ok := p.pop(true); ok; l, ok = p.pop(true) {
 			_ = l.Close()
 		}
 	}
 	clear(n.pipelines)
-	clear(n.idle)
 }
 
 // settings are the parsed options of rafttransport.Config.Arg.
@@ -184,7 +183,7 @@ type settings struct {
 }
 
 // defaults returns the values that hashicorp/raft's users commonly run with. Three pooled
-// connections cover what one peer needs at once: a heartbeat, a vote, and the request
+// connections cover what one peer needs at once: a commit broadcast, a vote, and the request
 // that follows a pipeline. Ten seconds outlasts a slow disk sync on the peer; heartbeats,
 // not this timeout, detect a dead one. BenchmarkOptions finds no faster values.
 // By default Raft sends 64 entries in a request, and 1 GiB allows 16 MiB for each.
