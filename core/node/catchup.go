@@ -356,6 +356,8 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	if inFlight && !measured && (window < rateWindow || rate == 0) {
 		unseen = float64(c.largeSize) / window.Seconds()
 	}
+	// The rate says little about an entry that is larger than all that it is based on.
+	outsized := !measured && c.next > max(maxEntryBytes, c.totals.received-oldest.received)
 	report = "behind by " + sizeText(left)
 	switch {
 	case c.failures > 1:
@@ -363,7 +365,7 @@ func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", report, c.failures, why), true
 	case c.snapshot.active && snapshotLeft == 0:
 		return report + ", and is receiving the end of a snapshot or installing it", false
-	case c.next > maxEntryBytes && !c.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
+	case outsized && !c.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
 		return fmt.Sprintf("%s, and is receiving one entry of %s", report, sizeText(float64(c.next))), false
 	case rate < unseen, rate <= writes && rate+unseen > writes:
 		return report + ", and is receiving a large request", false

@@ -300,6 +300,32 @@ func TestReportAllowsForLargeRequests(t *testing.T) {
 	}
 }
 
+// Entries above maxEntryBytes have a rate too, once some have arrived.
+func TestReportHasRateOfLargeEntries(t *testing.T) {
+	const size = 2 * maxEntryBytes
+	for _, test := range []struct {
+		interval int // seconds per entry
+		written  uint64
+		want     string
+	}{
+		{2, 0, "receives the log at"},
+		{2, 2 * size, "will not catch up"},
+		{64, 0, "receives the log at 32KiB/s, and will catch up"},
+	} {
+		c, began := catchUp{index: 1, large: 2, largeSize: size, next: size}, time.Now()
+		for second := range 200 {
+			received := uint64(0)
+			if second%test.interval == test.interval-1 {
+				received = size
+			}
+			c.sample(began.Add(time.Duration(second)*time.Second), received, test.written)
+		}
+		if got, _ := c.describe(10*size, true, ""); !strings.Contains(got, test.want) {
+			t.Errorf("with an entry every %d s and %d bytes/s written: got %q, want %q", test.interval, test.written, got, test.want)
+		}
+	}
+}
+
 // The verdict does not depend on when the last large request arrived.
 func TestReportIsSteadyBetweenLargeRequests(t *testing.T) {
 	const kib, interval = 1 << 10, 40
