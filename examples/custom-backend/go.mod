@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228235810-e841af0b3c9b
-	github.com/forkbikash/keyval/bench v0.0.0-20261228224950-97ce45103be4
+	github.com/forkbikash/keyval/bench v0.0.0-20261228235811-591681faaccb
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
