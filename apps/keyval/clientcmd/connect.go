@@ -302,6 +302,9 @@ func (d *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Con
 	within, cancel := context.WithTimeout(ctx, d.dialer.Timeout+handshakeTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{NetDialer: &d.dialer, Config: d.tls}).DialContext(within, network, addr)
+	if failed, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && isPlaceholder(failed.UnverifiedCertificates) {
+		err = pinned.ErrNotReady
+	}
 	d.note(ctx, addr, err)
 	var refused *net.OpError
 	switch {

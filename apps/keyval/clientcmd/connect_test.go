@@ -1,8 +1,10 @@
 package clientcmd
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,8 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // nodes serves a status for each host. A nil status never answers.
@@ -75,6 +79,33 @@ func TestTokenRequiresHTTPSToOtherHosts(t *testing.T) {
 		err := errors.Join(cmd.flag("-endpoints").Set(list), s.useToken(cmd, "secret"))
 		if (err != nil) != (want == "") || err == nil && s.endpoints[0] != want {
 			t.Errorf("%s: got %v, %v, want %q", list, s.endpoints, err, want)
+		}
+	}
+}
+
+// serveTLS returns the URL of a server with that configuration, or with a test certificate if it is nil.
+func serveTLS(t *testing.T, conf *tls.Config) string {
+	t.Helper()
+	s := httptest.NewUnstartedServer(http.NotFoundHandler())
+	s.TLS, s.Config.ErrorLog = conf, slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func TestCertificateOfStartingNodeIsIgnored(t *testing.T) {
+	interim, err := authority.InterimTLS()
+	if err != nil {
+		t.Fatal(err)
+	}
+	starting, running := serveTLS(t, interim), serveTLS(t, nil)
+	shown, err := certificates(t.Context(), unverifiedRoute([]string{starting, running}))
+	if err != nil || shown.PeerCertificates[0].Subject.CommonName == pinned.NotReady {
+		t.Errorf("got the placeholder or the error %v, want the certificate of the running node", err)
+	}
+	for name, to := range map[string]route{"unverified": unverifiedRoute([]string{starting}), "verified": {endpoints: []string{starting}}} {
+		if _, err := certificates(t.Context(), to); err == nil || !strings.Contains(err.Error(), "still starting") {
+			t.Errorf("%s: got %v, want an error that says that the node is starting", name, err)
 		}
 	}
 }

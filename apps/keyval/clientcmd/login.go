@@ -447,9 +447,23 @@ func ownAuthority(shown tls.ConnectionState) string {
 }
 
 // unverifiedRoute returns a route that skips certificate verification. Use it only to fetch certificates,
-// never to send requests.
+// never to send requests. It rejects the placeholder of a starting node, which identifies no cluster.
 func unverifiedRoute(endpoints []string) route {
-	return route{endpoints: endpoints, secure: &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}} //nolint:gosec // the caller verifies the certificates
+	return route{endpoints: endpoints, secure: &tls.Config{
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: true, //nolint:gosec // the caller verifies the certificates
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if isPlaceholder(state.PeerCertificates) {
+				return pinned.ErrNotReady
+			}
+			return nil
+		},
+	}}
+}
+
+// isPlaceholder reports whether chain is that of a node that has not loaded its certificate yet.
+func isPlaceholder(chain []*x509.Certificate) bool {
+	return len(chain) > 0 && chain[0].Subject.CommonName == pinned.NotReady
 }
 
 // certificates returns the TLS state of the first node that completes a handshake. It sends no
