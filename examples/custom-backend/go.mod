@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261228235810-e841af0b3c9b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229001002-f42abb848984
 	github.com/forkbikash/keyval/bench v0.0.0-20261228235811-591681faaccb
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
