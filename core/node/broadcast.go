@@ -72,6 +72,9 @@ func (b *commitBroadcaster) committed(at *position) {
 // machine will carry it anyway.
 func (b *commitBroadcaster) broadcast(at *position) {
 	n := b.node
+	if n.replica.failed.Load() != nil {
+		return // if a write failed, Raft has counted an entry toward the commit that is not stored here
+	}
 	if at.term != b.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
 		return
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
@@ -170,5 +172,41 @@ func TestCommitsAreSentAsNotices(t *testing.T) {
 		if got := empty.Load(); got != 0 {
 			t.Errorf("got %d requests without entries, want only notices", got)
 		}
+	})
+}
+
+// failingStore fails its writes of entries, after a delay, once failing is set.
+type failingStore struct {
+	Store
+	failing *atomic.Bool
+}
+
+func (s failingStore) StoreLogs(logs []*raft.Log) error {
+	if s.failing.Load() {
+		time.Sleep(10 * time.Millisecond)
+		return errors.New("input/output error")
+	}
+	return s.Store.StoreLogs(logs)
+}
+
+// An entry that the leader failed to store may be on only one disk, so no follower may apply it.
+func TestLeaderWithFailedWriteAnnouncesNoCommit(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return noticeLink{l, new(atomic.Int32)} }
+		cfg, failing := net.config("n0"), new(atomic.Bool)
+		cfg.Store, cfg.Bootstrap = failingStore{cfg.Store, failing}, true
+		leader := net.start(cfg)
+		follower := net.join(net.config("n1"))
+		time.Sleep(time.Second)
+		failing.Store(true)
+		if _, err := leader.Propose(t.Context(), command.Write(command.Put([]byte("k"), []byte("v")))); !errors.Is(err, ErrUnknownOutcome) {
+			t.Fatalf("got %v, want %v", err, ErrUnknownOutcome)
+		}
+		time.Sleep(20 * time.Millisecond)
+		if follower.Get([]byte("k")).Found {
+			t.Error("the follower has applied an entry that only it has stored")
+		}
+		_ = leader.Close() // it returns the store's error
+		delete(net.nodes, leader.cfg.RaftAddr)
 	})
 }
