@@ -72,9 +72,6 @@ func (b *commitBroadcaster) committed(at *position) {
 // machine will carry it anyway.
 func (b *commitBroadcaster) broadcast(at *position) {
 	n := b.node
-	if n.replica.failed.Load() != nil {
-		return // if a write failed, Raft has counted an entry toward the commit that is not stored here
-	}
 	if at.term != b.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
 		return
 	}
@@ -88,9 +85,8 @@ func (b *commitBroadcaster) broadcast(at *position) {
 		if s.ID == n.raftID() || time.Since(n.contacts.last(s.ID).sent) > n.cfg.Timing.HeartbeatTimeout {
 			continue
 		}
-		// A notice needs none of raftguard's checks: an applied entry is stored here and committed.
 		notice := b.request(at.index)
-		n.raft.Stamp(s.ID, notice)
+		n.raft.PrepareNotice(s.ID, notice)
 		if n.notifiers.notify(s.ID, notice) {
 			continue
 		}

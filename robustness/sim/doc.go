@@ -15,8 +15,8 @@
 //
 // These overlap: kills, power loss, pauses, busy CPUs and slow applies; partitions that heal
 // at any time, mostly after another node has become the leader; thin and distant links;
-// slow, paused, stalled and damaged disks, and new leaders whose first write is slow; deposed
-// leaders that return during the election; elections that one node misses; leadership
+// slow, paused, stalled, failing and damaged disks, and new leaders whose first write is slow;
+// deposed leaders that return during the election; elections that one node misses; leadership
 // transfers whose message arrives late; and members that are replaced, drained or temporarily
 // demoted. Purges make every member drop its log and older snapshots in the middle of all that.
 //
@@ -48,9 +48,10 @@
 //     newer state.
 //   - Reads: a read does not wait for the state that it must see; a leader answers without
 //     confirming its leadership, or before it knows what its predecessor committed.
-//   - Replication: a leader acknowledges an entry that is not on its own disk; a follower
-//     commits entries that the request does not prove to match; a former leader can trigger
-//     an election; a node applies something different from the others.
+//   - Replication: a leader acknowledges an entry that is not on its own disk, or announces the
+//     commit of one that it failed to store; a follower commits entries that the request does not
+//     prove to match; a former leader can trigger an election; a node applies something different
+//     from the others.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.
 //   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately.

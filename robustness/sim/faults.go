@@ -41,6 +41,7 @@ var faults = []fault{
 	{"stalled disk", 1, (*cluster).stallDisk},
 	{"paused disk", 1, (*cluster).pauseDisk},
 	{"failing disk", 1, (*cluster).failDisk},
+	{"failing leader", 1, (*cluster).failLeader},
 	{"transfer", 3, (*cluster).transfer},
 	{"replacement", 1, (*cluster).replaceOne},
 	{"damage", 1, (*cluster).damageOne},
@@ -198,6 +199,25 @@ func (c *cluster) failDisk() (string, func()) {
 	}
 	m.disk.Load().fails.Store(true)
 	return m.id, nil
+}
+
+// failLeader makes a slow write of the leader fail while it reaches only a bare majority. One member of
+// that majority is then cut off, so that the others can elect a leader without the entry.
+func (c *cluster) failLeader() (string, func()) {
+	p := c.leader()
+	if p == nil || len(c.machines) < 3 {
+		return "", nil
+	}
+	others := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m == p.machine })
+	reached := others[:len(c.machines)/2]
+	c.cutOff(p.machine, true, reached...)
+	_, restore := setDisks([]*machine{p.machine}, 20*time.Millisecond)
+	p.machine.disk.Load().fails.Store(true)
+	sleep(p.ctx, time.Second) // until the process ends
+	restore()
+	c.cutOff(p.machine, false)
+	c.cutOff(reached[0], true)
+	return p.machine.id, func() { c.cutOff(reached[0], false) }
 }
 
 func setDisks(of []*machine, delay time.Duration) (string, func()) {

@@ -256,14 +256,15 @@ func (p *process) openStore() (err error) {
 	return nil
 }
 
-// fail kills a process that cannot continue, and schedules a restart.
+// fail ends a process that cannot continue, and schedules a restart. Like the keyval program, it runs
+// on for a moment.
 func (p *process) fail(err error) {
 	c := p.machine.sim
 	c.trace("%s fails: %v", p.machine.id, err)
 	if c.config.Slow && p.ctx.Err() == nil {
 		c.reportDown(p.machine, err)
 	}
-	go p.end()
+	time.AfterFunc(c.between(0, 20*time.Millisecond), p.end)
 }
 
 func (p *process) end() {

@@ -60,10 +60,12 @@ func (m *mount) write(file string, do func(*disk) (uint64, error)) error {
 		err = d.fail(before)
 	}
 	d.mu.Unlock()
-	if err != nil {
+	if err != nil && !errors.Is(err, errSync) {
 		return err
 	}
-	d.awaitSync()
+	if d.awaitSync(); err != nil { // a sync that fails takes as long as another
+		return err
+	}
 	if m.disk.Load() == d { // otherwise the process was killed in the meantime
 		d.sync(file, number)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // leaderLog writes a leader's entries to its disk in parallel with the followers' writes (Raft
@@ -145,6 +146,15 @@ func (l *leaderLog) hideCommit(request *raft.AppendEntriesRequest) {
 	if request.LeaderCommitIndex > upTo {
 		request.LeaderCommitIndex = upTo
 	}
+}
+
+// PrepareNotice readies a request to id that the caller sends past Transport, on a pipeline below it.
+// Even an entry that the state machine was given may not be stored here, if its write has failed.
+func (r *Raft) PrepareNotice(id raft.ServerID, request *raft.AppendEntriesRequest) {
+	if !rule.Off(rule.HiddenCommit) {
+		r.stored.hideCommit(request)
+	}
+	r.Stamp(id, request)
 }
 
 // VisibleCommit returns a leader's commit index, capped at what it has stored. No node has applied

@@ -9,6 +9,7 @@ const (
 	LeaseExtension = "lease-extension" // leases get their full TTL again under a new leader
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
 	OwnDisk        = "own-disk"        // a leader acknowledges only what is also on its own disk
+	HiddenCommit   = "hidden-commit"   // a leader announces no commit of an entry that it failed to store
 	SameState      = "same-state"      // all nodes apply the same entries
 	RetainedLog    = "retained-log"    // a leader keeps the log for a member that is catching up
 	LeaseStall     = "lease-stall"     // time in which a leader cannot serve renewals does not count against a lease
