@@ -22,6 +22,7 @@
 // Faults with elections:
 //
 //   - lateelection.go: a follower stands for election late
+//   - splitvote.go: voters that campaign at once each vote for themselves
 //   - slowelection.go: on slow disks, every candidate gives up before its votes arrive
 //   - removedleader.go: a leader that removes itself keeps the others from electing one
 //   - forgottenleader.go: a voter that was killed forgets that it follows a leader

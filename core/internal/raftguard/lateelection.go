@@ -11,18 +11,18 @@ import (
 
 // hashicorp/raft checks for a silent leader every one to two heartbeat timeouts (runFollower in its
 // raft.go), and voters reject a candidate until they have checked too. The slowest voter therefore
-// determines how long the cluster has no leader: a median of 2.2 s and at most 2.6, against 1.4 s
-// and at most 1.7 with this file.
+// determines how long the cluster has no leader: a median of 2.2 s. With this file, the quickest voter
+// does, and the others check when it asks for their pre-votes.
 //
 // This file can be deleted when runFollower reacts as soon as the leader has been silent for the
 // timeout, and immediately if there is no other voter.
 
-// noticeSilence makes a follower start an election once its leader has been silent for 1 to 1.5
+// noticeSilence makes a follower start an election once its leader has been silent for 1 to 1.25
 // heartbeat timeouts.
 func (r *Raft) noticeSilence() {
 	timeout := r.config.Raft.HeartbeatTimeout
 	silence := func() time.Duration { return time.Since(r.LastContact()) }
-	patience := func() time.Duration { return timeout + rand.N(timeout/2) } // jitter avoids split votes
+	patience := func() time.Duration { return timeout + rand.N(timeout/4) } // see also splitvote.go
 	longest := patience()
 	pause := func() time.Duration {
 		if r.State() == raft.Leader {
@@ -53,6 +53,34 @@ func (r *Raft) CampaignNow() {
 	for _, c := range []raft.ReloadableConfig{shorter, r.ReloadableConfig()} {
 		if err := r.ReloadConfig(c); err != nil {
 			r.config.Logger.Debug("failed to start an early election", "error", err)
+		}
+	}
+}
+
+// leaderInDoubt reports whether this node may reject a pre-vote only because it has not yet noticed
+// that its leader is gone. It then delays its response.
+func (r *Raft) leaderInDoubt() bool {
+	return r.follows() && time.Since(r.LastContact()) > r.config.Raft.HeartbeatTimeout/2
+}
+
+func (r *Raft) follows() bool {
+	_, leader := r.LeaderWithID()
+	return leader != "" && r.State() == raft.Follower
+}
+
+// awaitLeaderVerdict waits until the leader is known to be gone, or is heard from again.
+func (r *Raft) awaitLeaderVerdict() {
+	timeout := r.config.Raft.HeartbeatTimeout
+	for r.follows() {
+		silence := time.Since(r.LastContact())
+		if silence < timeout/2 {
+			return
+		}
+		if silence >= timeout {
+			r.CampaignNow()
+		}
+		if !await.Sleep(r.ctx, max(timeout-silence, timeout/100)) {
+			return
 		}
 	}
 }

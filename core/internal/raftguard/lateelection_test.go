@@ -32,6 +32,6 @@ func TestLateElection(t *testing.T) {
 		slices.Sort(without)
 		median := without[len(without)/2]
 		l.Log("the median is", median)
-		return median > 1600*time.Millisecond
+		return median > 1200*time.Millisecond
 	})
 }

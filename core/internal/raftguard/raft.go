@@ -81,6 +81,7 @@ type Raft struct {
 	disk      timedStore
 	size      logSize
 	last      lastCandidate
+	rivals    rivals
 	followers followers
 	votes     voteTimes
 	reloadMu  sync.Mutex            // held while Raft's configuration is changed

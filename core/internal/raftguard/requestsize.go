@@ -44,7 +44,7 @@ func (r *Raft) sized(t raft.Transport) raft.Transport {
 		return struct {
 			sizedTransport
 			raft.WithPreVote
-		}{s, votes}
+		}{s, patientVotes{votes, r}}
 	}
 	return s
 }

@@ -1,0 +1,96 @@
+package raftguard
+
+import (
+	"bytes"
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
+)
+
+// In hashicorp/raft, two voters that campaign within one network delay of each other grant each
+// other's pre-votes (requestPreVote in its raft.go). Each then votes for itself, and the cluster waits
+// for another election timeout. Between distant nodes, that happens in nearly half of the elections.
+//
+// So a voter leaves the election to a rival for half an election timeout: to any rival that asked
+// before it did, and to the better of two that ask at once. That only delays pre-votes, which promise
+// nothing, and only for a limited time, because the rival may be unable to win.
+//
+// This file can be deleted when pre-votes break ties.
+
+// rivals records until when this node leaves the election to others.
+type rivals struct {
+	mu     sync.Mutex
+	any    time.Time
+	better time.Time // for those with a newer log, or the same log and a lower id
+}
+
+func (v *rivals) until() (anyRival, better time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.any, v.better
+}
+
+// noteCandidate is called with a request for a pre-vote.
+func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
+	var last raft.Log
+	if r.Log.GetLog(r.LastIndex(), &last) != nil {
+		return
+	}
+	order := cmp.Or(cmp.Compare(request.LastLogTerm, last.Term), cmp.Compare(request.LastLogIndex, last.Index))
+	if order < 0 {
+		r.last.cannotWin(raft.ServerID(request.ID), r.LastContact())
+		return
+	}
+	if request.Term <= r.CurrentTerm() || r.follows() && !r.leaderInDoubt() {
+		return
+	}
+	c := r.config.Raft
+	until := time.Now().Add(max(0, c.HeartbeatTimeout-time.Since(r.LastContact())) + c.ElectionTimeout/2)
+	r.rivals.mu.Lock()
+	defer r.rivals.mu.Unlock()
+	r.rivals.any = until
+	if order > 0 || bytes.Compare(request.ID, []byte(c.LocalID)) < 0 {
+		r.rivals.better = until
+	}
+}
+
+// patientVotes asks for pre-votes unless a rival is about to be elected.
+type patientVotes struct {
+	raft.WithPreVote
+	raft *Raft
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	r := t.raft
+	if !r.started.Load() {
+		return t.WithPreVote.RequestPreVote(id, target, args, resp)
+	}
+	until, _ := r.rivals.until()
+	// The others would wait for a node that yields if it asked first.
+	if late := r.LastContact().Add(r.config.Raft.HeartbeatTimeout * 3 / 2); late.After(until) && r.config.Yields() {
+		until = late
+	}
+	if !r.campaignsUntil(until, args.Term) {
+		return nil // not granted
+	}
+	err := t.WithPreVote.RequestPreVote(id, target, args, resp)
+	if _, better := r.rivals.until(); err == nil && resp.Granted {
+		resp.Granted = r.campaignsUntil(better, args.Term)
+	}
+	return err
+}
+
+// campaignsUntil waits until t, and reports false as soon as this node no longer seeks pre-votes for term.
+func (r *Raft) campaignsUntil(t time.Time, term uint64) bool {
+	for time.Now().Before(t) {
+		if !await.Sleep(r.ctx, min(time.Until(t), r.config.Raft.HeartbeatTimeout/20)) || r.State() != raft.Candidate || r.CurrentTerm() >= term {
+			return false
+		}
+	}
+	return true
+}
