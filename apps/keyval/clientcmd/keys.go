@@ -572,7 +572,8 @@ func (s *session) readOptions(ctx context.Context, keys client.Range, f *readFla
 var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "read_timeout"}
 
 // suggestStale adds a hint about stale reads to the error of a read that failed for lack of a quorum,
-// if such a read would work. asked is the client's error, and reported is the error for the user.
+// if such a read would work, and about -timeout to one that was only slow. asked is the client's
+// error, and reported is the error for the user.
 func (s *session) suggestStale(ctx context.Context, cmd *command, asked, reported error) error {
 	if level := cmd.flag("-consistency"); level == nil || level.String() == node.ReadStale.String() || cmd.name == "bench" {
 		return reported
@@ -586,10 +587,22 @@ func (s *session) suggestStale(ctx context.Context, cmd *command, asked, reporte
 	if !errors.Is(asked, client.ErrUnavailable) || errors.As(asked, &refused) && !slices.Contains(noLeaderCodes, refused.Code) || !s.servesStaleReads(ctx) {
 		return reported
 	}
+	hint := "use -consistency stale to read a node's local state without contacting the others"
+	if refused == nil && errors.Is(asked, context.DeadlineExceeded) && s.hasQuorum(ctx) {
+		hint = "the cluster answers small reads, so try again with a longer -timeout"
+	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
 	errors.As(reported, &exit)
-	exit.Err = fmt.Errorf("%w; use -consistency stale to read a node's local state without contacting the others", reported)
+	exit.Err = fmt.Errorf("%w; %s", reported, hint)
 	return exit
+}
+
+// hasQuorum reports whether a small linearizable read succeeds.
+func (s *session) hasQuorum(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	_, _, err := s.Count(ctx, client.Key("\x00"), client.Linearizable())
+	return err == nil
 }
 
 // servesStaleReads reports whether a node serves stale reads, and will keep doing so without a leader.
