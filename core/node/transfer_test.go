@@ -310,7 +310,7 @@ func TestDrainedNodeWithNewestLogLeadsBriefly(t *testing.T) {
 		if nodes[1].established.Load() == 0 {
 			t.Error("the drained node never led: this tests nothing")
 		}
-		if took := time.Since(began); took > 3*time.Second {
+		if took := time.Since(began); took > 1400*time.Millisecond {
 			t.Errorf("it took %v until the other led", took)
 		}
 		net.awaitKey(nodes[2], "k", "v")

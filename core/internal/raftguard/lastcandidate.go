@@ -43,6 +43,15 @@ func (c *lastCandidate) cannotWin(id raft.ServerID, since time.Time) {
 	c.voters[id] = time.Time{}
 }
 
+// mayWin reports whether cannotWin has not been called for a voter.
+func (c *lastCandidate) mayWin(id raft.ServerID, since time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.renew(since)
+	began, known := c.voters[id]
+	return !known || !began.IsZero()
+}
+
 // renew is called with mu held.
 func (c *lastCandidate) renew(since time.Time) {
 	if c.voters == nil || !c.since.Equal(since) {

@@ -15,9 +15,9 @@ import (
 // other's pre-votes (requestPreVote in its raft.go). Each then votes for itself, and the cluster waits
 // for another election timeout. Between distant nodes, that happens in nearly half of the elections.
 //
-// So a voter leaves the election to a rival for half an election timeout: to any rival that asked
-// before it did, and to the better of two that ask at once. That only delays pre-votes, which promise
-// nothing, and only for a limited time, because the rival may be unable to win.
+// So a voter leaves the election to a rival for half a heartbeat timeout, which is at least two round
+// trips: to any rival that asked before it did, and to the better of two that ask at once. That only
+// delays pre-votes, which promise nothing, and only briefly, because the rival may be unable to win.
 //
 // This file can be deleted when pre-votes break ties.
 
@@ -49,7 +49,7 @@ func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
 		return
 	}
 	c := r.config.Raft
-	until := time.Now().Add(max(0, c.HeartbeatTimeout-time.Since(r.LastContact())) + c.ElectionTimeout/2)
+	until := time.Now().Add(max(0, c.HeartbeatTimeout-time.Since(r.LastContact())) + c.HeartbeatTimeout/2)
 	r.rivals.mu.Lock()
 	defer r.rivals.mu.Unlock()
 	r.rivals.any = until
@@ -71,24 +71,28 @@ func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress
 		return t.WithPreVote.RequestPreVote(id, target, args, resp)
 	}
 	until, _ := r.rivals.until()
-	// The others would wait for a node that yields if it asked first.
-	if late := r.LastContact().Add(r.config.Raft.HeartbeatTimeout * 3 / 2); late.After(until) && r.config.Yields() {
-		until = late
-	}
-	if !r.campaignsUntil(until, args.Term) {
+	if !r.campaignsAfter(args.Term, func() bool { return time.Now().Before(until) || r.letsAskFirst(id) }) {
 		return nil // not granted
 	}
 	err := t.WithPreVote.RequestPreVote(id, target, args, resp)
 	if _, better := r.rivals.until(); err == nil && resp.Granted {
-		resp.Granted = r.campaignsUntil(better, args.Term)
+		resp.Granted = r.campaignsAfter(args.Term, func() bool { return time.Now().Before(better) })
 	}
 	return err
 }
 
-// campaignsUntil waits until t, and reports false as soon as this node no longer seeks pre-votes for term.
-func (r *Raft) campaignsUntil(t time.Time, term uint64) bool {
-	for time.Now().Before(t) {
-		if !await.Sleep(r.ctx, min(time.Until(t), r.config.Raft.HeartbeatTimeout/20)) || r.State() != raft.Candidate || r.CurrentTerm() >= term {
+// letsAskFirst reports whether this node yields to a voter that is about to campaign. If it asked
+// first, that voter would wait for it.
+func (r *Raft) letsAskFirst(id raft.ServerID) bool {
+	since := r.LastContact()
+	return time.Since(since) < r.config.Raft.HeartbeatTimeout*3/2 && r.config.Yields() && r.last.mayWin(id, since)
+}
+
+// campaignsAfter waits while waits returns true. It reports false as soon as this node no longer seeks
+// pre-votes for term.
+func (r *Raft) campaignsAfter(term uint64, waits func() bool) bool {
+	for waits() {
+		if !await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/50) || r.State() != raft.Candidate || r.CurrentTerm() >= term {
 			return false
 		}
 	}

@@ -1,8 +1,10 @@
 package raftguard
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,22 +59,48 @@ func TestSplitVote(t *testing.T) {
 	}
 }
 
-// A rival that keeps asking for pre-votes, but never for votes, does not prevent an election.
+// A rival that asks for pre-votes, but never for votes, delays an election by at most half a heartbeat
+// timeout, however long the election timeout is.
 func TestRivalThatCannotWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &lab{T: t, wires: map[string]*raft.InmemTransport{}}
+		s := setup{config: func(c *raft.Config) { c.ElectionTimeout = time.Minute }}
+		ids := []string{"a", "b", "c", "d", "e"}
 		rival := l.wire("a")
-		nodes := []*node{l.start("b", setup{}, "a", "b", "c"), l.start("c", setup{}, "a", "b", "c")}
-		request := raft.RequestPreVoteRequest{Term: 2, LastLogIndex: 1, LastLogTerm: 1}
-		request.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")}
-		for range 5 {
-			for _, n := range nodes {
-				_ = rival.RequestPreVote(raft.ServerID(n.id), raft.ServerAddress(n.id), &request, new(raft.RequestPreVoteResponse)) // it may time out
+		go func() {
+			for {
+				select {
+				case rpc := <-rival.Consumer():
+					rpc.Respond(nil, errors.New("deaf"))
+				case <-t.Context().Done():
+					return
+				}
 			}
-			time.Sleep(time.Second)
+		}()
+		var nodes []*node
+		for _, id := range ids[1:] {
+			nodes = append(nodes, l.start(id, s, ids...))
 		}
-		if !slices.ContainsFunc(nodes, func(n *node) bool { return n.State() == raft.Leader }) {
-			t.Error("no leader was elected")
+		old := l.leader(nodes...)
+		time.Sleep(time.Second)
+		nodes = slices.DeleteFunc(nodes, func(n *node) bool { return n == old })
+		request := raft.RequestPreVoteRequest{Term: old.CurrentTerm() + 1, LastLogIndex: old.LastIndex(), LastLogTerm: old.CurrentTerm()}
+		request.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")}
+		l.isolate(old.id)
+		began := time.Now()
+		time.Sleep(700 * time.Millisecond)
+		var asking sync.WaitGroup
+		for _, n := range nodes {
+			asking.Go(func() {
+				var resp raft.RequestPreVoteResponse
+				if err := rival.RequestPreVote(raft.ServerID(n.id), raft.ServerAddress(n.id), &request, &resp); err != nil || !resp.Granted {
+					t.Errorf("the pre-vote of %s: got %+v, %v, want it granted", n.id, resp, err)
+				}
+			})
+		}
+		asking.Wait()
+		if l.leader(nodes...); time.Since(began) > 1600*time.Millisecond {
+			t.Errorf("the election took %v", time.Since(began))
 		}
 	})
 }
