@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229013056-1dcb769d6da9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229025758-1fba7fba2e05
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550
 	github.com/forkbikash/keyval/core v0.0.0-20261229025757-35871be65a9d
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
