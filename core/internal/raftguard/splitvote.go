@@ -13,7 +13,7 @@ import (
 
 // In hashicorp/raft, two voters that campaign within one network delay of each other grant each
 // other's pre-votes (requestPreVote in its raft.go). Each then votes for itself, and the cluster waits
-// for another election timeout. Between distant nodes, that happens in nearly half of the elections.
+// for another election timeout. With round trips of 240 ms, that happens in a fifth of the elections.
 //
 // So a voter leaves the election to a rival for half a heartbeat timeout, which is at least two round
 // trips: to any rival that asked before it did, and to the better of two that ask at once. That only
