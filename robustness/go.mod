@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229025758-1fba7fba2e05
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229032805-53c6ab552892
 	github.com/forkbikash/keyval/client v0.0.0-20261228131326-4326c1280550
 	github.com/forkbikash/keyval/core v0.0.0-20261229032804-bc4d28c9b53e
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229025758-1fba7fba2e05
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229032805-53c6ab552892
 )
 
 require (
