@@ -80,24 +80,35 @@ func TestReadsWithoutMajority(t *testing.T) {
 
 // A read that times out although the cluster has a quorum would be just as slow if it were stale.
 func TestSlowReadWithMajority(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(api.HeaderNode, "node0")
-		switch r.URL.Path {
-		case "/login":
-			_ = json.NewEncoder(w).Encode(api.Self{})
-		case "/keys":
-			_ = json.NewEncoder(w).Encode(api.Keys{Count: new(uint64(0))})
-		default:
-			<-r.Context().Done()
-		}
-	}))
-	defer node.Close()
-	var got invocation
-	// On a busy machine, the small reads may time out too.
-	for timeout := 100 * time.Millisecond; timeout < 5*time.Second && !strings.Contains(got.stderr, "longer -timeout"); timeout *= 2 {
-		got = invoke(nil, fmt.Sprint("-timeout=", timeout), "-endpoints="+node.Listener.Addr().String(), "get", "k")
-	}
-	if got.code != cmdline.ExitFailure || !strings.Contains(got.stderr, "longer -timeout") || strings.Contains(got.stderr, "stale") {
-		t.Errorf("got %+v, want advice to raise -timeout, and none to read stale", got)
+	for _, tt := range []struct {
+		name, level string
+		secured     bool
+	}{
+		{"linearizable", "linearizable", false},
+		{"stale", "stale", false},
+		{"with authentication", "linearizable", true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set(api.HeaderNode, "node0")
+				switch r.URL.Path {
+				case "/login":
+					_ = json.NewEncoder(w).Encode(api.Self{Enforced: tt.secured})
+				case "/keys":
+					_ = json.NewEncoder(w).Encode(api.Keys{Count: new(uint64(0))})
+				default:
+					<-r.Context().Done()
+				}
+			}))
+			defer node.Close()
+			var got invocation
+			// On a busy machine, the small reads may time out too.
+			for timeout := 100 * time.Millisecond; timeout < 5*time.Second && !strings.Contains(got.stderr, "longer -timeout"); timeout *= 2 {
+				got = invoke(nil, fmt.Sprint("-timeout=", timeout), "-endpoints="+node.Listener.Addr().String(), "get", "-consistency="+tt.level, "k")
+			}
+			if got.code != cmdline.ExitFailure || !strings.Contains(got.stderr, "longer -timeout") || strings.Contains(got.stderr, "stale") {
+				t.Errorf("got %+v, want advice to raise -timeout, and none to read stale", got)
+			}
+		})
 	}
 }

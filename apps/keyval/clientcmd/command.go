@@ -206,7 +206,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	if errors.Is(err, client.ErrUnauthorized) {
 		err = s.unauthorized(cmd, to, err)
 	}
-	err = s.suggestStale(ctx, cmd, err, failure(ctx, err))
+	err = s.adviseOnRead(ctx, cmd, err, failure(ctx, err))
 	if err = cmp.Or(err, s.stdout.Flush()); err == nil {
 		s.refreshLogin(ctx, cmd.checksMembers)
 	}

@@ -571,25 +571,31 @@ func (s *session) readOptions(ctx context.Context, keys client.Range, f *readFla
 // noLeaderCodes are the error codes of reads that need a leader and find none.
 var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "read_timeout"}
 
-// suggestStale adds a hint about stale reads to the error of a read that failed for lack of a quorum,
-// if such a read would work, and about -timeout to one that was only slow. asked is the client's
-// error, and reported is the error for the user.
-func (s *session) suggestStale(ctx context.Context, cmd *command, asked, reported error) error {
-	if level := cmd.flag("-consistency"); level == nil || level.String() == node.ReadStale.String() || cmd.name == "bench" {
+// adviseOnRead adds a hint to the error of a read: about -timeout if it was only slow, or about stale
+// reads if it lacked a quorum and such a read would work. asked is the client's error, and reported is
+// the error for the user.
+func (s *session) adviseOnRead(ctx context.Context, cmd *command, asked, reported error) error {
+	level := cmd.flag("-consistency")
+	given := func(name string) bool {
+		f := cmd.flag(name)
+		return f != nil && f.Given()
+	}
+	if level == nil || cmd.name == "bench" || given("-min-revision") || !errors.Is(asked, client.ErrUnavailable) {
 		return reported
 	}
-	for _, name := range []string{"-stale", "-max-stale", "-min-revision"} {
-		if f := cmd.flag(name); f != nil && f.Given() {
-			return reported
-		}
+	stale := level.String() == node.ReadStale.String() || given("-stale") || given("-max-stale")
+	probe := client.Linearizable()
+	if stale {
+		probe = client.Stale(0)
 	}
-	var refused *client.Error
-	if !errors.Is(asked, client.ErrUnavailable) || errors.As(asked, &refused) && !slices.Contains(noLeaderCodes, refused.Code) || !s.servesStaleReads(ctx) {
-		return reported
-	}
-	hint := "use -consistency stale to read a node's local state without contacting the others"
-	if refused == nil && errors.Is(asked, context.DeadlineExceeded) && s.hasQuorum(ctx) {
+	var hint string
+	switch refused, _ := errors.AsType[*client.Error](asked); {
+	case refused == nil && errors.Is(asked, context.DeadlineExceeded) && s.answersSmallRead(ctx, probe):
 		hint = "the cluster answers small reads, so try again with a longer -timeout"
+	case !stale && (refused == nil || slices.Contains(noLeaderCodes, refused.Code)) && s.servesStaleReads(ctx):
+		hint = "use -consistency stale to read a node's local state without contacting the others"
+	default:
+		return reported
 	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
 	errors.As(reported, &exit)
@@ -597,11 +603,11 @@ func (s *session) suggestStale(ctx context.Context, cmd *command, asked, reporte
 	return exit
 }
 
-// hasQuorum reports whether a small linearizable read succeeds.
-func (s *session) hasQuorum(ctx context.Context) bool {
+// answersSmallRead reports whether a small read at the given level succeeds.
+func (s *session) answersSmallRead(ctx context.Context, level client.ReadOption) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	_, _, err := s.Count(ctx, client.Key("\x00"), client.Linearizable())
+	_, _, err := s.Count(ctx, client.Key("\x00"), level)
 	return err == nil
 }
 
@@ -610,9 +616,6 @@ func (s *session) hasQuorum(ctx context.Context) bool {
 func (s *session) servesStaleReads(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	if self, err := s.Self(ctx); err != nil || self.Enforced {
-		return false
-	}
-	_, _, err := s.Count(ctx, client.Key("\x00"), client.Stale(0))
-	return err == nil
+	self, err := s.Self(ctx)
+	return err == nil && !self.Enforced && s.answersSmallRead(ctx, client.Stale(0))
 }
