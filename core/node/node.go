@@ -117,7 +117,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.elections.observe(n.raft.Raft)
 	n.reportEvents()
-	n.batcher = newBatcher(n.raft.Apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
+	n.batcher = newBatcher(n.apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
 	n.batcher.correction = n.clockCorrection
 	n.replica.batcher.Store(n.batcher)

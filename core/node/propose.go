@@ -61,7 +61,7 @@ func (n *Node) proposeNow(ctx context.Context, c *pb.Command) (fsm.Result, error
 // Each succeeds or fails independently and has its own result. A returned error applies to all of
 // them.
 func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
-	if n.raft.State() != raft.Leader || n.replaced() {
+	if n.deposed() {
 		return nil, n.notLeader(ctx)
 	}
 	if slices.ContainsFunc(commands, sheddable) {
@@ -89,6 +89,21 @@ func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Re
 	}
 	return results, nil
 }
+
+// apply hands an entry to Raft. A former leader rejects it here, because Raft would first wait for
+// the disk to save the new term.
+func (n *Node) apply(data []byte, timeout time.Duration) raft.ApplyFuture {
+	if n.deposed() {
+		return notLeaderFuture{}
+	}
+	return n.raft.Apply(data, timeout)
+}
+
+type notLeaderFuture struct{}
+
+func (notLeaderFuture) Error() error  { return raft.ErrNotLeader }
+func (notLeaderFuture) Index() uint64 { return 0 }
+func (notLeaderFuture) Response() any { return nil }
 
 // proposalError translates a Raft error into one that tells whether the command may be in the log.
 // Unless the command was definitely rejected, the outcome is unknown.

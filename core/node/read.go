@@ -179,7 +179,7 @@ func (n *Node) awaitApplied(ctx context.Context, index uint64) error {
 // that has applied this index reflects every write acknowledged before the call. Other nodes than
 // the leader return a *[NotLeaderError] or [ErrNoLeader].
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	if n.raft.State() != raft.Leader || n.replaced() {
+	if n.deposed() {
 		return 0, n.notLeader(ctx)
 	}
 	return n.confirmRounds.join(ctx, n.confirm)
@@ -232,7 +232,7 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 }
 
 // readIndex returns the index that a read must see if this node still leads. It does not wait
-// for entries that only the followers have stored: no client has seen those.
+// for entries that are waiting for its disk: no client has seen those.
 func (n *Node) readIndex() uint64 {
 	return n.lastVisibleIndex(n.raft.VisibleCommit(), n.applied().index)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -22,15 +23,16 @@ import (
 // better, as on shared storage, it stays: an election would need those disks, and gain nothing.
 
 const (
-	// diskCheckInterval is how often a leader checks its disk. It counts checks rather than time,
-	// so that a pause of the process does not look like a disk that hangs.
+	// diskCheckInterval is how often a leader checks its disk. It adds up the waits that it
+	// planned, so that a pause of the process does not look like a disk that hangs.
 	diskCheckInterval = 250 * time.Millisecond
 
 	// probeAfter is how long a write may take before the leader tests the others' disks with an
 	// entry. It acts on the result after overtakenAfter if they have stored what it is writing, and
-	// otherwise after hungAfter: they may still be receiving a large entry.
-	probeAfter     = 500 * time.Millisecond
-	overtakenAfter = time.Second
+	// otherwise after hungAfter: they may still be receiving a large entry. It can act sooner than
+	// followers notice a crash, because the writes in flight survive the transfer.
+	probeAfter     = 350 * time.Millisecond
+	overtakenAfter = 750 * time.Millisecond
 	hungAfter      = 2 * time.Second
 
 	// A leader is slow if its writes typically take slowWrite or more, and slowFactor times as long
@@ -57,7 +59,8 @@ const (
 
 // diskWatch follows a leader's writes.
 type diskWatch struct {
-	node *Node
+	node   *Node
+	waited time.Duration // since the previous check
 
 	writes  uint64        // completed before the pending one
 	pending time.Duration // for how long the checks have seen it
@@ -75,30 +78,38 @@ type diskWatch struct {
 func (n *Node) watchDisk(ctx context.Context) {
 	w := diskWatch{node: n}
 	defer w.probes.Wait()
-	for !n.cfg.KeepSlowLeader && tick.Wait(ctx, diskCheckInterval) {
+	for !n.cfg.KeepSlowLeader && w.wait(ctx) {
 		n.noteRecovery()
 		// Raft reports the loss of leadership only once it has saved the next term.
 		if n.raft.State() != raft.Leader {
+			w.pending = 0
 			continue
 		}
 		able, why := w.checkHung(ctx)
-		drain, pause := time.Duration(0), &n.yielded.hung
+		pause := &n.yielded.hung
 		if why == "" {
 			able, why = w.checkSlow()
-			drain, pause = n.cfg.Timing.HeartbeatTimeout/2, &n.yielded.slow
+			pause = &n.yielded.slow
 		}
 		if why == "" {
 			continue
 		}
-		term := n.Term()
-		switch to, err := n.stepAside(ctx, able, drain); {
-		case err == nil:
-			n.noteYield(term, to, why, pause)
-		case ctx.Err() == nil:
+		if err := n.stepAside(ctx, able, why, pause); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to transfer leadership because of this node's disk", "reason", why, "error", err)
 		}
 		w.pending, w.slow = 0, 0
 	}
+}
+
+// wait waits for the next tick, or until the pending write is old enough for the next step.
+func (w *diskWatch) wait(ctx context.Context) bool {
+	w.waited = tick.Until(diskCheckInterval)
+	for _, step := range [...]time.Duration{probeAfter, overtakenAfter} {
+		if w.pending < step {
+			w.waited = min(w.waited, step-w.pending)
+		}
+	}
+	return await.Sleep(ctx, w.waited)
 }
 
 // checkHung returns the voters that can write and a reason, if they are a majority and this node's
@@ -110,7 +121,7 @@ func (w *diskWatch) checkHung(ctx context.Context) (able []raft.ServerID, why st
 	if able = w.node.votersThat(w.canWrite); len(able) < w.node.quorum() {
 		return nil, ""
 	}
-	return able, fmt.Sprintf("a write to its log had not returned after %v, while a majority could write", w.pending)
+	return able, fmt.Sprintf("a write to its log had not returned after %v, while a majority could write", w.pending.Round(10*time.Millisecond))
 }
 
 // checkSlow returns the voters that keep up on much faster disks and a reason, if they have been a
@@ -137,7 +148,7 @@ func (w *diskWatch) checkSlow() (able []raft.ServerID, why string) {
 		return nil, ""
 	}
 	able = slices.DeleteFunc(able, func(id raft.ServerID) bool { return n.contacts.last(id).lastIndex < w.slowIndex })
-	if w.slow += diskCheckInterval; w.slow < slowFor || writes < w.slowWrites+minSlowWrites || own.Last < slowWrite ||
+	if w.slow += w.waited; w.slow < slowFor || writes < w.slowWrites+minSlowWrites || own.Last < slowWrite ||
 		len(able) < n.quorum() || !slices.ContainsFunc(able, n.mayLead) {
 		return nil, ""
 	}
@@ -162,11 +173,11 @@ func lacksCPU(write time.Duration) bool {
 func (w *diskWatch) hangs(ctx context.Context) bool {
 	n := w.node
 	disk, writes := n.raft.Disk()
-	if disk.Pending == 0 || writes != w.writes {
-		w.writes, w.pending = writes, 0
+	if w.pending == 0 || writes != w.writes {
+		w.writes, w.pending = writes, min(disk.Pending, w.waited)
 		return false
 	}
-	if w.pending += diskCheckInterval; w.pending == probeAfter && n.hasOtherVoters() {
+	if w.pending += w.waited; w.pending == probeAfter && n.hasOtherVoters() {
 		w.probed, w.index = time.Now(), n.raft.LastIndex()
 		w.probes.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, hungAfter)
@@ -237,17 +248,18 @@ func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 // quorum returns how many voters are a majority.
 func (n *Node) quorum() int { return othersNeeded("", n.servers()) }
 
-// stepAside makes one of the given voters start an election, and returns its id. Unlike handOverTo,
-// it does not need Raft's main loop, which the disk may block, and waits for this node's proposals
-// only as long as drain.
-func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, drain time.Duration) (to string, err error) {
+// stepAside makes one of the given voters start an election. Unlike handOverTo, it needs neither this
+// node's disk nor Raft's main loop, which the disk may block.
+func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, pause *yieldPause) error {
+	term := n.Term()
 	select {
 	case n.handingOver <- struct{}{}:
 		defer func() { <-n.handingOver }()
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return ctx.Err()
 	}
-	defer n.batcher.suspend(drain)()
+	defer n.batcher.suspend(0)()
+	n.finishProposals(ctx)
 	if eligible := slices.DeleteFunc(slices.Clone(able), func(id raft.ServerID) bool { return !n.mayLead(id) }); len(eligible) > 0 {
 		able = eligible
 	}
@@ -258,18 +270,35 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, drain time.D
 		return found && n.contacts.last(target.ID).lastIndex >= n.raft.LastIndex()
 	})
 	if !found {
-		return "", errors.New("no other voter answers")
+		return errors.New("no other voter answers")
 	}
-	err = raftguard.Wait(func() error {
+	err := raftguard.Wait(func() error {
 		request := &raft.TimeoutNowRequest{RPCHeader: n.raft.Header()}
 		return n.raft.Transport.TimeoutNow(target.ID, target.Address, request, new(raft.TimeoutNowResponse))
 	}, transferTimeout)
 	if err != nil {
-		return "", fmt.Errorf("ask %s to lead: %w", target.ID, err)
+		return fmt.Errorf("ask %s to lead: %w", target.ID, err)
 	}
-	n.awaitBriefly(ctx, transferTimeout, func() bool { return n.raft.State() != raft.Leader })
-	return string(target.ID), nil
+	n.awaitBriefly(ctx, transferTimeout, n.deposed)
+	n.noteYield(term, string(target.ID), why, pause) // first, so that waiting proposals learn of the target
+	return nil
 }
+
+// finishProposals answers the proposals in flight without this node's disk, if the others store them
+// soon. After a transfer, their outcome would be unknown until the disk returns.
+func (n *Node) finishProposals(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout/2)
+	defer cancel()
+	for {
+		n.raft.CommitOnFollowers(ctx)
+		if !n.pause(ctx) || n.batcher.pending.Load() == 0 {
+			return
+		}
+	}
+}
+
+// deposed reports whether this node does not lead, even if Raft has yet to notice.
+func (n *Node) deposed() bool { return n.raft.State() != raft.Leader || n.replaced() }
 
 // replaced reports whether this node has asked another to lead and then lost its quorum. Raft does
 // not notice that while the disk blocks its main loop.

@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,6 +73,96 @@ func TestHungLeaderYields(t *testing.T) {
 				net.awaitKey(nodes[0], "last", "v")
 				if failures := nodes[0].failures(); len(failures) > 0 {
 					t.Errorf("it failed with %v", failures)
+				}
+			})
+		})
+	}
+}
+
+// When a leader's disk hangs, each of its writes soon succeeds or is referred to its successor.
+func TestHungLeaderAnswersItsWrites(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		bubble(t, func(t *testing.T, net *network) {
+			nodes := net.clusterOnDisks(size)
+			hung := net.leader()
+			defer setSync(0, hung)
+			setSync(time.Hour, hung)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			errs := make([]error, 2*maxEntriesInFlight)
+			var writers sync.WaitGroup
+			for i := range errs {
+				writers.Go(func() {
+					_, errs[i] = hung.Propose(ctx, command.Write(command.Put(fmt.Append(nil, i), []byte("v"))))
+				})
+				time.Sleep(maxBatchDelay + time.Millisecond)
+			}
+			writers.Wait()
+			if errs[0] != nil || errs[len(errs)-1] == nil {
+				t.Errorf("%d nodes: the first write got %v and the last %v, want only the first to succeed", size, errs[0], errs[len(errs)-1])
+			}
+			leader, _ := net.awaitWrite(nodes[1:]...)
+			for i, err := range errs {
+				if moved, ok := errors.AsType[*NotLeaderError](err); err != nil && (!ok || moved.Leader.ID != leader.ID()) {
+					t.Fatalf("%d nodes: write %d got %v, want success or a referral to %s", size, i, err, leader.ID())
+				}
+				if value := leader.Get(fmt.Append(nil, i)).Value; (len(value) > 0) != (err == nil) {
+					t.Fatalf("%d nodes: write %d got error %v, and the new leader has %q", size, i, err, value)
+				}
+			}
+		})
+	}
+}
+
+// A leader commits without its disk only what a majority of the voters have on theirs. Reads then see
+// the entry, but no snapshot includes it until the leader has stored it too.
+func TestCommitOnFollowers(t *testing.T) {
+	for _, tt := range []struct {
+		size, hung, nonvoters int
+		want                  bool
+	}{
+		{1, 1, 0, false},
+		{2, 1, 0, false},
+		{3, 1, 0, true},
+		{3, 2, 0, false},
+		{4, 2, 0, false},
+		{5, 2, 0, true},
+		{5, 3, 0, false},
+		{5, 2, 2, false},
+	} {
+		t.Run(fmt.Sprintf("%d of %d hang, with %d non-voters", tt.hung, tt.size, tt.nonvoters), func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				nodes := net.clusterOnDisks(tt.size, func(c *Config) { c.KeepSlowLeader = true })
+				leader := net.leader()
+				for _, n := range nodes[tt.size-tt.nonvoters:] {
+					if err := leader.raft.DemoteVoter(n.raftID(), 0, 0).Error(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				defer setSync(0, nodes...)
+				setSync(time.Hour, nodes[:tt.hung]...)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				time.AfterFunc(100*time.Millisecond, func() { leader.raft.CommitOnFollowers(ctx) })
+				if _, err := leader.Propose(ctx, command.Write(command.Put([]byte("k"), []byte("v")))); (err == nil) != tt.want {
+					t.Fatalf("got error %v, want success: %v", err, tt.want)
+				}
+				if !tt.want {
+					return
+				}
+				if index, err := leader.ReadIndex(ctx); err != nil || index != leader.raft.LastIndex() {
+					t.Errorf("got the read index %d (%v), want %d", index, err, leader.raft.LastIndex())
+				}
+				net.awaitKey(nodes[tt.hung], "k", "v")
+				before := leader.replica.purges.snapshotIndex.Load()
+				snapshot := leader.raft.Snapshot()
+				time.Sleep(time.Second)
+				if got := leader.replica.purges.snapshotIndex.Load(); got != before {
+					t.Errorf("a snapshot includes entry %d, which is not stored", got)
+				}
+				setSync(0, nodes...)
+				if err := snapshot.Error(); err != nil {
+					t.Errorf("the snapshot: %v", err)
 				}
 			})
 		})

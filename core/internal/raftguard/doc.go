@@ -15,6 +15,7 @@
 //   - retainedlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
 //   - droplog.go: the log cannot be truncated at a given index
 //   - leaderlog.go: a write waits for the disks of leader and followers, one after the other
+//   - followerquorum.go: nothing is committed without the leader's disk (tested in core/node)
 //   - requestsize.go: a request is not bounded by its size, and too small for a distant follower
 //   - catchup.go: the link to a follower that catches up is idle between requests
 //   - logcache.go: the entries in memory are not bounded by their size

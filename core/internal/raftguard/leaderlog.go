@@ -16,7 +16,7 @@ import (
 // its raft.go), so leaderLog reports them as stored immediately. Raft may then consider an entry
 // committed before it is on a majority of disks, and nothing else may act on that: the state
 // machine waits until the entry is stored (stateMachine), and followers do not learn of the commit
-// before then (sending).
+// before then (sending). The only exception is in followerquorum.go.
 //
 // Other nodes cannot tell that the leader has an entry only in memory. It votes as if the entry
 // were stored, which holds as long as it runs, and it flushes its queue before it follows another
@@ -33,9 +33,11 @@ type leaderLog struct {
 
 	mu      sync.Mutex
 	writing bool
-	queue   []*raft.Log // contiguous entries that are not stored yet
-	err     error       // once set, nothing more is stored
-	written await.Signal
+	queue   []*raft.Log  // contiguous entries that are not stored yet
+	err     error        // once set, nothing more is stored
+	written await.Signal // also signals a change of replicated
+
+	replicated uint64 // a majority has the entries up to this one, without this node
 }
 
 // StoreLog implements raft.LogStore.
@@ -110,9 +112,24 @@ func (l *leaderLog) write() {
 // await waits until all entries up to index are stored. It returns the store's error, or
 // raft.ErrRaftShutdown if stop is closed.
 func (l *leaderLog) await(index uint64, stop <-chan struct{}) error {
+	return l.awaitIndex(l.storedUpTo, index, stop)
+}
+
+// awaitDurable is like await, but a majority of followers can stand in for this node's disk.
+func (l *leaderLog) awaitDurable(index uint64) error { return l.awaitIndex(l.durableUpTo, index, nil) }
+
+// awaitReplicated waits until this node has also stored the entries for which followers stood in.
+func (l *leaderLog) awaitReplicated() error {
+	l.mu.Lock()
+	index := l.replicated
+	l.mu.Unlock()
+	return l.await(index, nil)
+}
+
+func (l *leaderLog) awaitIndex(progress func() (uint64, error), index uint64, stop <-chan struct{}) error {
 	for {
 		written := l.written.Next()
-		upTo, err := l.storedUpTo()
+		upTo, err := progress()
 		if index <= upTo {
 			return nil
 		}
@@ -138,11 +155,42 @@ func (l *leaderLog) storedUpTo() (uint64, error) {
 	return l.queue[0].Index - 1, l.err
 }
 
-// hideCommit caps a request's commit index at what is stored here. It writes to the request only if
+// durableUpTo is like storedUpTo, but includes the entries that are marked as replicated. Up to that
+// index, an entry that Raft considers committed is on a majority of disks.
+func (l *leaderLog) durableUpTo() (uint64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		return math.MaxUint64, nil
+	}
+	return max(l.queue[0].Index-1, l.replicated), l.err
+}
+
+// lastQueued returns the newest entry that is not stored yet, or nil.
+func (l *leaderLog) lastQueued() *raft.Log {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		return nil
+	}
+	return l.queue[len(l.queue)-1]
+}
+
+// markReplicated records that a majority has stored entry without this node, if it is still queued.
+func (l *leaderLog) markReplicated(entry *raft.Log) {
+	l.mu.Lock()
+	if slices.Contains(l.queue, entry) {
+		l.replicated = max(l.replicated, entry.Index)
+	}
+	l.mu.Unlock()
+	l.written.Send()
+}
+
+// hideCommit caps a request's commit index at what is durable. It writes to the request only if
 // necessary, because hashicorp/raft reuses its heartbeat request, and an in-process transport may
 // still hold it after the sender has given up.
 func (l *leaderLog) hideCommit(request *raft.AppendEntriesRequest) {
-	upTo, _ := l.storedUpTo() // after an error nothing new is stored
+	upTo, _ := l.durableUpTo() // after an error nothing new is stored
 	if request.LeaderCommitIndex > upTo {
 		request.LeaderCommitIndex = upTo
 	}
@@ -157,23 +205,20 @@ func (r *Raft) PrepareNotice(id raft.ServerID, request *raft.AppendEntriesReques
 	r.Stamp(id, request)
 }
 
-// VisibleCommit returns a leader's commit index, capped at what it has stored. No node has applied
+// VisibleCommit returns a leader's commit index, capped at what is durable. No node has applied
 // a later entry, unless there is a later leader.
 func (r *Raft) VisibleCommit() uint64 {
 	commit := r.CommitIndex()
-	upTo, _ := r.stored.storedUpTo() // after an error nothing new is stored
+	upTo, _ := r.stored.durableUpTo() // after an error nothing new is stored
 	return min(commit, upTo)
 }
 
 // flush waits until all currently queued entries are stored.
 func (l *leaderLog) flush(stop <-chan struct{}) error {
-	l.mu.Lock()
-	last := uint64(0)
-	if n := len(l.queue); n > 0 {
-		last = l.queue[n-1].Index
+	if last := l.lastQueued(); last != nil {
+		return l.await(last.Index, stop)
 	}
-	l.mu.Unlock()
-	return l.await(last, stop)
+	return nil
 }
 
 // GetLog implements raft.LogStore. It also returns queued entries, so that they can be sent to

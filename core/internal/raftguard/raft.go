@@ -241,20 +241,24 @@ type stateMachine struct {
 	raft *Raft
 }
 
-// ApplyBatch waits until the entries are on this node's disk before applying them; see leaderLog.
+// ApplyBatch waits until the entries are on a majority of disks before applying them; see leaderLog.
 func (m stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	if m.raft.config.Committed != nil {
 		m.raft.config.Committed()
 	}
-	if err := m.raft.stored.await(logs[len(logs)-1].Index, nil); err != nil {
+	if err := m.raft.stored.awaitDurable(logs[len(logs)-1].Index); err != nil {
 		m.raft.config.Fail(err)
 	}
 	m.raft.size.add(logs)
 	return m.BatchingFSM.ApplyBatch(logs)
 }
 
-// Snapshot implements raft.FSM.
+// Snapshot waits until the applied entries are on this node's disk, so that a crash cannot leave a
+// snapshot beyond the end of the log.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	if err := m.raft.stored.awaitReplicated(); err != nil {
+		return nil, err
+	}
 	m.raft.size.beginSnapshot()
 	return m.BatchingFSM.Snapshot()
 }

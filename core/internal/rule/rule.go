@@ -8,7 +8,8 @@ const (
 	LeaseRenewal   = "lease-renewal"   // a renewal counts from when it was committed
 	LeaseExtension = "lease-extension" // leases get their full TTL again under a new leader
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
-	OwnDisk        = "own-disk"        // a leader acknowledges only what is also on its own disk
+	OwnDisk        = "own-disk"        // a leader counts itself in a majority only for what is on its disk
+	FollowerQuorum = "follower-quorum" // a leader commits without its disk only if the followers alone are a majority
 	HiddenCommit   = "hidden-commit"   // a leader announces no commit of an entry that it failed to store
 	SameState      = "same-state"      // all nodes apply the same entries
 	RetainedLog    = "retained-log"    // a leader keeps the log for a member that is catching up
