@@ -180,8 +180,9 @@ func farQuorum(ctx context.Context, s store) (figures []figure, err error) {
 	return figures, err
 }
 
-// farNonvoter measures how long after the last write a distant member has it. The cluster has one
-// voter, because the link to the leader is slow too.
+// farNonvoter measures how long a distant member takes to reach the leader's revision: the median of
+// the samples from the 15th second of a load to its end. The cluster has one voter, because
+// the link to the leader is slow too.
 func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 	s.linked, s.alone = true, true
 	err = s.with(ctx, func(c *cluster) error {
@@ -198,7 +199,7 @@ func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 			if err != nil {
 				return err
 			}
-			return c.await(ctx, "the non-voter to catch up", 5*time.Millisecond, func(ctx context.Context) error {
+			return c.await(ctx, "the non-voter to catch up", time.Millisecond, func(ctx context.Context) error {
 				if got, err := revisionOf(ctx, far); err != nil || got < goal {
 					return errors.Join(err, fmt.Errorf("it is at revision %d of %d", got, goal))
 				}
@@ -209,13 +210,19 @@ func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 			return err
 		}
 		c.setLinks(slowlink.Config{Delay: 125 * time.Millisecond})
-		if _, err := putAtRate(ctx, client, 1000, 15*time.Second); err != nil {
-			return err
+		written := make(chan error, 1)
+		go func() {
+			_, err := putAtRate(ctx, client, 1000, 18*time.Second)
+			written <- err
+		}()
+		var lags latencies
+		for err = sleep(ctx, 15*time.Second); err == nil && len(written) == 0; {
+			began := time.Now()
+			err = awaitFar()
+			lags.add(time.Since(began))
 		}
-		ended := time.Now()
-		err = awaitFar()
-		figures = []figure{{ms(time.Since(ended)), "ms-behind", "behind after 15 s, ms"}}
-		return err
+		figures = []figure{{ms(lags.percentile(50)), "ms-behind", "behind after 15 s, ms"}}
+		return errors.Join(err, <-written)
 	})
 	return figures, err
 }
