@@ -29,6 +29,7 @@ var controls = []struct {
 	{"heartbeat-term", Config{Faults: []string{"missed leader"}}, nil},
 	{"own-command", Config{Faults: []string{"transfer", "slow disk"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"own-disk", Config{Faults: []string{"slow disk", "blackout"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.WatchOrder}},
+	{"follower-quorum", Config{Faults: []string{"overtaken leader"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.WatchOrder}},
 	{"hidden-commit", Config{Faults: []string{"failing leader"}}, []check.Rule{check.Linearizable, check.RealTime, check.SameState, check.TrueRead, check.WatchOrder, check.Once}},
 	{"unknown-outcome", Config{Serve: callsAllRefused, Faults: []string{"bad network", "isolation", "partition", "one-way partition"}}, []check.Rule{check.Once}},
 	{"answer-window", Config{Serve: forgetsAnswers, Remembered: 5, Faults: []string{"lost answers"}}, []check.Rule{check.Once}},

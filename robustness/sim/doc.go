@@ -48,10 +48,10 @@
 //     newer state.
 //   - Reads: a read does not wait for the state that it must see; a leader answers without
 //     confirming its leadership, or before it knows what its predecessor committed.
-//   - Replication: a leader acknowledges an entry that is not on its own disk, or announces the
-//     commit of one that it failed to store; a follower commits entries that the request does not
-//     prove to match; a former leader can trigger an election; a node applies something different
-//     from the others.
+//   - Replication: a leader counts itself for an entry that is not on its own disk, commits
+//     without that disk on too few followers, or announces the commit of an entry that it failed
+//     to store; a follower commits entries that the request does not prove to match; a former
+//     leader can trigger an election; a node applies something different from the others.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.
 //   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately.

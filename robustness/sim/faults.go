@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
@@ -42,6 +44,7 @@ var faults = []fault{
 	{"paused disk", 1, (*cluster).pauseDisk},
 	{"failing disk", 1, (*cluster).failDisk},
 	{"failing leader", 1, (*cluster).failLeader},
+	{"overtaken leader", 1, (*cluster).overtakeLeader},
 	{"transfer", 3, (*cluster).transfer},
 	{"replacement", 1, (*cluster).replaceOne},
 	{"damage", 1, (*cluster).damageOne},
@@ -218,6 +221,43 @@ func (c *cluster) failLeader() (string, func()) {
 	c.cutOff(p.machine, false)
 	c.cutOff(reached[0], true)
 	return p.machine.id, func() { c.cutOff(reached[0], false) }
+}
+
+// overtakeLeader makes the leader's disk hang, and cuts its power once it has answered writes without
+// that disk. Its entries reach enough followers for a majority, or one too few. The largest
+// minority of those is then cut off, so that the others elect a leader without the entries if they can.
+func (c *cluster) overtakeLeader() (string, func()) {
+	p := c.leader()
+	if p == nil || len(c.machines) < 3 {
+		return "", nil
+	}
+	others := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m == p.machine })
+	minority, reached := others[:len(c.machines)/2], len(c.machines)/2+c.draw(2)
+	setLinks := func(l memtransport.Link) {
+		for _, m := range others[reached:] {
+			c.net.SetLink(memtransport.Any, m.id, l)
+		}
+	}
+	cut := func(severed bool) {
+		for _, m := range minority {
+			c.cutOff(m, severed)
+		}
+	}
+	setLinks(memtransport.Link{Drop: 1, Only: func(m memtransport.Message) bool {
+		request, ok := m.Request.(*raft.AppendEntriesRequest)
+		return ok && len(request.Entries) > 0
+	}})
+	_, restore := setDisks([]*machine{p.machine}, stallTimeout)
+	c.elections.stood.await(stallTimeout)
+	cut(true)
+	time.Sleep(c.soon())
+	if p.machine.kill(p) {
+		p.machine.losePower()
+		c.restartLater(p.machine)
+	}
+	restore()
+	setLinks(memtransport.Link{})
+	return fmt.Sprintf("%s, by %d followers", p.machine.id, reached), func() { cut(false) }
 }
 
 func setDisks(of []*machine, delay time.Duration) (string, func()) {
