@@ -11,7 +11,8 @@ const (
 	// (hashicorp/raft#541).
 	atPeer = 2
 
-	// maxOnPath bounds the requests that are on their way in addition.
+	// maxOnPath bounds the requests that are on their way in addition. An entry waits up to that
+	// fraction of a round trip for its request. More would make a longer queue at a disk that slows down.
 	maxOnPath = 64
 
 	// Shorter times are below the resolution of timers, and count as zero.
