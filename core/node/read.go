@@ -152,19 +152,26 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 	return n.awaitReadIndex(ctx, index)
 }
 
-// awaitReadIndex is like awaitApplied, but a node that is far behind soon says so. The client would
-// otherwise time out without a reason, while another node could serve it.
+// awaitReadIndex is like awaitApplied, but a node that is far behind, or whose disk hangs, soon says so.
+// The client would otherwise time out without a reason, while another node could serve it.
 func (n *Node) awaitReadIndex(ctx context.Context, index uint64) error {
-	if n.applied().index >= index || n.ageBound(n.age()) <= maxLeaderless {
-		return n.awaitApplied(ctx, index)
+	if n.applied().index >= index {
+		return nil
 	}
-	soon, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout)
-	defer cancel()
-	err := n.awaitApplied(soon, index)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return fmt.Errorf("%w: it is behind the leader, and keyval members shows its progress", ErrTooStale)
+	behind := n.ageBound(n.age()) > maxLeaderless
+	for {
+		soon, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout)
+		err := n.awaitApplied(soon, index)
+		cancel()
+		switch {
+		case !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil:
+			return err
+		case n.raft.LastIndex() < index && n.waitsForDisk(hungAfter):
+			return fmt.Errorf("%w: it is waiting for its disk", ErrTooStale)
+		case behind:
+			return fmt.Errorf("%w: it is behind the leader, and keyval members shows its progress", ErrTooStale)
+		}
 	}
-	return err
 }
 
 func (n *Node) awaitApplied(ctx context.Context, index uint64) error {

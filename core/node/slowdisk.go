@@ -310,7 +310,11 @@ func (n *Node) replaced() bool {
 // that leader only once the disk has saved its term, and renewals of leases cannot wait so long.
 func (n *Node) presumedLeader() (Peer, bool) {
 	last := n.yielded.last.Load()
-	if last == nil || n.Term() > last.Term+1 || n.raft.State() == raft.Candidate {
+	if last == nil || n.Term() > last.Term+1 {
+		return Peer{}, false
+	}
+	// A node that campaigns has lost that leader, unless the leader's requests are waiting for the disk.
+	if n.raft.State() == raft.Candidate && !n.waitsForDisk(slowWrite) {
 		return Peer{}, false
 	}
 	for _, s := range n.servers() {
@@ -319,6 +323,12 @@ func (n *Node) presumedLeader() (Peer, bool) {
 		}
 	}
 	return Peer{}, false
+}
+
+// waitsForDisk reports whether a write is pending, and it or the previous one has taken the given time.
+func (n *Node) waitsForDisk(least time.Duration) bool {
+	disk, _ := n.raft.Disk()
+	return disk.Pending > 0 && disk.Latency() >= least
 }
 
 // awaitBriefly waits until done returns true, for at most the given time.

@@ -41,6 +41,15 @@ func TestHungLeaderYields(t *testing.T) {
 			setSync(time.Hour, nodes[0])
 			nodes[0].raft.Barrier(0)
 		},
+		"without a request from its successor": func(net *network, nodes []*testNode) {
+			hung := nodes[0].Node.cfg.Transport.(heartbeatLink)
+			hung.handlers.Delete(hung.LocalAddr())
+			for _, n := range nodes[1:] {
+				n.Node.cfg.Transport.(heartbeatLink).Disconnect(hung.LocalAddr())
+			}
+			setSync(time.Hour, nodes[0])
+			go nodes[0].Propose(net.t.Context(), command.Noop()) //nolint:errcheck // it hangs
+		},
 		"beside drained voters": func(net *network, nodes []*testNode) {
 			for _, n := range nodes[1:] {
 				if err := nodes[0].SetDrained(net.t.Context(), n.ID(), true); err != nil {
@@ -70,6 +79,7 @@ func TestHungLeaderYields(t *testing.T) {
 					t.Errorf("a write at the former leader: got %v, want it referred to %s", err, leader.ID())
 				}
 				setSync(0, nodes[0])
+				net.heal(nodes[0])
 				net.awaitKey(nodes[0], "last", "v")
 				if failures := nodes[0].failures(); len(failures) > 0 {
 					t.Errorf("it failed with %v", failures)
@@ -110,6 +120,26 @@ func TestHungLeaderAnswersItsWrites(t *testing.T) {
 					t.Fatalf("%d nodes: write %d got error %v, and the new leader has %q", size, i, err, value)
 				}
 			}
+		})
+	}
+}
+
+// A node whose disk hangs soon refuses a linearizable read, which another node can serve.
+func TestHungNodeRefusesReads(t *testing.T) {
+	for name, i := range map[string]int{"former leader": 0, "follower": 2} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				nodes := net.clusterOnDisks(3)
+				time.Sleep(3 * time.Second) // followers learn their age
+				defer setSync(0, nodes...)
+				setSync(time.Hour, nodes[i])
+				defer net.writeEverywhere(nodes)()
+				time.Sleep(2 * time.Second)
+				_, err := nodes[i].read(t, 2*time.Second, ReadOptions{Consistency: ReadLinearizable, AskLeader: net.readIndexOf(nodes)})
+				if !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "disk") {
+					t.Errorf("got %v, want %v because of the disk", err, ErrTooStale)
+				}
+			})
 		})
 	}
 }
