@@ -47,6 +47,9 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
+	if err := h.service.CheckStalled(); err != nil {
+		return h.watchFailure(err)
+	}
 	// The client may have seen a later revision on another node.
 	var after fsm.Position
 	if q.since != nil {
@@ -209,7 +212,7 @@ func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q wat
 	defer cancel()
 	ctx, revoke := context.WithCancelCause(ctx)
 	defer revoke(nil)
-	defer w.streamCaller().AfterRevoked(service.ToRead(q.keys), revoke)()
+	defer w.streamCaller().AfterRevokedOrStalled(service.ToRead(q.keys), revoke)()
 	err := watched.Follow(ctx, p, q.wait)
 	if lost := lostAccess(ctx); lost != nil {
 		return h.watchFailure(lost)
@@ -355,7 +358,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 
 // run sends events until the watch ends, and then the reason.
 func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
-	defer s.from.AfterRevoked(service.ToRead(s.keys), cancel)()
+	defer s.from.AfterRevokedOrStalled(service.ToRead(s.keys), cancel)()
 	err := s.begin()
 	for err == nil {
 		err = s.watch.Follow(ctx, s, progressEvery)

@@ -331,18 +331,18 @@ func (b *batcher) batchDelay() time.Duration {
 	return maxBatchDelay
 }
 
-// suspend stops sending until release is called. It returns once the entries in flight are
-// answered, or after longest.
-func (b *batcher) suspend(longest time.Duration) (release func()) {
-	const poll = time.Millisecond
+// idle reports whether no entry is in flight.
+func (b *batcher) idle() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.inFlight) == 0
+}
+
+// suspend stops sending until release is called.
+func (b *batcher) suspend() (release func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.suspended = true
-	for began := time.Now(); len(b.inFlight) > 0 && time.Since(began) < longest; {
-		b.mu.Unlock()
-		time.Sleep(poll)
-		b.mu.Lock()
-	}
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()

@@ -51,6 +51,7 @@ type Node struct {
 	ledSince    atomic.Pointer[time.Time] // when that happened; set before established
 	handingOver chan struct{}             // held during a leadership transfer
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
+	heard       newestLeader
 	neededUntil atomic.Pointer[time.Time] // see supportSuccessor
 	lost        lostElections
 

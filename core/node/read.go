@@ -167,7 +167,7 @@ func (n *Node) awaitReadIndex(ctx context.Context, index uint64) error {
 		case !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil:
 			return err
 		case n.raft.LastIndex() < index && n.waitsForDisk(hungAfter):
-			return fmt.Errorf("%w: it is waiting for its disk", ErrTooStale)
+			return errStalled
 		case behind:
 			return fmt.Errorf("%w: it is behind the leader, and keyval members shows its progress", ErrTooStale)
 		}

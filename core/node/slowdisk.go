@@ -81,7 +81,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	for !n.cfg.KeepSlowLeader && w.wait(ctx) {
 		n.noteRecovery()
 		// Raft reports the loss of leadership only once it has saved the next term.
-		if n.raft.State() != raft.Leader {
+		if n.deposed() {
 			w.pending = 0
 			continue
 		}
@@ -258,7 +258,10 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer n.batcher.suspend(0)()
+	if n.deposed() { // a concurrent transfer has completed
+		return nil
+	}
+	defer n.batcher.suspend()()
 	n.finishProposals(ctx)
 	if eligible := slices.DeleteFunc(slices.Clone(able), func(id raft.ServerID) bool { return !n.mayLead(id) }); len(eligible) > 0 {
 		able = eligible
@@ -282,53 +285,6 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, 
 	n.awaitBriefly(ctx, transferTimeout, n.deposed)
 	n.noteYield(term, string(target.ID), why, pause) // first, so that waiting proposals learn of the target
 	return nil
-}
-
-// finishProposals answers the proposals in flight without this node's disk, if the others store them
-// soon. After a transfer, their outcome would be unknown until the disk returns.
-func (n *Node) finishProposals(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout/2)
-	defer cancel()
-	for {
-		n.raft.CommitOnFollowers(ctx)
-		if !n.pause(ctx) || n.batcher.pending.Load() == 0 {
-			return
-		}
-	}
-}
-
-// deposed reports whether this node does not lead, even if Raft has yet to notice.
-func (n *Node) deposed() bool { return n.raft.State() != raft.Leader || n.replaced() }
-
-// replaced reports whether this node has asked another to lead and then lost its quorum. Raft does
-// not notice that while the disk blocks its main loop.
-func (n *Node) replaced() bool {
-	return n.handedOver.Load() == n.Term() && time.Since(n.contacts.lastQuorum().at) > n.cfg.Timing.HeartbeatTimeout && !n.leadsAlone()
-}
-
-// presumedLeader returns the member that this node has asked to lead because of its disk. Raft learns of
-// that leader only once the disk has saved its term, and renewals of leases cannot wait so long.
-func (n *Node) presumedLeader() (Peer, bool) {
-	last := n.yielded.last.Load()
-	if last == nil || n.Term() > last.Term+1 {
-		return Peer{}, false
-	}
-	// A node that campaigns has lost that leader, unless the leader's requests are waiting for the disk.
-	if n.raft.State() == raft.Candidate && !n.waitsForDisk(slowWrite) {
-		return Peer{}, false
-	}
-	for _, s := range n.servers() {
-		if string(s.ID) == last.to {
-			return n.peer(last.to, string(s.Address)), true
-		}
-	}
-	return Peer{}, false
-}
-
-// waitsForDisk reports whether a write is pending, and it or the previous one has taken the given time.
-func (n *Node) waitsForDisk(least time.Duration) bool {
-	disk, _ := n.raft.Disk()
-	return disk.Pending > 0 && disk.Latency() >= least
 }
 
 // awaitBriefly waits until done returns true, for at most the given time.

@@ -124,26 +124,6 @@ func TestHungLeaderAnswersItsWrites(t *testing.T) {
 	}
 }
 
-// A node whose disk hangs soon refuses a linearizable read, which another node can serve.
-func TestHungNodeRefusesReads(t *testing.T) {
-	for name, i := range map[string]int{"former leader": 0, "follower": 2} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *network) {
-				nodes := net.clusterOnDisks(3)
-				time.Sleep(3 * time.Second) // followers learn their age
-				defer setSync(0, nodes...)
-				setSync(time.Hour, nodes[i])
-				defer net.writeEverywhere(nodes)()
-				time.Sleep(2 * time.Second)
-				_, err := nodes[i].read(t, 2*time.Second, ReadOptions{Consistency: ReadLinearizable, AskLeader: net.readIndexOf(nodes)})
-				if !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "disk") {
-					t.Errorf("got %v, want %v because of the disk", err, ErrTooStale)
-				}
-			})
-		})
-	}
-}
-
 // A leader commits without its disk only what a majority of the voters have on theirs. Reads then see
 // the entry, but no snapshot includes it until the leader has stored it too.
 func TestCommitOnFollowers(t *testing.T) {

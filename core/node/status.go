@@ -166,6 +166,9 @@ type Check struct {
 
 // Leader returns the leader, or false if this node knows of none.
 func (n *Node) Leader() (Peer, bool) {
+	if l := n.unsavedLeader(); l != nil {
+		return n.peerByID(l.id)
+	}
 	addr, id := n.raft.LeaderWithID()
 	if id == "" || id == n.raftID() && n.replaced() {
 		return n.presumedLeader()

@@ -172,8 +172,9 @@ func (n *Node) handOverTo(target raft.Server) error {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
 	defer n.noteElection(term, target.ID)
-	defer n.batcher.suspend(n.cfg.Timing.HeartbeatTimeout / 2)()
-	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
+	defer n.batcher.suspend()()
+	n.finishProposals(context.Background()) // also while the node closes
+	if err := n.awaitTransfer(n.raft.LeadershipTransferToServer(target.ID, target.Address)); err != nil {
 		last := n.raft.LastIndex()
 		n.catchUps.with(term, target.ID, func(p *catchUp) { p.awaited = last })
 		n.pause(context.Background()) // Raft reports the failure just before it accepts writes again
@@ -186,6 +187,31 @@ func (n *Node) handOverTo(target raft.Server) error {
 	}
 	n.neededUntil.Store(new(time.Now().Add(min(2*time.Since(began), n.cfg.Timing.HeartbeatTimeout))))
 	return nil
+}
+
+// awaitTransfer waits for the result of a transfer. Raft reports success only once it has saved the
+// next term, which a slow disk delays.
+func (n *Node) awaitTransfer(transfer raft.Future) error {
+	result := make(chan error, 1)
+	go func() { result <- raftguard.Wait(transfer.Error, transferTimeout) }()
+	for n.unsavedLeader() == nil {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(slowWrite / 10):
+		}
+	}
+	return nil
+}
+
+// finishProposals waits briefly until the proposals in flight are answered, if need be without this
+// node's disk. After a transfer, their outcome would be unknown.
+func (n *Node) finishProposals(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.HeartbeatTimeout/2)
+	defer cancel()
+	for !n.batcher.idle() && n.pause(ctx) {
+		n.raft.CommitOnFollowers(ctx)
+	}
 }
 
 // supportSuccessor delays a node that stops right after a transfer. Its successor may need it for a

@@ -167,7 +167,11 @@ func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raf
 // SetHeartbeatHandler implements raft.Transport.
 func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	if handle != nil {
-		handle = t.node.raft.Reporting(handle)
+		report := t.node.raft.Reporting(handle)
+		handle = func(rpc raft.RPC) {
+			t.node.heard.note(rpc.Command)
+			report(rpc)
+		}
 	}
 	t.Transport.SetHeartbeatHandler(handle)
 }
@@ -490,6 +494,7 @@ func (n *Node) probeVoters() {
 // noteReceived is called for each request from another node.
 func (n *Node) noteReceived(request any) {
 	n.requests.noteReceived(request)
+	n.heard.note(request)
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 && n.silences.has(raft.ServerID(r.ID)) {
 		n.silences.returned.Send()
 	}

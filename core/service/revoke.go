@@ -19,7 +19,7 @@ const sweepEvery = 250 * time.Millisecond
 // revoker ends the long-lived calls of all APIs, such as watches, streams and downloads, when
 // their clients lose access. One timer runs while any is open. A tick costs the same for any
 // number of them, unless the rules have changed, a token has expired, or the node has become
-// stale: only then are all of them checked. Those of nodes are checked at each tick.
+// stale or stalled: only then are all of them checked. Those of nodes are checked at each tick.
 type revoker struct {
 	s *Service
 
@@ -36,6 +36,7 @@ type revocable struct {
 	from  *streamAuth
 	may   func(*access.User) error
 	needs access.Requirement // if may is nil
+	waits bool               // for changes of this node's state
 
 	mu  sync.Mutex
 	end func(why error) // nil once it was called, or the call is over
@@ -51,9 +52,26 @@ func newRevoker(s *Service) *revoker {
 // [Caller.Enter]. End is called at most once, possibly before AfterRevoked returns, and never after
 // stop has returned. Neither may block. The caller must be from [Service.NewCaller] or [Caller.Stream].
 func (c *Caller) AfterRevoked(may func(*access.User) error, end func(why error)) (stop func()) {
-	r, call := c.s.revoker, &revocable{from: c.own, needs: c.needs, may: may, end: end}
+	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, end: end})
+}
+
+// AfterRevokedOrStalled is [Caller.AfterRevoked] for a call that waits for changes, such as a watch. It
+// also calls end with the error of [Service.CheckStalled], so that the client moves to another node.
+func (c *Caller) AfterRevokedOrStalled(may func(*access.User) error, end func(why error)) (stop func()) {
+	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, waits: true, end: end})
+}
+
+// CheckStalled is [node.Node.CheckStalled]. It returns nil if the node lacks that method.
+func (s *Service) CheckStalled() error {
+	if n, ok := s.cfg.Freshness.(interface{ CheckStalled() error }); ok {
+		return n.CheckStalled()
+	}
+	return nil
+}
+
+func (r *revoker) supervise(call *revocable) (stop func()) {
 	r.add(call)
-	r.check(call, c.s.tooStale()) // access may have ended since the call was admitted
+	r.check(call, r.s.tooStale()) // access may have ended since the call was admitted
 	return func() {
 		r.remove(call)
 		call.mu.Lock()
@@ -92,7 +110,7 @@ func (r *revoker) remove(call *revocable) {
 // sweep is one tick.
 func (r *revoker) sweep() {
 	stale := r.s.tooStale()
-	for _, call := range r.due(stale != nil) {
+	for _, call := range r.due(stale != nil || r.s.CheckStalled() != nil) {
 		if call.from.needsVerification() && r.s.rules().Enforced() {
 			go r.check(call, stale) // a password takes long to check
 		} else {
@@ -118,9 +136,12 @@ func (r *revoker) due(stale bool) []*revocable {
 	return slices.AppendSeq(make([]*revocable, 0, len(r.all)), maps.Keys(r.all))
 }
 
-// check ends a call if its client has lost access.
+// check ends a call if its client has lost access, or would wait in vain.
 func (r *revoker) check(call *revocable, stale error) {
 	why := r.verdict(call, stale)
+	if why == nil && call.waits {
+		why = r.s.CheckStalled()
+	}
 	if why == nil {
 		return
 	}

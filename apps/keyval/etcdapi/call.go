@@ -378,7 +378,7 @@ func requiresLeader(ctx context.Context) bool {
 
 // supervise returns the context for a stream or a long-lived call, and a function that maps
 // its error. The context ends when the caller loses access. For a long-lived call it also ends
-// when this node stops, or has had no leader for too long and the client requires one; the
+// when this node stops or stalls, or has had no leader for too long and the client requires one; the
 // client then moves to another node.
 func (s *Server) supervise(ctx context.Context, method string) (supervised context.Context, end func(), errorOf func(error) error) {
 	supervised, cancel := context.WithCancelCause(ctx)
@@ -390,7 +390,11 @@ func (s *Server) supervise(ctx context.Context, method string) (supervised conte
 		}
 	}
 	if needs := access.RequirementOf(method); needs != access.NeedsNothing {
-		stopChecks = callerIn(ctx).AfterRevoked(needs.Check, func(why error) { cancel(lostAccess(why)) })
+		after := callerIn(ctx).AfterRevoked
+		if longLived[method] && method != renewCall { // renewals need no disk
+			after = callerIn(ctx).AfterRevokedOrStalled
+		}
+		stopChecks = after(needs.Check, func(why error) { cancel(lostAccess(why)) })
 	}
 	end = func() {
 		stop()

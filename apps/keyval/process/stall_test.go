@@ -3,8 +3,10 @@
 package process_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -137,6 +139,63 @@ func TestNodeSurvivesDiskPause(t *testing.T) {
 	n.awaitReady()
 	w.awaitMore(t, 5)
 	c.awaitKeys(w.stop(), n)
+}
+
+// A follower whose disk hangs ends its watches, so that their clients move, and accepts none until the
+// disk returns.
+func TestHungFollowerEndsWatches(t *testing.T) {
+	t.Parallel()
+	const cause = "waiting for its disk"
+	c := newCluster(t, "")
+	trigger := filepath.Join(t.TempDir(), "pause")
+	leader, n := c.node(), c.node()
+	leader.start()
+	n.program, n.flags = faultyStores(t), []string{"-log-store=pausing:" + trigger}
+	n.start("-join", leader.haddr, "-nonvoter")
+	n.awaitReady()
+
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var watches sync.WaitGroup
+	defer watches.Wait()
+	for _, w := range []struct{ method, path, body string }{
+		{http.MethodGet, "/watch?key=k", ""},
+		{http.MethodPost, "/v3/watch", `{"create_request":{"key":"aw=="}}`},
+	} {
+		req, err := http.NewRequestWithContext(ctx, w.method, "http://"+n.haddr+w.path, strings.NewReader(w.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.DefaultTransport.RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close() //nolint:errcheck // it was only read
+		watches.Go(func() {
+			if events, err := io.ReadAll(resp.Body); !strings.Contains(string(events), cause) {
+				t.Errorf("%s ended with %q (%v), want %q", w.path, events, err, cause)
+			}
+		})
+	}
+	write(t, trigger, "")
+	if err := leader.tryPut("k", "v"); err != nil {
+		t.Fatal(err)
+	}
+	watches.Wait()
+	const poll = "/watch?key=k&since=0&wait=1s"
+	if a, err := n.do(http.MethodGet, poll, ""); err != nil || a.status != http.StatusServiceUnavailable || !strings.Contains(a.body, cause) {
+		t.Errorf("a new watch: got %v, %v, want 503 and %q", a, err, cause)
+	}
+	if err := os.Remove(trigger); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "a watch to see the write", func() error {
+		a, err := n.do(http.MethodGet, poll, "")
+		if err == nil && !strings.Contains(a.body, `"put"`) {
+			err = fmt.Errorf("GET %s: %v", poll, a)
+		}
+		return err
+	})
 }
 
 // A node whose disk hangs during shutdown exits as soon as the hang is detected.

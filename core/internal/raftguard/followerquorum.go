@@ -11,13 +11,13 @@ import (
 
 // An entry is committed once a majority of the voters have stored it, and the leader need not be one
 // of them (Raft thesis, section 10.2.1). hashicorp/raft always counts the leader, so leaderLog waits
-// for the leader's disk. A leader that gives way because of that disk counts the followers here
-// instead, so that it can still answer the writes in flight.
+// for the leader's disk. A leader that is about to hand over counts the followers here instead, so
+// that it can answer the writes in flight even if its disk hangs.
 //
 // This file can be deleted with leaderlog.go.
 
 // CommitOnFollowers lets the entries that wait for this leader's disk be applied, once a majority of
-// the voters have stored them. It returns then, or when that has failed or ctx ends.
+// the voters have stored them. It returns then, or when that has failed, the disk has stored them, or ctx ends.
 func (r *Raft) CommitOnFollowers(ctx context.Context) {
 	last := r.stored.lastQueued()
 	if last == nil {
@@ -25,6 +25,10 @@ func (r *Raft) CommitOnFollowers(ctx context.Context) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	go func() {
+		_ = r.stored.await(last.Index, ctx.Done()) // a failed write stops the node
+		cancel()
+	}()
 	// The configuration cannot change while last is queued, and markReplicated checks that it still is.
 	servers := r.GetConfiguration().Configuration().Servers
 	answers := make(chan bool, len(servers))

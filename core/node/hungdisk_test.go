@@ -1,0 +1,82 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// A node whose disk hangs soon refuses a linearizable read, which another node can serve.
+func TestHungNodeRefusesReads(t *testing.T) {
+	for name, i := range map[string]int{"former leader": 0, "follower": 2} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				nodes := net.clusterOnDisks(3)
+				time.Sleep(3 * time.Second) // followers learn their age
+				defer setSync(0, nodes...)
+				setSync(time.Hour, nodes[i])
+				defer net.writeEverywhere(nodes)()
+				time.Sleep(2 * time.Second)
+				_, err := nodes[i].read(t, 2*time.Second, ReadOptions{Consistency: ReadLinearizable, AskLeader: net.readIndexOf(nodes)})
+				if !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "disk") {
+					t.Errorf("got %v, want %v because of the disk", err, ErrTooStale)
+				}
+			})
+		})
+	}
+}
+
+// Nodes whose disks hang refer writes to each new leader, and a transfer does not wait for them.
+func TestHungNodesKnowTheLeader(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.clusterOnDisks(5)
+		leader, hung := net.leader(), nodes[:2]
+		defer setSync(0, hung...)
+		setSync(time.Hour, hung...)
+		for _, next := range nodes[2:] {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			written := make(chan error, 1)
+			go func() {
+				_, err := leader.Propose(ctx, command.Noop())
+				written <- err
+			}()
+			time.Sleep(200 * time.Millisecond)
+			_, err := leader.MoveLeadership(ctx, next.ID())
+			if err := errors.Join(err, ctx.Err(), <-written); err != nil {
+				t.Errorf("a write, and then a transfer to %s: %v", next.ID(), err)
+			}
+			cancel()
+			leader = next
+			time.Sleep(3 * time.Second)
+			for _, n := range hung {
+				if got, _ := n.Leader(); got.ID != next.ID() {
+					t.Fatalf("%s says that %q leads, want %s", n.ID(), got.ID, next.ID())
+				}
+			}
+		}
+	})
+}
+
+// A leader is not stalled: no change is made without it.
+func TestCheckStalled(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.clusterOnDisks(3)
+		check := func(after time.Duration, want error) {
+			t.Helper()
+			time.Sleep(after)
+			if leader, follower := nodes[0].CheckStalled(), nodes[1].CheckStalled(); leader != nil || !errors.Is(follower, want) {
+				t.Errorf("got %v at the leader and %v at a follower, want nil and %v", leader, follower, want)
+			}
+		}
+		setSync(time.Hour, nodes...)
+		go nodes[0].Propose(t.Context(), command.Noop()) //nolint:errcheck // it hangs
+		check(4*time.Second, nil)
+		check(2*time.Second, ErrTooStale)
+		setSync(0, nodes...)
+		check(time.Second, nil)
+	})
+}
