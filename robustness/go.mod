@@ -11,7 +11,7 @@ require (
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
 	github.com/forkbikash/keyval/storage v0.0.0-20261228044321-b1726e7626d0
-	github.com/forkbikash/keyval/transport v0.0.0-20261228235734-a9928b87406d
+	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	go.etcd.io/etcd/api/v3 v3.7.4

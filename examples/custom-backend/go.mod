@@ -47,7 +47,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20261229032804-bc4d28c9b53e // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261228044321-b1726e7626d0 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261228235734-a9928b87406d // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/storage v0.0.0-20261228044321-b1726e7626d0
-	github.com/forkbikash/keyval/transport v0.0.0-20261228235734-a9928b87406d
+	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
