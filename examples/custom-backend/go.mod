@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229032805-53c6ab552892
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229062436-33391357363f
 	github.com/forkbikash/keyval/bench v0.0.0-20261229032806-f4fc4f626b93
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
