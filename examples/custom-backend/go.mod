@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229062436-33391357363f
-	github.com/forkbikash/keyval/bench v0.0.0-20261229032806-f4fc4f626b93
+	github.com/forkbikash/keyval/bench v0.0.0-20261229062437-e3a579d00b1f
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
