@@ -135,6 +135,43 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
+// trackedDisk passes the writes to its open files through [Options.Track].
+type trackedDisk struct {
+	Disk
+	track func(name string, run func() error) error
+}
+
+func (d trackedDisk) OpenFile(path string) (File, error) {
+	f, err := d.Disk.OpenFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return trackedFile{f, "a write to " + filepath.Base(path), d.track}, nil
+}
+
+func (d trackedDisk) removeAll(dir, prefix string) error {
+	if r, ok := d.Disk.(remover); ok {
+		return r.removeAll(dir, prefix)
+	}
+	return nil
+}
+
+type trackedFile struct {
+	File
+	name  string
+	track func(name string, run func() error) error
+}
+
+func (f trackedFile) WriteAt(b []byte, at int64) (n int, err error) {
+	err = f.track(f.name, func() (err error) {
+		n, err = f.File.WriteAt(b, at)
+		return err
+	})
+	return n, err
+}
+
+func (f trackedFile) Sync() error { return f.track(f.name, f.File.Sync) }
+
 // diskMutex is a mutex that is held during disk I/O. It is a channel because virtual time
 // does not advance while a goroutine waits for a sync.Mutex.
 type diskMutex chan struct{}

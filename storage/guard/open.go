@@ -37,6 +37,10 @@ type Options struct {
 
 	// Disk stores the mark; nil means the operating system's file system.
 	Disk Disk
+
+	// Track, if not nil, runs each write and sync of the guard's open files, so that the caller can
+	// detect one that hangs. An error counts as a failed write.
+	Track func(name string, run func() error) error
 }
 
 // Opener returns an opener that calls open and guards the resulting store. The guard
@@ -59,6 +63,9 @@ func Opener(open logstore.Opener, o Options) logstore.Opener {
 		op.Mode = mode
 		if op.Disk == nil {
 			op.Disk = osDisk{}
+		}
+		if o.Track != nil {
+			op.Disk = trackedDisk{op.Disk, o.Track}
 		}
 		if op.logger == nil {
 			op.logger = slog.New(slog.DiscardHandler)

@@ -88,8 +88,9 @@ func (d *Detector) Err() error {
 	return nil
 }
 
-// do runs a call and tracks its duration. A nil Detector only runs the call.
-func (d *Detector) do(name string, run func() error) (err error) {
+// Do runs a call and tracks its duration, like that of a call to the store. It serves other I/O that the
+// store waits for. A nil Detector only runs the call.
+func (d *Detector) Do(name string, run func() error) (err error) {
 	if d == nil {
 		return run()
 	}

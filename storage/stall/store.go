@@ -92,9 +92,9 @@ type store struct {
 // observed runs a call under the detector and reports its latency.
 func (s *store) observed(c Call, method string, run func() error) error {
 	if s.observe == nil {
-		return s.detector.do(method, run)
+		return s.detector.Do(method, run)
 	}
-	return s.detector.do(method, func() error {
+	return s.detector.Do(method, func() error {
 		began := time.Now()
 		err := run()
 		failure := err
@@ -108,7 +108,7 @@ func (s *store) observed(c Call, method string, run func() error) error {
 
 // timed runs a call that returns a value under the detector.
 func timed[V any](d *Detector, method string, run func() (V, error)) (v V, err error) {
-	err = d.do(method, func() (err error) {
+	err = d.Do(method, func() (err error) {
 		v, err = run()
 		return err
 	})

@@ -7,7 +7,8 @@
 //     below it sees the same data.
 //   - The stall detector (package stall) is below the guard, where each call is a single
 //     engine call. When one hangs, the guard sees the detector's error as a failed write
-//     and stops all further writes. The same wrapper reports latencies.
+//     and stops all further writes. It also times the guard's own writes. The same
+//     wrapper reports latencies.
 //   - The shadow (package shadow) is next to the store. Its candidate receives exactly
 //     what the store receives, and both latencies measure the engines alone.
 //

@@ -68,6 +68,9 @@ func Open(open logstore.Opener, dir string, so logstore.Options, o Options) (log
 		}
 		return s, nil
 	}
+	if o.Guard.Track == nil {
+		o.Guard.Track = func(name string, run func() error) error { return m.Stall.Do(name, run) }
+	}
 	s, err := guard.Opener(below, o.Guard)(dir, so)
 	return s, m, err
 }

@@ -2,6 +2,9 @@ package wrapped_test
 
 import (
 	"errors"
+	"io/fs"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +60,58 @@ func TestStoreThatHangs(t *testing.T) {
 			t.Error("a store that hung was closed")
 		}
 	})
+}
+
+// markDisk keeps no data. Its syncs take a minute once hangs is set.
+type markDisk struct{ hangs atomic.Bool }
+
+func (*markDisk) ReadFile(string) ([]byte, error)        { return nil, fs.ErrNotExist }
+func (*markDisk) Create(string, []byte) error            { return nil }
+func (*markDisk) SyncTree(string) error                  { return nil }
+func (d *markDisk) OpenFile(string) (guard.File, error)  { return d, nil }
+func (*markDisk) WriteAt(b []byte, _ int64) (int, error) { return len(b), nil }
+func (*markDisk) Close() error                           { return nil }
+
+func (d *markDisk) Sync() error {
+	if d.hangs.Load() {
+		time.Sleep(time.Minute)
+	}
+	return nil
+}
+
+// A disk may begin to hang while the guard syncs its own file. Writes then wait in the guard, and
+// never reach the engine.
+func TestMarkThatHangs(t *testing.T) {
+	for _, mode := range []guard.Mode{guard.On, guard.Strict} {
+		synctest.Test(t, func(t *testing.T) {
+			var disk markDisk
+			var stalls atomic.Int32
+			open := func(string, logstore.Options) (logstore.Store, error) { return monotonic{memstore.New()}, nil }
+			s, monitors, err := wrapped.Open(open, t.TempDir(), logstore.Options{}, wrapped.Options{
+				Guard:        guard.Options{Mode: mode, Disk: &disk},
+				StallTimeout: 8 * time.Second,
+				OnStall:      func(error) { stalls.Add(1) },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			disk.hangs.Store(true)
+			go s.StoreLog(&raft.Log{Index: 1, Term: 1}) //nolint:errcheck // it may hang
+			time.Sleep(6 * time.Second)
+			if err := monitors.Stall.Err(); err == nil || !strings.Contains(err.Error(), guard.FileName) || stalls.Load() != 0 {
+				t.Errorf("%s, before the timeout: got %v and %d stalls, want only an error that names the file", mode, err, stalls.Load())
+			}
+			time.Sleep(4 * time.Second)
+			if got := stalls.Load(); got != 1 {
+				t.Errorf("%s, after the timeout: got %d stalls, want 1", mode, got)
+			}
+			disk.hangs.Store(false)
+			time.Sleep(time.Minute)
+			if err := s.Close(); err == nil {
+				t.Errorf("%s: a store that hung was closed", mode)
+			}
+		})
+	}
 }
 
 type monotonic struct{ logstore.Store }
