@@ -63,7 +63,7 @@ type entry struct {
 // and otherwise when the previous one is answered or after maxBatchDelay. A burst thus takes few
 // entries, and a lone write does not wait.
 type batcher struct {
-	apply       func(data []byte, timeout time.Duration) raft.ApplyFuture
+	apply       func(data []byte) raft.ApplyFuture
 	correction  func() time.Duration // of the clock that dates entries; may be nil
 	maxCommands int                  // per entry
 	version     *atomic.Uint32       // version of new entries
@@ -93,7 +93,7 @@ type batcher struct {
 
 // newBatcher returns a batcher that writes entries of the current value of version, and counts the
 // entries in flight in pending.
-func newBatcher(apply func([]byte, time.Duration) raft.ApplyFuture, maxCommands int, version *atomic.Uint32, pending *atomic.Int32) *batcher {
+func newBatcher(apply func([]byte) raft.ApplyFuture, maxCommands int, version *atomic.Uint32, pending *atomic.Int32) *batcher {
 	b := &batcher{
 		apply:        apply,
 		maxCommands:  maxCommands,
@@ -252,7 +252,7 @@ func (b *batcher) send() {
 		}
 		b.notePause()
 		b.pending.Add(1)
-		future := b.apply(e.data, 0)
+		future := b.apply(e.data)
 		b.mu.Lock()
 		e.future = future
 		b.mu.Unlock()

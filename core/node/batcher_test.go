@@ -45,7 +45,7 @@ func (f fakeFuture) Error() error {
 func (f fakeFuture) Response() any { return f.results }
 func (fakeFuture) Index() uint64   { return 0 }
 
-func (l *fakeLog) apply(data []byte, _ time.Duration) raft.ApplyFuture {
+func (l *fakeLog) apply(data []byte) raft.ApplyFuture {
 	time.Sleep(l.delay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -352,7 +352,7 @@ func TestAbandonedBatcherAnswersAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		defer close(end) // the bubble waits for the leaked goroutine
-		b := newBatcher(func([]byte, time.Duration) raft.ApplyFuture { return hungFuture{end: end} }, maxEntryCommands, oldest(), new(atomic.Int32))
+		b := newBatcher(func([]byte) raft.ApplyFuture { return hungFuture{end: end} }, maxEntryCommands, oldest(), new(atomic.Int32))
 		done := make(chan error, 1)
 		go func() {
 			_, err := b.propose(t.Context(), put("k", 1))

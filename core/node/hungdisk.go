@@ -1,11 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // While a node's disk hangs, Raft cannot save a new term, so it does not learn who leads, and the node's
@@ -41,6 +44,13 @@ func (n *Node) deposed() bool { return n.raft.State() != raft.Leader || n.replac
 func (n *Node) replaced() bool {
 	return n.unsavedLeader() != nil ||
 		n.handedOver.Load() == n.Term() && time.Since(n.contacts.lastQuorum().at) > n.cfg.Timing.HeartbeatTimeout && !n.leadsAlone()
+}
+
+// awaitStepDown returns when ctx ends, or soon after this node has stepped down. Raft reports that only
+// once it has saved the next term.
+func (n *Node) awaitStepDown(ctx context.Context) {
+	for tick.Wait(ctx, reconcileInterval) && n.raft.State() == raft.Leader {
+	}
 }
 
 // termLeader is the leader of a term.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -78,5 +79,47 @@ func TestCheckStalled(t *testing.T) {
 		check(2*time.Second, ErrTooStale)
 		setSync(0, nodes...)
 		check(time.Second, nil)
+	})
+}
+
+// The members no longer answer a former leader, which must not report them as silent.
+func TestHungFormerLeaderBlamesNoMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.clusterOnDisks(3)
+		defer setSync(0, nodes...)
+		setSync(time.Hour, nodes[0])
+		defer net.writeEverywhere(nodes)()
+		time.Sleep(longSilence + 10*time.Second)
+		if silent := nodes[0].Silent(); len(silent) > 0 {
+			t.Errorf("Silent() = %v, want none", silent)
+		}
+	})
+}
+
+// A membership change makes Raft's main loop wait for the disk. The writes behind it go to the next leader.
+func TestWritesBehindHungMembershipChange(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.clusterOnDisks(5)
+		time.Sleep(3 * time.Second)
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer setSync(0, nodes...)
+		setSync(time.Hour, nodes[0])
+		calls.Go(func() { _ = nodes[0].Remove(t.Context(), "n4", false) }) // it hangs
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		written := make(chan error, 2)
+		for range cap(written) {
+			time.Sleep(250 * time.Millisecond)
+			calls.Go(func() {
+				_, err := nodes[0].Propose(ctx, command.Noop())
+				written <- err
+			})
+		}
+		for range cap(written) {
+			if err := <-written; !errors.As(err, new(*NotLeaderError)) {
+				t.Errorf("got %v, want a referral to the next leader", err)
+			}
+		}
 	})
 }

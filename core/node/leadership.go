@@ -29,6 +29,7 @@ func (n *Node) runLeadership(changes <-chan bool) {
 				ctx, cancel := context.WithCancel(n.ctx)
 				var term sync.WaitGroup
 				term.Go(func() { n.lead(ctx) })
+				term.Go(func() { n.awaitStepDown(ctx); cancel() })
 				stop = func() { cancel(); term.Wait() }
 			}
 		case <-n.ctx.Done():

@@ -91,12 +91,14 @@ func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Re
 }
 
 // apply hands an entry to Raft. A former leader rejects it here, because Raft would first wait for
-// the disk to save the new term.
-func (n *Node) apply(data []byte, timeout time.Duration) raft.ApplyFuture {
-	if n.deposed() {
-		return notLeaderFuture{}
+// the disk to save the new term, or a membership change.
+func (n *Node) apply(data []byte) raft.ApplyFuture {
+	for !n.deposed() {
+		if future, ok := n.raft.TryApply(data, slowWrite); ok {
+			return future
+		}
 	}
-	return n.raft.Apply(data, timeout)
+	return notLeaderFuture{}
 }
 
 type notLeaderFuture struct{}

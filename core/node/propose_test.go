@@ -27,7 +27,7 @@ type busyLog struct {
 	free time.Time
 }
 
-func (l *busyLog) apply(data []byte, _ time.Duration) raft.ApplyFuture {
+func (l *busyLog) apply(data []byte) raft.ApplyFuture {
 	commands, err := command.Decode(data)
 	part := max(float64(len(commands))/float64(l.most), float64(len(data))/maxEntryBytes)
 	l.mu.Lock()

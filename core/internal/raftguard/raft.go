@@ -2,10 +2,12 @@ package raftguard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -233,6 +235,14 @@ func (r *Raft) deliverAfter(later raft.RPC, wait time.Duration, first func()) (n
 // net_transport.go).
 func IsHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
+}
+
+// TryApply is like Apply, but reports at once if the timeout has passed before Raft's main loop took
+// the entry. The future cannot be asked, because it blocks otherwise.
+func (r *Raft) TryApply(data []byte, timeout time.Duration) (future raft.ApplyFuture, ok bool) {
+	future = r.Apply(data, timeout)
+	resolved := reflect.TypeOf(future).Kind() != reflect.Pointer // errorFuture in hashicorp/raft's future.go
+	return future, !resolved || !errors.Is(future.Error(), raft.ErrEnqueueTimeout)
 }
 
 // stateMachine wraps the node's state machine for Raft.
