@@ -82,7 +82,7 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 		t.Errorf("it exited with %d, want 1", code)
 	}
 	lines := hangs.stderr.lines()
-	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping so that another can lead"
+	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping: check its disk, and restart it"
 	if len(lines) == 0 || lines[len(lines)-1] != want {
 		t.Errorf("its last words are not %q:\n%s", want, hangs.tail())
 	}

@@ -116,7 +116,7 @@ func wireLatency(l shadow.Latency) api.Latency {
 // failHung stops the node without waiting for anything that is blocked on the log store, such as
 // Raft.
 func (s *server) failHung(err error) {
-	err = fmt.Errorf("%w: this node is stopping so that another can lead", err)
+	err = fmt.Errorf("%w: this node is stopping: check its disk, and restart it", err)
 	s.timeline.SyncFailed(err)
 	s.hung <- err // it is called once
 	s.fail(err)
