@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // Additional exit codes, for outcomes that scripts may want to distinguish.
@@ -26,6 +27,14 @@ var notMetCodes = []string{
 	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists", "quota_not_found",
 }
 
+// withoutOutcome removes what the client and the node each say about an unknown outcome.
+var withoutOutcome = strings.NewReplacer(
+	cause(client.ErrUnknownOutcome)+": ", "",
+	node.ErrUnknownOutcome.Error()+": ", "",
+	": it may have taken effect, or may yet. Check", ". It may still take effect, so check",
+	"; nothing was changed", "", // true only of one attempt
+)
+
 // failure turns a command's error into a message for the user and an exit code. An ExitError is
 // returned unchanged.
 func failure(ctx context.Context, err error) error {
@@ -36,7 +45,7 @@ func failure(ctx context.Context, err error) error {
 	case unreachableCause(ctx) != nil:
 		return unreachableCause(ctx)
 	case errors.Is(err, client.ErrUnknownOutcome):
-		why := strings.Replace(cause(err), "; nothing was changed", "", 1) // true only of one attempt
+		why := withoutOutcome.Replace(cause(err))
 		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", why, otherPort(err))}
 	case ctx.Err() != nil:
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New("interrupted")}
