@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229062436-33391357363f
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261229175907-70a74b61751e
 	github.com/forkbikash/keyval/robustness v0.0.0-20261229062437-e3a579d00b1f
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
