@@ -363,7 +363,8 @@ func TestMemberThatIsBehindIsNotReady(t *testing.T) {
 				t.Fatal(r.Err, err)
 			}
 		}
-		c.slow.MarkCatchUp(c.leader.applied().index)
+		enforced, _ := c.leader.state().Index()
+		c.slow.MarkCatchUp(enforced)
 		c.await("readiness", func() bool { return problems() == "" })
 		c.rate.Store(2 << 10)
 		stop := c.write()

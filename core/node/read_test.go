@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -319,6 +320,7 @@ func TestReportsOfLeaders(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.found()
 		net.put(n, "k", "v")
+		synctest.Wait() // a write is answered before its batch counts as applied
 		applied, term := n.state().Index()
 		counts := func(last time.Time, told commitReport) bool {
 			n.reports.awaited, n.reports.newest, n.reports.last = commitReport{}, commitReport{}, last
