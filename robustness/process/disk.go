@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -52,8 +53,14 @@ func (d *disk) mount() error {
 // unmount also removes the mount point, which detaches the copies of the mount in other mount
 // namespaces. They would keep the file system alive, and the next mount would find it still shut down.
 func (d *disk) unmount() error {
-	if err := run("umount", d.at); err != nil {
-		return err
+	// A child that another goroutine has forked holds copies of our descriptors until it calls exec.
+	err := unix.Unmount(d.at, 0)
+	for began := time.Now(); errors.Is(err, unix.EBUSY) && time.Since(began) < 10*time.Second; {
+		time.Sleep(10 * time.Millisecond)
+		err = unix.Unmount(d.at, 0)
+	}
+	if err != nil {
+		return fmt.Errorf("unmount %s: %w", d.at, err)
 	}
 	return os.Remove(d.at)
 }

@@ -49,6 +49,17 @@ func TestDiskReturnsDespiteAnotherNamespace(t *testing.T) {
 	}
 }
 
+func TestUnmountWaitsForOpenFiles(t *testing.T) {
+	d := testDisk(t)
+	child := exec.Command("sleep", "0.3")
+	child.Dir = d.at
+	for _, do := range []func() error{child.Start, d.unmount, child.Wait, d.mount} {
+		if err := do(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // Data that filled a disk must not reappear if the power is cut soon after its removal. The node would
 // never have space again.
 func TestDiskStaysEmptied(t *testing.T) {
