@@ -66,9 +66,12 @@ func TestReadsWithoutMajority(t *testing.T) {
 				args = append(args, filepath.Join(t.TempDir(), "backup"))
 			}
 			var got invocation
-			// On a busy machine, the timeout may expire before the first answer.
-			for timeout := 100 * time.Millisecond; timeout < time.Minute && !strings.Contains(got.stderr, "no leader is known"); timeout *= 2 {
+			// On a busy machine, the timeout may expire during any request, which changes the error.
+			for timeout := 100 * time.Millisecond; timeout < 20*time.Second; timeout *= 2 {
 				got = invoke(nil, append([]string{fmt.Sprint("-timeout=", timeout), "-endpoints=" + tt.node}, args...)...)
+				if got.code == cmdline.ExitFailure && strings.Contains(got.stderr, "no leader is known") && (!tt.named || strings.Contains(got.stderr, names)) {
+					break
+				}
 			}
 			if got.code != cmdline.ExitFailure || !strings.Contains(got.stderr, "no leader is known") ||
 				strings.Contains(got.stderr, names) != tt.named || strings.Count(got.stderr, "\n") != 1 {
