@@ -229,18 +229,21 @@ func (s *State) beginAfter(before *State, origin string, n *note) {
 	s.continueAt(revision, now, n)
 }
 
+const (
+	countsPerSecond = 1_000_000 // more revisions or ids than a cluster can use
+	earliestMs      = 1e12      // in 2001; an earlier clock is not set
+)
+
 // counterAbove returns the revision or id at which a cluster continues the backup of another one. That
 // cluster, and any that was rebuilt from its backups, may have used an unknown number of them, but
 // fewer than a million per second. So the Unix time in microseconds is above them all. It stays below
 // 2^53, which JavaScript's numbers can hold.
 func counterAbove(known uint64, nowMs int64) uint64 {
 	const (
-		second     = 1_000_000
-		blindSkip  = 1_000_000_000
-		earliestMs = 1e12 // in 2001
-		latestMs   = 1 << 52 / 1000
+		blindSkip = 1_000_000_000
+		latestMs  = 1 << 52 / 1000
 	)
-	if now := uint64(min(max(0, nowMs), latestMs)) * 1000; nowMs >= earliestMs && now+second > known {
+	if now := uint64(min(max(0, nowMs), latestMs)) * 1000; nowMs >= earliestMs && now+countsPerSecond > known {
 		return max(now, known)
 	}
 	return known + blindSkip // this clock is behind, or an earlier one was ahead

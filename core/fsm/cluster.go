@@ -274,6 +274,15 @@ func (s *State) currentCluster() *cluster { return s.shared.Load() }
 // created without its survivor knowing.
 const refoundedGap = 10_000_000_000
 
+// counterAfterRecovery returns the revision or id at which a survivor continues. It does not overtake
+// the clock, on which a later [counterAbove] relies. A clock that is not clearly ahead is ignored.
+func counterAfterRecovery(known uint64, nowMs int64) uint64 {
+	if now := uint64(max(0, nowMs)) * 1000; nowMs >= earliestMs && now > known+countsPerSecond {
+		return min(known+refoundedGap, now)
+	}
+	return known + refoundedGap
+}
+
 // ForceNewCluster turns the state into that of a new cluster with a single member, as of the entry
 // at index and the given time. It is not a command, and no other replica applies it.
 //
@@ -286,8 +295,9 @@ func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, su
 	defer s.mu.Unlock()
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
 	s.index, s.term = index, term
-	s.continueAt(s.revision+refoundedGap, max(0, now.UnixMilli()), nil) //nolint:forbidigo // the history shows wall-clock times
-	s.lastID += refoundedGap
+	nowMs := max(0, now.UnixMilli()) //nolint:forbidigo // the history shows wall-clock times
+	s.continueAt(counterAfterRecovery(s.revision, nowMs), nowMs, nil)
+	s.lastID = counterAfterRecovery(s.lastID, nowMs)
 	s.staged = staged{}
 }
 

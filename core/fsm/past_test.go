@@ -197,6 +197,35 @@ func TestNewClusterRepeatsNoID(t *testing.T) {
 	}
 }
 
+// A cluster is rebuilt from a backup, recovered from one member, and rebuilt from that backup again.
+func TestCountersGrowThroughRecoveryAndRebuild(t *testing.T) {
+	for _, pause := range []time.Duration{2 * time.Second, time.Hour, 24 * time.Hour} {
+		s := newTimed(t, &pb.Settings{})
+		s.must(command.InitCluster("lost"))
+		backup := snapshotOf(t, s.State)
+		var revision, lease uint64
+		for i, step := range []string{"rebuild", "recover", "recover", "rebuild"} {
+			now, id := s.now.Add(pause), fmt.Sprint(i)
+			if step == "recover" {
+				s.now = now
+				index, term := s.Index()
+				s.ForceNewCluster(index, term, now, id, "node0")
+			} else {
+				s = newTimed(t, &pb.Settings{})
+				s.now = now
+				s.must(command.InitCluster(id))
+				s.restore(backup)
+			}
+			const unseen = 100_000 // by the survivor or the backup
+			r, l := s.set("k", "v"), s.must(command.GrantLease(time.Minute)).ID
+			if r <= revision+unseen || l <= lease+unseen {
+				t.Errorf("%v apart, step %d: got revision %d and lease %d after %d and %d", pause, i, r, l, revision, lease)
+			}
+			revision, lease = r, l
+		}
+	}
+}
+
 // Hundreds of locks come and go. Each is remembered, and the keys beside their directory stay known.
 func TestLeaseEndsStayInTheirDirectory(t *testing.T) {
 	s := forgetful(t, 1<<20)
