@@ -142,26 +142,25 @@ func (n *Node) ReadAhead() error {
 // accessAhead is what a restarted node knows of the access rules in the entries that it has yet to apply.
 type accessAhead struct {
 	once     sync.Once
+	changed  bool                         // such an entry may change the rules
 	enforced bool                         // the last such entry may enforce access
+	noCopy   atomic.Bool                  // updateAccess has failed to replay them
 	rules    atomic.Pointer[access.Rules] // after all of them; nil unless LoadAccess has needed them
 }
 
 // LoadAccess keeps [Node.Access] from letting everyone in after a restart, if access is enforced by an
 // entry that the node has not applied again yet. It then makes Access return the rules after the whole
-// log, or returns an error of [Node.StoredStatus].
+// log, or returns an error of [Node.StoredStatus]. If access is already enforced, it loads those rules
+// only if it can, and returns nil.
 func (n *Node) LoadAccess(ctx context.Context) error {
-	if n.Replayed() || n.Access().Enforced() {
+	if n.Replayed() {
 		return nil
 	}
-	n.ahead.once.Do(func() {
-		err := n.eachUnapplied(n.raft.LastIndex(), func(c *pb.Command) {
-			if e := c.GetChangeAccess().GetEnforce(); e != nil {
-				n.ahead.enforced = e.GetOn()
-			}
-		})
-		n.ahead.enforced = n.ahead.enforced || err != nil
-	})
-	if !n.ahead.enforced {
+	if n.Access().Enforced() {
+		n.updateAccess(ctx)
+		return nil
+	}
+	if n.ahead.once.Do(n.scanAccess); !n.ahead.enforced {
 		return nil
 	}
 	stored, err := n.stored(ctx)
@@ -169,6 +168,37 @@ func (n *Node) LoadAccess(ctx context.Context) error {
 		n.ahead.rules.Store(stored.access)
 	}
 	return err
+}
+
+// updateAccess lets a restarted node without a quorum know the logins and revocations since its snapshot.
+// The entries may be uncommitted, so they never turn enforcement off.
+func (n *Node) updateAccess(ctx context.Context) {
+	if n.expectsLeader() || n.ahead.rules.Load() != nil || n.ahead.noCopy.Load() {
+		return
+	}
+	if n.ahead.once.Do(n.scanAccess); !n.ahead.changed {
+		return
+	}
+	switch stored, err := n.stored(ctx); {
+	case errors.Is(err, ErrNoCopy):
+		n.ahead.noCopy.Store(true)
+	case err == nil && stored.access.Enforced():
+		n.ahead.rules.Store(stored.access)
+	}
+}
+
+// scanAccess notes what the unapplied entries do to the access rules.
+func (n *Node) scanAccess() {
+	err := n.eachUnapplied(n.raft.LastIndex(), func(c *pb.Command) {
+		change := c.GetChangeAccess()
+		if change != nil && change.GetUseToken() == nil || c.GetRestoreBackup().GetAccess() {
+			n.ahead.changed = true
+		}
+		if e := change.GetEnforce(); e != nil {
+			n.ahead.enforced = e.GetOn()
+		}
+	})
+	n.ahead.enforced = n.ahead.enforced || err != nil
 }
 
 // eachUnapplied visits the commands in the entries up to last that the state lacks.

@@ -57,3 +57,48 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 		})
 	}
 }
+
+// Without a quorum, a restarted node uses the rules of its whole log, unless they let everyone in or
+// cannot be read.
+func TestRestartedNodeKnowsRulesAfterSnapshot(t *testing.T) {
+	for name, tt := range map[string]struct {
+		enforce bool
+		memory  uint64
+		fromLog bool
+	}{
+		"enforced":           {true, 0, true},
+		"no longer enforced": {false, 0, false},
+		"too little memory":  {true, 100, false},
+	} {
+		bubble(t, func(t *testing.T, net *network) {
+			net.cluster(2)
+			leader := net.leader()
+			apply := func(commands ...*pb.Command) {
+				for _, c := range commands {
+					net.await("a change of the rules", func() bool {
+						r, err := leader.Propose(t.Context(), c)
+						return err == nil && r.Err == nil
+					})
+				}
+			}
+			apply(command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}), command.AddUser(&pb.User{Name: "old"}), command.Enforce(true))
+			if err := leader.raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+			root, _ := leader.Access().User("root")
+			apply(command.As(command.DeleteUser("old"), root.ID()), command.As(command.AddUser(&pb.User{Name: "new"}), root.ID()))
+			if !tt.enforce {
+				apply(command.As(command.Enforce(false), root.ID()))
+			}
+			cfg := leader.cfg
+			cfg.MemoryBytes = tt.memory
+			n := net.restartAlone(cfg)
+			err := n.LoadAccess(t.Context())
+			_, hasOld := n.Access().User("old")
+			_, hasNew := n.Access().User("new")
+			if err != nil || !n.Access().Enforced() || hasNew != tt.fromLog || hasOld == tt.fromLog {
+				t.Errorf("%s: got the error %v, enforced %t, the old user %t, the new user %t", name, err, n.Access().Enforced(), hasOld, hasNew)
+			}
+		})
+	}
+}

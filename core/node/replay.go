@@ -70,8 +70,14 @@ func (n *Node) StoredStatus(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
+// expectsLeader reports whether the node has a leader, or has started too recently to have found one.
+func (n *Node) expectsLeader() bool {
+	_, led := n.Leader()
+	return led || time.Since(n.opened) < electionGrace*n.cfg.Timing.ElectionTimeout
+}
+
 func (n *Node) stored(ctx context.Context) (*storedStatus, error) {
-	if _, led := n.Leader(); led || time.Since(n.opened) < electionGrace*n.cfg.Timing.ElectionTimeout {
+	if n.expectsLeader() {
 		return nil, ErrNotCaughtUp
 	}
 	if err := n.replays.lock(ctx); err != nil {

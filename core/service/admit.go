@@ -82,8 +82,8 @@ func (c *Caller) Admit(ctx context.Context, call string) error {
 	return c.Allow(ctx, needs.Check)
 }
 
-// loadRules keeps a node that has restarted from admitting every client because only its log says that
-// access is enforced. See [node.Node.LoadAccess].
+// loadRules gives a node that has restarted the access rules that are only in its log.
+// See [node.Node.LoadAccess].
 func (c *Caller) loadRules(ctx context.Context, needs access.Requirement) error {
 	if needs == access.NeedsNothing || c.s.cfg.Freshness.CaughtUp() || c.origin.isPeer() {
 		return nil
