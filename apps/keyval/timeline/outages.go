@@ -224,10 +224,15 @@ var absenceTexts = map[string]string{
 	api.KindNodeStopped: "stopped", api.KindSyncFailed: "could not write to disk",
 }
 
+// countsInOutage reports whether e is a series of lost writes that an outage may have caused.
+func countsInOutage(e api.TimelineEvent) bool {
+	return (e.Kind == api.KindWritesRefused || e.Kind == api.KindWritesFailed) && e.Reason != "too_many_requests" && !strings.HasSuffix(e.Reason, "quota_exceeded")
+}
+
 // countLostWrites adds each series of lost writes to the last outage that it began in or near.
 func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 	for _, e := range seen {
-		if e.Kind != api.KindWritesRefused && e.Kind != api.KindWritesFailed || e.Reason == "too_many_requests" || strings.HasSuffix(e.Reason, "quota_exceeded") {
+		if !countsInOutage(e) {
 			continue
 		}
 		after, _ := slices.BinarySearchFunc(all, e.At, func(o api.Outage, t time.Time) int { return o.Since.Compare(t) })

@@ -197,3 +197,12 @@ func TestDurationText(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageCountsWritesOutsideThePeriod(t *testing.T) {
+	script := "10 a lost a 1; 10 a silent b; 10 a silent c;" + strings.Repeat("11 a writes_refused no_leader 1;", 300) +
+		"90 a writes_failed outcome_unknown 2; 100 ab found a 2"
+	got := play(t, script, "c", "ab", api.TimelineQuery{Since: second(40), Until: second(50), Points: 1})
+	if len(got.Outages) != 1 || got.Outages[0].Refused != 300 || got.Outages[0].Failed != 2 || len(got.Events) != 0 {
+		t.Errorf("got the outages %+v and %d events, want one with 300 rejected and 2 failed writes, and no events", got.Outages, len(got.Events))
+	}
+}

@@ -348,9 +348,10 @@ func (r *Recorder) Local(q api.TimelineQuery) api.Timeline {
 		self.Begins = r.events[0].At
 	}
 	var before, after []api.TimelineEvent
+	terms := r.termsAround(q) // an outage that reaches into the period counts all of its lost writes
 	for _, kept := range r.events {
 		switch e := kept.TimelineEvent; {
-		case overlaps(e.At, e.Until, q):
+		case overlaps(e.At, e.Until, q), countsInOutage(e) && overlaps(e.At, e.Until, terms):
 			t.Events = append(t.Events, e)
 		case !explainsOutages(e):
 		case e.At.Before(q.Since):
@@ -367,6 +368,22 @@ func (r *Recorder) Local(q api.TimelineQuery) api.Timeline {
 	}
 	t.NodeID, t.Members = r.node, []api.MemberTimeline{self}
 	return t
+}
+
+// termsAround widens the period of q from the election before it to shortly after the one that follows
+// it. The caller must hold r.mu.
+func (r *Recorder) termsAround(q api.TimelineQuery) (terms api.TimelineQuery) {
+	for _, e := range r.events {
+		switch terms.Until = later(terms.Until, e.At); {
+		case e.Kind != api.KindLeaderElected:
+		case e.At.Before(q.Since):
+			terms.Since = e.At
+		case e.At.After(q.Until):
+			terms.Until = e.At.Add(slack + requestTimeout)
+			return terms
+		}
+	}
+	return terms
 }
 
 func later(a, b time.Time) time.Time {
