@@ -127,6 +127,13 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	target, err := r.Members(ctx)
+	if err != nil {
+		return err
+	}
+	if r.backup.ClusterID != target.ClusterID {
+		r.note("warning: the backup is of another cluster, %s", clusterName(r.backup.ClusterID, r.backup.Members))
+	}
 	r.noteLimitChanges()
 	r.noteExceeded(backup)
 	if r.access {

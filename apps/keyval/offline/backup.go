@@ -52,7 +52,7 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string) error
 	} else {
 		p.PrintLine("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
 	}
-	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes.", m.NodeID, stored.Index, stored.Term)
+	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes. The file is not encrypted.", m.NodeID, stored.Index, stored.Term)
 	return p.printJSON(struct {
 		File string `json:"file"`
 		storedView

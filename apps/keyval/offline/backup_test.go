@@ -42,7 +42,7 @@ func TestBackup(t *testing.T) {
 			recordRuns(t, path, c.applied)
 			file := filepath.Join(t.TempDir(), "node0.backup")
 			untouched(t, path, func() {
-				wantRun(t, keyval("log", "backup", "-file", file, path), "23 keys at revision 23", "entry 25 of term 3", c.want)
+				wantRun(t, keyval("log", "backup", "-file", file, path), "23 keys at revision 23", "entry 25 of term 3", "not encrypted", c.want)
 			})
 			b, err := os.ReadFile(file)
 			mustDo(t, err)
