@@ -77,7 +77,7 @@ func revertCommand() *command {
 		if err := s.requireHistory(ctx, &to); err != nil {
 			return err
 		}
-		if !to.time.IsZero() {
+		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
 			s.note("%s is %s", shellWord(to.String()), zonedTime(to.time))
 		}
 		done, err := s.Revert(ctx, keys, to.Moment, o)
