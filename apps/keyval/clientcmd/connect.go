@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -302,7 +303,7 @@ func (d *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Con
 	within, cancel := context.WithTimeout(ctx, d.dialer.Timeout+handshakeTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{NetDialer: &d.dialer, Config: d.tls}).DialContext(within, network, addr)
-	if failed, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && isPlaceholder(failed.UnverifiedCertificates) {
+	if placeholder.Caused(err) {
 		err = pinned.ErrNotReady
 	}
 	d.note(ctx, addr, err)

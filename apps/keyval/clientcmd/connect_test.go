@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/doctor"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -102,6 +103,10 @@ func TestCertificateOfStartingNodeIsIgnored(t *testing.T) {
 	shown, err := certificates(t.Context(), unverifiedRoute([]string{starting, running}))
 	if err != nil || shown.PeerCertificates[0].Subject.CommonName == pinned.NotReady {
 		t.Errorf("got the placeholder or the error %v, want the certificate of the running node", err)
+	}
+	_, err = new(tls.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(starting, "https://"))
+	if state, why := stateAfter(err), doctor.FailureReason(err); state != "starting" || !strings.Contains(why, "still starting") {
+		t.Errorf("got the state %q and the reason %q, want both to say that the node is starting", state, why)
 	}
 	for name, to := range map[string]route{"unverified": unverifiedRoute([]string{starting}), "verified": {endpoints: []string{starting}}} {
 		if _, err := certificates(t.Context(), to); err == nil || !strings.Contains(err.Error(), "still starting") {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -453,17 +454,12 @@ func unverifiedRoute(endpoints []string) route {
 		MinVersion:         tls.VersionTLS12,
 		InsecureSkipVerify: true, //nolint:gosec // the caller verifies the certificates
 		VerifyConnection: func(state tls.ConnectionState) error {
-			if isPlaceholder(state.PeerCertificates) {
+			if placeholder.Is(state.PeerCertificates[0]) {
 				return pinned.ErrNotReady
 			}
 			return nil
 		},
 	}}
-}
-
-// isPlaceholder reports whether chain is that of a node that has not loaded its certificate yet.
-func isPlaceholder(chain []*x509.Certificate) bool {
-	return len(chain) > 0 && chain[0].Subject.CommonName == pinned.NotReady
 }
 
 // certificates returns the TLS state of the first node that completes a handshake. It sends no

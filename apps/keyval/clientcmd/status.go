@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -123,6 +124,9 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		}
 		switch {
 		case errs[i] == nil:
+			if a.Term > 0 && a.Leader == nil && !a.CaughtUp {
+				s.note("%s has not caught up with a leader since it started, so its revision and keys omit the writes that are only in its log", name)
+			}
 		case stateAfter(errs[i]) == starting:
 			wrong = append(wrong, fmt.Sprintf("%s is starting (%s)", name, cause(errs[i])))
 		case errors.Is(errs[i], client.ErrUnauthorized) && len(clusters) > 0:
@@ -249,7 +253,7 @@ const (
 
 // stateAfter returns the state of a node whose status request failed with err.
 func stateAfter(err error) string {
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "starting" {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "starting" || placeholder.Caused(err) {
 		return starting
 	}
 	return noAnswer

@@ -166,6 +166,24 @@ func TestStatusPrintsTheLeadersWarnings(t *testing.T) {
 	}
 }
 
+// A restarted survivor must not look as if it had lost its data.
+func TestStatusOfANodeThatHasNotAppliedItsLog(t *testing.T) {
+	for _, caughtUp := range []bool{false, true} {
+		asked := []string{"http://" + serveJSON(t, map[string]any{"/status": api.Status{Term: 2, CaughtUp: caughtUp}})}
+		c, err := client.New(asked, client.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var notes strings.Builder
+		s := &session{Client: c, format: formatTable, stdout: bufio.NewWriter(io.Discard), stderr: &notes}
+		err = s.status(t.Context(), asked, nil)
+		c.Close()
+		if err != nil || strings.Contains(notes.String(), "omit the writes") == caughtUp {
+			t.Errorf("caught up %t: got %q, %v", caughtUp, &notes, err)
+		}
+	}
+}
+
 // A user who passes the Raft address gets a hint, however that port reacts to HTTP.
 func TestOtherPort(t *testing.T) {
 	for name, answer := range map[string]string{"hangs up": "", "speaks TLS": "\x15\x03\x01\x00\x02\x02\x16"} {

@@ -13,8 +13,10 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // maxAnswer limits how much of a response is read into memory.
@@ -122,6 +124,8 @@ func FailureReason(err error) string {
 	switch {
 	case isTimeout(err):
 		return "timed out"
+	case placeholder.Caused(err):
+		return pinned.ErrNotReady.Error()
 	case isThrottled(err):
 		return "the rate limit refuses requests from this client"
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
@@ -144,7 +148,9 @@ func FailureReason(err error) string {
 func Why(err error) string { return FailureReason(err) }
 
 // isUnavailable reports whether err means that a node is running but not serving.
-func isUnavailable(err error) bool { return hasStatus(err, http.StatusServiceUnavailable) }
+func isUnavailable(err error) bool {
+	return hasStatus(err, http.StatusServiceUnavailable) || placeholder.Caused(err)
+}
 
 // isThrottled reports whether a node's rate limit has refused a request.
 func isThrottled(err error) bool { return hasStatus(err, http.StatusTooManyRequests) }

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -273,8 +274,11 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 	asking.Wait()
 	alive, led := own, false
 	for i, s := range answers {
+		if placeholder.Caused(errs[i]) {
+			continue // without a certificate, it is in no quorum
+		}
 		if why := tlsAdvice(errs[i]); why != "" {
-			return cmdline.Usagef("the member at %s is up, but its status cannot be read: %s", addrs[i], why)
+			return cmdline.Usagef("the member at %s is up, but its status cannot be read: %s; if it is a new, empty node, stop it until you have recovered", addrs[i], why)
 		}
 		if errs[i] == nil && s.ClusterID == m.ClusterID {
 			alive++

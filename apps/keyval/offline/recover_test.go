@@ -1,6 +1,8 @@
 package offline
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
@@ -191,5 +194,32 @@ func TestLiveMajorityCountsOnlyVoters(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		})
+	}
+}
+
+// A node that waits to join is in no quorum. One with any other untrusted certificate may be.
+func TestOnlyWaitingNodeMayBeUnverified(t *testing.T) {
+	interim, err := authority.InterimTLS()
+	mustDo(t, err)
+	for name, dial := range map[string]*tls.Config{
+		"with -ca": {RootCAs: x509.NewCertPool()},
+		"as a node": {InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+			_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: x509.NewCertPool()})
+			return err
+		}},
+	} {
+		for waiting, serve := range map[bool]*tls.Config{true: interim, false: nil} {
+			s := httptest.NewUnstartedServer(http.NotFoundHandler())
+			s.TLS, s.Config.ErrorLog = serve, slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+			s.StartTLS()
+			t.Cleanup(s.Close)
+			peers := membership.New(slog.New(slog.DiscardHandler))
+			peers.HTTP = &http.Client{Transport: &http.Transport{DialContext: (&tls.Dialer{Config: dial}).DialContext}}
+			other := node.Member{Peer: node.Peer{HTTPAddr: s.Listener.Addr().String()}, Role: node.RoleVoter}
+			err := refuseIfAlive(t.Context(), peers, datadir.Marker{ClusterID: "c1"}, node.Member{Role: node.RoleVoter}, []node.Member{other})
+			if (err == nil) != waiting {
+				t.Errorf("%s, waiting %t: got %v", name, waiting, err)
+			}
+		}
 	}
 }

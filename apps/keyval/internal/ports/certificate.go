@@ -18,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/node"
@@ -81,7 +82,7 @@ func (c *clusterCA) explainDial(err error) error {
 	if !errors.As(err, &unknown) || unknown.Cert == nil {
 		return err
 	}
-	if unknown.Cert.Subject.CommonName == pinned.NotReady {
+	if placeholder.Is(unknown.Cert) {
 		return pinned.ErrNotReady
 	}
 	select {
