@@ -24,6 +24,13 @@ import (
 // token. asRoot runs a keyval command against it, and returns its output.
 func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...string) string) {
 	t.Helper()
+	_, address, rootToken, asRoot = startSecuredProcess(t)
+	return address, rootToken, asRoot
+}
+
+// startSecuredProcess is like startSecured, and also returns the node's process.
+func startSecuredProcess(t *testing.T) (node *fleet.Process, address, rootToken string, asRoot func(args ...string) string) {
+	t.Helper()
 	needBrowser(t)
 	dir := t.TempDir()
 	data, login := filepath.Join(dir, "node"), filepath.Join(dir, "login")
@@ -31,7 +38,7 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, err := fleet.Start(filepath.Join(dir, "log"), keyval, "-secure", "-id", "node0", "-haddr", addrs[0], "-raddr", addrs[1], data)
+	node, err = fleet.Start(filepath.Join(dir, "log"), keyval, "-secure", "-id", "node0", "-haddr", addrs[0], "-raddr", addrs[1], data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +53,7 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	return address, rootToken, func(args ...string) string {
+	return node, address, rootToken, func(args ...string) string {
 		t.Helper()
 		cmd := exec.Command(keyval, args...)
 		cmd.Env = append(os.Environ(), "KEYVAL_LOGIN="+login)
@@ -202,6 +209,39 @@ func (p *tab) logIn(name, password string) {
 	p.enter("input[type=password]", password)
 	p.click("Log in")
 	p.sees("Log out")
+}
+
+// A node without a leader cannot check a login that is newer than its state, but accepts a token that it knows.
+func TestReplaceUncheckedLogin(t *testing.T) {
+	// A login at a cluster that has assigned more ids looks like a newer one.
+	other, _, asRoot := startSecured(t)
+	password := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 10 {
+		asRoot("token", "join")
+	}
+	asRoot("user", "add", "-password-file", password, "anna")
+	p := open(t, other+"/ui/")
+	p.logIn("anna", "correct horse")
+	key := p.eval("import('./api.js').then((api) => api.loginKey())").(string)
+
+	node, leader, rootToken, asRoot := startSecuredProcess(t)
+	token, err := os.ReadFile(rootToken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p = open(t, joinSecured(t, leader, asRoot("token", "join"))+"/ui/")
+	p.logIn("", strings.TrimSpace(string(token)))
+	node.Kill()
+	p.eval("import('./api.js').then((api) => api.storeLoginKey(" + quote(key) + "))")
+	do(p, chromedp.Reload())
+	p.sees("too old to check this token")
+	p.picture("unchecked login")
+	p.click("Log in")
+	p.logIn("", strings.TrimSpace(string(token)))
+	p.sees("via node1")
 }
 
 // A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host

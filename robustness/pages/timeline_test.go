@@ -172,6 +172,52 @@ func TestDrainedRestartIsNoIncident(t *testing.T) {
 	p.sees(id + " is reachable again")
 	p.lacks(id + " was down")
 	p.picture("drained restart")
+
+	// The member's own record of the stop is unavailable while it is down again.
+	ask(t, "PATCH", c.Endpoints()[leader]+"/cluster/"+id, `{"drained":false}`)
+	p.sees(id + " is no longer drained")
+	c.Kill(drained)
+	p.sees("The records of " + id + " are missing")
+	p.until("the crash is an incident", "document.querySelector('.incidents')?.textContent.includes('"+id+" has been')")
+	p.lacks(id + " was unreachable")
+}
+
+// Without a member's own record, an absence is planned if the member was drained when it began.
+func TestAbsencesOfDrainedMember(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for _, tt := range []struct {
+		events           string
+		drained, planned bool
+	}{
+		{"silent back", false, false},
+		{"silent back", true, true},
+		{"silent back undrain", false, true},
+		{"silent back drain", true, false},
+		{"silent drain undrain back", false, false},
+		{"silent removed", false, false},
+		{"drain silent removed", false, true},
+		{"drain removed silent back", false, false},
+		{"drain undrain silent back", false, false},
+		{"drain silent undrain", false, false},
+	} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ absences }) => {
+			const at = (minutes) => new Date(1e12 + 60_000 * minutes).toISOString()
+			const changes = { drain: 'a was drained', undrain: 'a is no longer drained' }
+			const events = %q.split(' ').map((e, i) => ({ at: at(i), node: 'a', kind: 'member_' + (changes[e] ? 'changed' : e), message: changes[e] ?? '' }))
+			return absences({ at: at(9), outages: [], events, members: [{ id: 'a', error: 'no answer' }] }, { now: %t ? ['a'] : [], events })[0].planned
+		})`, tt.events, tt.drained))
+		if got != tt.planned {
+			t.Errorf("%s, drained now %t: got planned %v, want %t", tt.events, tt.drained, got, tt.planned)
+		}
+	}
+}
+
+func TestEventNamesAuthor(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	got := p.eval(`import('./incidents.js').then(({ eventText }) => eventText({ message: 'a sent a backup', user: 'backup' }))`)
+	if want := "a sent a backup, by backup"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // The length of an outage decides how alarming it looks, and is written as in the node's texts. The text
@@ -182,7 +228,7 @@ func TestOutageGrades(t *testing.T) {
 		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ recentIncidents }) => {
 			const at = (seconds) => new Date(1e12 + 1000 * seconds).toISOString()
 			const outages = [{ since: at(0), until: at(%v), nodes: ['a'], message: '' }]
-			const [{ grade, title }] = recentIncidents(undefined, { at: at(200), outages, events: [], members: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] }, [])
+			const [{ grade, title }] = recentIncidents(undefined, { at: at(200), outages, events: [], members: [{ id: 'a' }, { id: 'b' }, { id: 'c' }] }, { now: [], events: [] })
 			return grade + ': ' + title
 		})`, seconds))
 		if got != want {
@@ -193,7 +239,7 @@ func TestOutageGrades(t *testing.T) {
 	got := p.eval(`import('./incidents.js').then(({ recentIncidents }) => {
 		const at = new Date().toISOString()
 		const events = ['a', 'b'].map((node) => ({ at, kind: 'writes_refused', node, count: 2, message: node + ' rejected 2 writes' }))
-		const [{ title, text }] = recentIncidents(undefined, { at, outages: [], events, members: [] }, [])
+		const [{ title, text }] = recentIncidents(undefined, { at, outages: [], events, members: [] }, { now: [], events: [] })
 		return title + ': ' + text
 	})`)
 	if want := "4 writes were rejected: a rejected 2 writes. b rejected 2 writes."; got != want {
@@ -211,7 +257,7 @@ func TestIncidentWithoutRecords(t *testing.T) {
 		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ recentIncidents }) => {
 			const at = new Date().toISOString()
 			const events = [{ at, until: at, kind: 'node_crashed', node: 'a', message: 'a crashed' }]
-			return recentIncidents(undefined, { at, outages: [], events, members: [{ id: 'a' }, { id: 'b' }, { id: 'c', error: %q }] }, [])[0].text
+			return recentIncidents(undefined, { at, outages: [], events, members: [{ id: 'a' }, { id: 'b' }, { id: 'c', error: %q }] }, { now: [], events: [] })[0].text
 		})`, problem))
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

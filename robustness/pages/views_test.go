@@ -87,6 +87,9 @@ func TestClusterDies(t *testing.T) {
 	p.picture("dead member")
 	p.until("there is a question", fmt.Sprintf(`(document.querySelector('[aria-label="Remove node%d"]')?.click(), document.querySelector('dialog'))`, other))
 	p.sees("2 voters will remain, of which 1 is not responding, so the cluster would have no quorum")
+	if p.eval("document.querySelector('dialog [type=submit]').disabled") != true {
+		t.Error("a removal that the cluster will refuse can be confirmed")
+	}
 	p.click("Cancel")
 	p.until("the question is gone", "!document.querySelector('dialog')")
 	c.Kill(other)
@@ -102,6 +105,58 @@ func TestClusterDies(t *testing.T) {
 	p.sees(fmt.Sprintf("node%d has not responded since", watched))
 	p.checkAccess("a dead node")
 	p.picture("dead node")
+}
+
+// The cluster view and the timeline report the same time without a leader.
+func TestViewsAgreeOnOutage(t *testing.T) {
+	c := start(t, 3)
+	leader, err := c.Leader(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := open(t, page(c, (leader+1)%3, "cluster"))
+	p.sees("All 3 members are healthy")
+	c.Kill(leader)
+	eventually(t, "an election has the length of the last outage", func() bool {
+		return p.eval(`fetch('/timeline').then((r) => r.json()).then(async ({ outages }) => {
+			const { duration } = await import('./text.js')
+			const o = outages.at(-1)
+			return [...document.querySelectorAll('tbody tr')].some(({ cells }) =>
+				cells[0].innerText === o?.leader && cells[4].innerText === duration((Date.parse(o.until) - Date.parse(o.since)) / 1000))
+		})`) == true
+	})
+	p.picture("elections")
+}
+
+func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
+	c := start(t, 3)
+	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
+	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "8080")
+	writes := map[*tab][]string{}
+	for view, buttons := range map[string][]string{
+		"keys/?key=port":    {"New key", "Edit", "Delete", "Revert to revision 1"},
+		"timeline?prefix=p": {"Revert", "Revert all"},
+	} {
+		p := open(t, page(c, 0, view))
+		p.emulate(1280, "light")
+		writes[p] = buttons
+	}
+	offered := func(want bool) {
+		t.Helper()
+		for p, buttons := range writes {
+			for _, b := range buttons {
+				eventually(t, fmt.Sprintf("%s is offered: %t", b, want), func() bool { return p.hasButton(b) == want })
+			}
+		}
+	}
+	offered(true)
+	c.Kill(1)
+	c.Kill(2)
+	offered(false)
+	if err := c.Restart(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	offered(true)
 }
 
 func TestPageRecoversWhenNodeReturns(t *testing.T) {

@@ -71,7 +71,7 @@ export function keyList(panel) {
   const prefixInput = searchField('grow', 'Key prefix', (text) => addressOf(text, selected, q.find))
   const findInput = searchField('find', 'Search within names', (text) => addressOf(q.prefix, selected, text))
   const create = () => edit({ prefix: writableIn(q.prefix)[0].from, done: (key) => { location.hash = addressOf(q.prefix, key, q.find) } })
-  const newKey = el('button', { type: 'button', onclick: create }, 'New key')
+  const newKey = el('button.write', { type: 'button', onclick: create }, 'New key')
   const results = el('div')
   panel.append(el('header', null, prefixInput, newKey, findInput), results)
 

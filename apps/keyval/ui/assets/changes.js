@@ -115,7 +115,7 @@ export function changeList(panel, timeline, signal) {
     return last !== undefined && last.after < revision && revision < last.before
   }
   const confirmAll = ({ prefix, span, found } = state) => revertPrefix(prefix, span.from, found?.scan?.begin, reverted((key) => key.startsWith(prefix)))
-  const revertAll = el('button', { type: 'button', onclick: () => confirmAll() }, 'Revert all')
+  const revertAll = el('button.write', { type: 'button', onclick: () => confirmAll() }, 'Revert all')
   const list = el('div')
   panel.append(el('header', null, el('h2', { id: 'changes' }, 'Changed keys'), input, revertAll), list)
 
@@ -147,7 +147,7 @@ export function changeList(panel, timeline, signal) {
     return el('div.change', { 'data-key': title ? 'newest' : id },
       el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Diff'),
         revertible && (isReverted(change) ? el('span.badge.good', null, 'Reverted')
-          : el('button', { type: 'button', onclick: () => revertChange(change, reverted((key) => key === change.key)) }, 'Revert'))),
+          : el('button.write', { type: 'button', onclick: () => revertChange(change, reverted((key) => key === change.key)) }, 'Revert'))),
       open && diff(id, change))
   }
 

@@ -8,12 +8,12 @@ import { count, duration, latency, number, size, sortedById } from './text.js'
 
 /** @import {Children} from './dom.js' */
 /** @import {Group} from './history.js' */
-/** @import {Absence, Event, Member, Point, Timeline} from './incidents.js' */
+/** @import {Absence, Drains, Event, Member, Point, Timeline} from './incidents.js' */
 /** @import {Span} from './period.js' */
 /**
  * What to draw. The readouts summarize focus. If member is not empty, the metrics are only that member's. Unused means
  * that no key was ever written.
- * @typedef {{timeline: Timeline, period: Span, focus: Span, member: string, groups: Group[], drained: string[], unused: boolean,
+ * @typedef {{timeline: Timeline, period: Span, focus: Span, member: string, groups: Group[], drained: Drains, unused: boolean,
  *   choose: (member: string) => void}} Scene
  * @typedef {Point & Span} Step
  */

@@ -3,7 +3,7 @@
 import { call } from './api.js'
 import { el, show } from './dom.js'
 import { hasLeader } from './health.js'
-import { absences } from './incidents.js'
+import { absences, outageSpans } from './incidents.js'
 import { confirmBackup } from './maintenance.js'
 import { memberCard } from './member.js'
 import { day, stamp } from './period.js'
@@ -11,34 +11,43 @@ import { hasRight } from './permissions.js'
 import { count, duration, number, sentence, sortedById, time } from './text.js'
 
 /** @import {Finding, Health, Member, Overview, Report} from './health.js' */
-/** @import {Absence} from './incidents.js' */
+/** @import {Absence, Timeline} from './incidents.js' */
 
-const timelineInterval = 5000 // ms
+const refreshInterval = 30_000 // ms between reads of the timeline
+const retryInterval = 5000 // the same, while it lacks an absence or the last election
+const shownElections = 8
 
 /** @param {HTMLElement} main */
 export function open(main) {
   const closed = new AbortController()
   /** @type {Absence[]} */
   let absent = []
+  /** @type {Timeline | undefined} */
+  let timeline
   let readAt = 0
   show(main, el('h1.sr-only', null, 'Cluster'), el('p.muted', null, 'Loading…'))
   /**
-   * Finds when the missing members were last seen. Only a leader reports that, but the timeline has it too.
+   * Reads the outages, and when the missing members were last seen. Only a leader reports the latter, but the timeline has it too.
    * @param {Overview} o
    */
-  const readAbsences = async (o) => {
+  const readTimeline = async (o) => {
     absent = absent.filter((a) => o.members.some((m) => m.id === a.node && !m.status))
-    if (o.members.every((m) => m.status || absent.some((a) => a.node === m.id)) || Date.now() - readAt < timelineInterval) return
+    const led = witness(o)?.status?.leaderships?.filter((l) => l.leader).slice(0, shownElections) ?? []
+    const complete = o.members.every((m) => m.status || absent.some((a) => a.node === m.id)) && (led.length === 0 || electionOf(timeline, led[0].term))
+    if (Date.now() - readAt < (complete ? refreshInterval : retryInterval)) return
     readAt = Date.now()
-    const timeline = await call(`/timeline?since=${stamp(Date.parse(o.at) - day)}&points=1`, { signal: closed.signal }).catch(() => undefined) // the cards then lack the time
-    if (timeline) absent = absences(timeline).filter((a) => a.open)
+    const since = Math.min(Date.parse(o.at), ...led.map((l) => Date.parse(l.since))) - day
+    const read = await call(`/timeline?since=${stamp(since)}&points=1`, { signal: closed.signal }).catch(() => undefined) // the view then lacks these times
+    if (!read) return
+    timeline = read
+    absent = absences(read).filter((a) => a.open)
   }
   return {
     close: () => closed.abort(),
     /** @param {Health} health */
     health(health) {
-      if (health.last && !health.failure) void readAbsences(health.last)
-      draw(main, health, absent)
+      if (health.last && !health.failure) void readTimeline(health.last)
+      draw(main, health, absent, timeline)
     },
   }
 }
@@ -50,8 +59,9 @@ const availability = new Set(['no-leader', 'no-answer', 'no-majority-to-spare'])
  * @param {HTMLElement} main
  * @param {Health} health
  * @param {Absence[]} absent
+ * @param {Timeline | undefined} timeline
  */
-function draw(main, { verdict, last, before, failure }, absent) {
+function draw(main, { verdict, last, before, failure }, absent, timeline) {
   const all = failure ? [] : last?.findings ?? []
   // The verdict is about the first finding. Those that repeat it only add their remedy.
   const covered = availability.has(all[0]?.code) ? all.filter((f) => availability.has(f.code)) : []
@@ -64,7 +74,7 @@ function draw(main, { verdict, last, before, failure }, absent) {
         last && verdict.tryOthers && otherMembers(last),
       ),
       findings(all.filter((f) => !covered.includes(f))),
-      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), leaderships(last)),
+      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), leaderships(last, timeline)),
     ),
   )
 }
@@ -152,17 +162,31 @@ function members(o, absent) {
 }
 
 /**
- * Lists recent elections, as seen by the member with the longest uptime.
+ * Returns the member with the longest uptime, which has seen the most elections.
  * @param {Overview} o
  */
-function leaderships(o) {
-  const by = o.members.reduce((/** @type {Report | undefined} */ a, m) => ((m.status?.uptime_seconds ?? -1) > (a?.status?.uptime_seconds ?? -1) ? m : a), undefined)
+const witness = (o) => o.members.reduce((/** @type {Report | undefined} */ a, m) => ((m.status?.uptime_seconds ?? -1) > (a?.status?.uptime_seconds ?? -1) ? m : a), undefined)
+
+/** @param {Timeline | undefined} timeline @param {number} term */
+const electionOf = (timeline, term) => timeline?.events.find((e) => e.kind === 'leader_elected' && e.term === term)
+
+/**
+ * Lists recent elections. A member notices the loss of a leader only after a timeout, so the outages come from the timeline.
+ * @param {Overview} o
+ * @param {Timeline | undefined} timeline
+ */
+function leaderships(o, timeline) {
+  const by = witness(o)
   const all = by?.status?.leaderships ?? []
+  const outages = timeline ? outageSpans(timeline) : []
   const rows = all.flatMap((l, i) => {
     if (!l.leader) return []
-    const gap = all[i + 1]
-    const waited = gap && !gap.leader ? duration((Date.parse(l.since) - Date.parse(gap.since)) / 1000) : ''
-    const until = i > 0 ? Date.parse(all[i - 1].since) : Date.parse(o.at)
+    const regained = all.slice(i + 1).some((earlier) => earlier.leader && earlier.term === l.term) // only this member had lost the leader
+    const election = !regained && electionOf(timeline, l.term)
+    const gap = election && outages.find((each) => each.until === election.at)
+    const waited = gap ? duration((gap.to - gap.from) / 1000) : ''
+    const lost = outages.find((each) => each.from > Date.parse(l.since))?.from ?? Infinity
+    const until = i > 0 ? Math.min(lost, Date.parse(all[i - 1].since)) : Date.parse(o.at)
     return [el('tr', { 'data-key': `${l.term} ${l.leader}` },
       el('th', { scope: 'row' }, l.leader), el('td.number', null, number(l.term)), el('td', null, time(l.since)),
       el('td', null, duration((until - Date.parse(l.since)) / 1000), i === 0 && ' so far'),
@@ -174,7 +198,7 @@ function leaderships(o) {
     el('header', null, el('h2', { id: 'elections' }, 'Recent elections'), el('span.muted', null, `as seen by ${by.id}`)),
     el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of elections' }, el('table', null,
       el('thead', null, el('tr', null, ['Leader', 'Term', 'Elected', 'Duration', 'Time without a leader'].map((name) => el('th', { scope: 'col', class: name === 'Term' && 'number' }, name)))),
-      el('tbody', null, rows.slice(0, 8)),
+      el('tbody', null, rows.slice(0, shownElections)),
     )),
   )
 }

@@ -74,6 +74,9 @@ export function monitor(update, signal) {
  */
 function describeFailure(last, failure, since) {
   const reason = `${sentence(messageOf(failure))}.`
+  if (isLoginUnchecked(failure)) {
+    return { grade: 'bad', title: 'This node cannot check your login', text: `${reason} Log in with an older token, or wait until the node has a leader.`, tryOthers: true }
+  }
   if (!last) return { grade: 'bad', title: 'Cluster status unavailable', text: reason }
   const stale = 'The details below are out of date.'
   if (failure instanceof Problem && failure.status === 429) {
@@ -84,6 +87,13 @@ function describeFailure(last, failure, since) {
   }
   return { grade: 'bad', title: `${last.node_id} has not responded since ${time(since)}`, text: stale, tryOthers: true }
 }
+
+/**
+ * Reports whether a poll failed because the node cannot check the login. A stale node serves the overview
+ * for every login that it knows.
+ * @param {unknown} failure
+ */
+export const isLoginUnchecked = (failure) => failure instanceof Problem && failure.code === 'too_stale'
 
 /** @type {Record<Summary['severity'], Verdict['grade']>} */
 const grades = { ok: 'good', warning: 'warn', critical: 'bad' }
@@ -98,7 +108,7 @@ export function verdictOf({ severity, title, detail, isolated }) {
 }
 
 /**
- * Reports whether the cluster has a leader, which every maintenance action needs.
+ * Reports whether the cluster has a leader, which every write and maintenance action needs.
  * @param {Overview} o
  */
 export const hasLeader = (o) => !o.findings.some((f) => f.code === 'no-leader')

@@ -10,7 +10,7 @@ import { count, duration, sentence, time } from './text.js'
 /**
  * The response to GET /timeline, and its parts.
  * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
- *   seen_by: string[], user?: string, count?: number}} Event
+ *   seen_by: string[], user?: string, count?: number, term?: number}} Event
  * @typedef {{since: string, until?: string, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
  * @typedef {{at: string, seconds: number, writes: number, incomplete?: boolean, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
  *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
@@ -21,6 +21,7 @@ import { count, duration, sentence, time } from './text.js'
 /**
  * @typedef {Span & {open: boolean, node: string, cause: Event, planned?: boolean}} Absence a time in which a member was down; open if it
  *   has not ended, and planned if the member was stopped on request
+ * @typedef {{now: string[], events: Event[]}} Drains the members that are drained now, and the events that tell when that changed
  * @typedef {Span & {open: boolean, subject: string, grade: 'bad' | 'warn', title: string, text: string}} Incident
  */
 
@@ -34,12 +35,27 @@ const leaves = new Set(['member_silent', 'node_crashed', 'node_stopped', 'sync_f
 const returns = new Set(['member_back', 'node_started', 'member_removed'])
 
 /**
+ * Reports whether a member was drained at a time. Only the message of an event says what changed about a member.
+ * @param {Drains} drains
+ * @param {string} node
+ * @param {number} at
+ */
+function wasDrained({ now, events }, node, at) {
+  const begins = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.message.includes(' was drained')
+  const ends = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.message.includes(' is no longer drained')
+  const changes = events.filter((e) => e.node === node && (begins(e) || ends(e) || e.kind === 'member_removed')).sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
+  if (changes.length === 0) return now.includes(node)
+  const last = changes.findLast((e) => Date.parse(e.at) <= at)
+  return last ? begins(last) : ends(changes[0])
+}
+
+/**
  * Returns the times in which members were down or could not be reached.
  * @param {Timeline} timeline
- * @param {string[]} [drained] these members are expected to stop, which their own records can confirm only once they are back
+ * @param {Drains} [drained] drained members are expected to stop, which their own records can confirm only while they are up
  * @returns {Absence[]}
  */
-export function absences(timeline, drained = []) {
+export function absences(timeline, drained = { now: [], events: [] }) {
   const { events, members, at } = timeline
   const outages = outageSpans(timeline)
   // A member that was cut off blames all others. The outage names the members that were really away,
@@ -60,8 +76,10 @@ export function absences(timeline, drained = []) {
   }
   // If a member answers, it is back, even though the record of its return is missing.
   const missing = (/** @type {string} */ id) => members.some((m) => m.id === id && m.error)
+  // Silence begins at the last contact, which may be just before the drain.
+  const expected = (/** @type {Absence} */ a) => (a.open ? drained.now.includes(a.node) : a.cause.kind === 'member_silent' && wasDrained(drained, a.node, a.from + second))
   return all.filter((a) => !a.open || missing(a.node))
-    .map((a) => ({ ...a, to: a.open ? Date.parse(at) : a.to, planned: a.cause.severity === 'note' || (a.open && drained.includes(a.node)) }))
+    .map((a) => ({ ...a, to: a.open ? Date.parse(at) : a.to, planned: a.cause.severity === 'note' || expected(a) }))
 }
 
 /** @param {Span} span @param {number} margin */
@@ -88,7 +106,7 @@ const failover = 5 * second
 /**
  * Returns the outages, and the unplanned absences and lost writes that no outage explains.
  * @param {Timeline} timeline
- * @param {string[]} drained
+ * @param {Drains} drained
  * @returns {Incident[]}
  */
 function incidents(timeline, drained) {
@@ -126,7 +144,7 @@ function incidents(timeline, drained) {
  * Returns the incidents of a period, and those of the last day outside it.
  * @param {Timeline | undefined} period
  * @param {Timeline | undefined} lastDay
- * @param {string[]} drained
+ * @param {Drains} drained
  */
 export function recentIncidents(period, lastDay, drained) {
   const [inPeriod, inDay] = [period, lastDay].map((timeline) => (timeline ? incidents(timeline, drained) : []))
@@ -183,7 +201,7 @@ export function incidentList(all, address, followed) {
 
 /** @param {Event} event */
 export function eventText({ message, user }) {
-  return oneLine(fromText(user && !message.includes(user) ? `${message}, by ${user}` : message))
+  return oneLine(fromText(user ? `${message}, by ${user}` : message))
 }
 
 /**

@@ -1,6 +1,6 @@
 // @ts-check
 // The login form. A login is a cookie that scripts cannot read, plus its key, which api.js stores.
-import { call, messageOf, Problem, storeLoginKey } from './api.js'
+import { call, loginRequired, messageOf, Problem, storeLoginKey } from './api.js'
 import { el, show } from './dom.js'
 import { userName } from './permissions.js'
 import { sentence } from './text.js'
@@ -39,8 +39,12 @@ export function showLoginForm(main, done) {
   name.focus()
 }
 
-/** @param {HTMLElement} place */
-export function showUser(place) {
+/**
+ * @param {HTMLElement} place
+ * @param {boolean} unchecked whether the node cannot check the login. It may work again later, so the user decides whether to replace it.
+ */
+export function showUser(place, unchecked) {
+  if (unchecked) return show(place, el('button.plain', { type: 'button', onclick: () => dispatchEvent(new Event(loginRequired)) }, 'Log in'))
   if (!userName()) return show(place)
   const logOut = async () => {
     await call('/login', { method: 'DELETE' }).catch(() => undefined) // the login may have expired, or be a client certificate

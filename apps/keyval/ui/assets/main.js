@@ -3,7 +3,7 @@
 import { loginRequired, sleep } from './api.js'
 import { open as openCluster } from './cluster.js'
 import { announce, el, show } from './dom.js'
-import { monitor } from './health.js'
+import { hasLeader, isLoginUnchecked, monitor } from './health.js'
 import { open as openKeys } from './keys.js'
 import { open as openLeases } from './leases.js'
 import { showLoginForm, showUser } from './login.js'
@@ -60,6 +60,9 @@ function showHealth() {
   const cluster = id.replace(/^.*\./, '').slice(0, 8) // the random part follows the founder's id, if that is included
   document.title = [troubled ? `⚠ ${verdict.title}` : verdict && '✓ Healthy', views[viewName].title, `keyval ${cluster}`].filter(Boolean).join(' · ')
   show(byId('context'), id && el('span', { title: id }, 'Cluster ', el('strong', null, cluster), ` via ${health?.last?.node_id}`), el('span', null, `Times in ${timeZone()}`))
+  const unchecked = isLoginUnchecked(health?.failure)
+  showUser(byId('self'), unchecked)
+  main.classList.toggle('leaderless', unchecked || Boolean(health?.last && !hasLeader(health.last))) // hides the buttons that write
   banner.hidden = !troubled || Boolean(view.health)
   show(banner, troubled && el('p', { class: `notice row ${verdict.grade}` }, el('strong', null, verdict.title), el('a', { href: '#/cluster' }, 'Details')))
   if (health) view.health?.(health)
@@ -76,10 +79,7 @@ async function start() {
   while (!signal.aborted) {
     const changed = await loadUser(signal)
     if (signal.aborted) return
-    if (changed || !view) {
-      showUser(byId('self'))
-      route(true)
-    }
+    if (changed || !view) route(true)
     await sleep(userInterval, signal)
   }
 }

@@ -17,8 +17,11 @@ export const confirmTransfer = (id) => openDialog(`Make ${id} the leader?`, () =
 }))
 
 /** @param {number} voters @param {number} up */
+const spareVoters = (voters, up) => up - Math.floor(voters / 2) - 1
+
+/** @param {number} voters @param {number} up */
 function remaining(voters, up) {
-  const spare = up - Math.floor(voters / 2) - 1
+  const spare = spareVoters(voters, up)
   const effect = spare < 0 ? 'would have no quorum, and will refuse this' : spare === 0 ? 'will not tolerate any failure' : `will tolerate ${count(spare, 'failure')}`
   return `${count(voters, 'voter')} will remain${up < voters ? `, of which ${count(voters - up, 'is', 'are')} not responding` : ''}, so the cluster ${effect}.`
 }
@@ -28,18 +31,21 @@ function remaining(voters, up) {
  * @param {number} voters the number of remaining voters
  * @param {number} up how many of them respond
  */
-export const confirmRemove = (id, voters, up) => openDialog(`Remove ${id} from the cluster?`, () => ({
-  action: `Remove ${id}`,
-  danger: true,
-  body: [
-    el('p', null, 'The node will stop, and can rejoin only with an empty data directory.'),
-    el('p', null, remaining(voters, up)),
-  ],
-  submit: async () => {
-    await call(`/cluster/${escape(fromText(id))}`, { method: 'DELETE', timeout: 60_000 })
-    announce(`${id} was removed`)
-  },
-}))
+export const confirmRemove = (id, voters, up) => openDialog(`Remove ${id} from the cluster?`, ({ allow }) => {
+  allow(spareVoters(voters, up) >= 0)
+  return {
+    action: `Remove ${id}`,
+    danger: true,
+    body: [
+      el('p', null, 'The node will stop, and can rejoin only with an empty data directory.'),
+      el('p', null, remaining(voters, up)),
+    ],
+    submit: async () => {
+      await call(`/cluster/${escape(fromText(id))}`, { method: 'DELETE', timeout: 60_000 })
+      announce(`${id} was removed`)
+    },
+  }
+})
 
 export const confirmBackup = () => openDialog('Download a backup?', () => ({
   action: 'Download',

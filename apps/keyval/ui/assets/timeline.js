@@ -140,7 +140,10 @@ function zoomedTo(selection) {
 }
 
 /** @param {State} state */
-const drainedIn = ({ health }) => health?.last?.cluster.members.filter((m) => m.drained).map((m) => m.id) ?? []
+const drainedIn = ({ health, timeline, lastDay }) => ({
+  now: health?.last?.cluster.members.filter((m) => m.drained).map((m) => m.id) ?? [],
+  events: [lastDay, timeline].flatMap((t) => t?.events ?? []), // a drain may precede the period
+})
 
 /**
  * Reports whether no client has written a key or tried to.

@@ -130,8 +130,8 @@ function header(key, back, item) {
     el('h2.grow', { id: 'key' }, name(key)),
     copyButton('Copy key', () => toText(key) ?? name(key)),
     item && (canWrite(key) ? [
-      el('button', { type: 'button', onclick: () => edit({ item, done: () => {} }) }, 'Edit'),
-      el('button.danger', { type: 'button', onclick: () => remove(item) }, 'Delete'),
+      el('button.write', { type: 'button', onclick: () => edit({ item, done: () => {} }) }, 'Edit'),
+      el('button.danger.write', { type: 'button', onclick: () => remove(item) }, 'Delete'),
     ] : el('span.badge', null, 'Read-only')),
   )
 }
@@ -211,7 +211,7 @@ function comparison(key, state, all, draw) {
       all.map((i) => el('option', { 'data-key': i.revision, value: i.revision, selected: i.revision === state[which] }, `revision ${i.revision}${i.revision === now ? ', current' : ''}`))))
   return [
     el('div.row', null, choose(to ? 'Compare' : 'Show', 'from'), to && choose('with', 'to'),
-      from.revision !== now && canWrite(key) && el('button', { type: 'button', onclick: () => revertTo(key, now, from) }, `Revert to revision ${from.revision}`)),
+      from.revision !== now && canWrite(key) && el('button.write', { type: 'button', onclick: () => revertTo(key, now, from) }, `Revert to revision ${from.revision}`)),
     to ? valueDiff(from.value, to.value) : el('pre.content', { tabindex: '0' }, readable(from.value, from.value)[0]),
   ]
 }
