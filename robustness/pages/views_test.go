@@ -5,6 +5,7 @@ package pages
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -157,6 +158,32 @@ func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	offered(true)
+}
+
+// A node that restarts without a quorum cannot apply its log, which does not make it empty.
+func TestRestartedSurvivorIsNotEmpty(t *testing.T) {
+	c := start(t, 3)
+	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
+	for i := range 3 {
+		c.Kill(i)
+	}
+	restarted := make(chan struct{})
+	go func() {
+		defer close(restarted)
+		_ = c.Restart(t.Context(), 0) // it never becomes ready
+	}()
+	t.Cleanup(func() { <-restarted })
+	eventually(t, "the survivor serves the page", func() bool {
+		resp, err := http.Get(page(c, 0, "cluster"))
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	})
+	p := open(t, page(c, 0, "cluster"))
+	p.sees("Uptime")
+	for _, fact := range []string{"Revision", "Keys", "Lag", "State"} {
+		if p.eval("/"+fact+`\s+unknown/.test(document.body.innerText)`) != true {
+			t.Errorf("%s has a value, want unknown", fact)
+		}
+	}
 }
 
 func TestPageRecoversWhenNodeReturns(t *testing.T) {

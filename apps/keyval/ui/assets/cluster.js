@@ -2,7 +2,7 @@
 // The cluster view: findings, members and recent elections.
 import { call } from './api.js'
 import { el, show } from './dom.js'
-import { hasLeader } from './health.js'
+import { awaitsReplay, hasLeader } from './health.js'
 import { absences, outageSpans } from './incidents.js'
 import { confirmBackup } from './maintenance.js'
 import { memberCard } from './member.js'
@@ -138,11 +138,11 @@ function summary(o, before) {
   const rate = seconds > 0 ? Math.max(0, newest(o) - newest(before)) / seconds : 0
   const leader = o.members.find((m) => m.status?.node.state === 'leader')
   const term = Math.max(o.cluster.term, ...o.members.map((m) => m.status?.term ?? 0))
-  const known = leader ?? o.members.find((m) => m.status)
+  const known = leader ?? o.members.find((m) => m.status && !awaitsReplay(m.status))
   const facts = [
     ['Leader', leader?.id ?? 'none'],
     ['Term', number(term)],
-    ['Revision', newest(o)],
+    ['Revision', known ? newest(o) : 'unknown'],
     ['Writes per second', rate > 0 && rate < 10 ? rate.toFixed(1) : number(Math.round(rate))],
     ['Keys', known?.status ? number(known.status.keys) : 'unknown'],
   ]

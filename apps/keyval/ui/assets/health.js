@@ -15,7 +15,7 @@ import { sentence, time } from './text.js'
  * @typedef {{leader: string, term: number, since: string}} Leadership
  * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
  *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
- *   shadow?: Shadow, usage?: Usage}} Status
+ *   caught_up: boolean, shadow?: Shadow, usage?: Usage}} Status
  * @typedef {{severity: 'ok' | 'warning' | 'critical', title: string, detail?: string, isolated?: boolean}} Summary
  * @typedef {{id: string, health?: Summary, error?: string, status?: Status, appends?: Latency}} Report a member's own report
  * @typedef {{node_id: string, at: string, cluster: {cluster_id: string, term: number, leader: string, members: Member[], https?: boolean},
@@ -106,6 +106,12 @@ const grades = { ok: 'good', warning: 'warn', critical: 'bad' }
 export function verdictOf({ severity, title, detail, isolated }) {
   return { grade: grades[severity], title, text: detail, tryOthers: isolated }
 }
+
+/**
+ * Reports whether a member has restarted and waits for a leader. Its state then omits the writes that are only in its log.
+ * @param {Status} s
+ */
+export const awaitsReplay = (s) => !s.caught_up && !s.leader
 
 /**
  * Reports whether the cluster has a leader, which every write and maintenance action needs.

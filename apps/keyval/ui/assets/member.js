@@ -1,7 +1,7 @@
 // @ts-check
 // The card of one member in the cluster view.
 import { el } from './dom.js'
-import { hasLeader, verdictOf } from './health.js'
+import { awaitsReplay, hasLeader, verdictOf } from './health.js'
 import { confirmRemove, confirmTransfer } from './maintenance.js'
 import { hasRight } from './permissions.js'
 import { count, duration, latency, number, sentence, size, time } from './text.js'
@@ -72,7 +72,7 @@ function* facts(o, member, report, newest, lastSeen) {
   const isLeader = s?.node.state === 'leader'
   if (s) {
     const lag = newest - s.applied_index
-    yield ['Lag', lag > 0 ? `${count(lag, 'entry', 'entries')} behind` : 'none', isLeader ? `entry ${s.commit_index} is committed` : lastContact !== null && `last contact with the leader ${ago(lastContact)}`]
+    yield ['Lag', awaitsReplay(s) ? 'unknown' : lag > 0 ? `${count(lag, 'entry', 'entries')} behind` : 'none', isLeader ? `entry ${s.commit_index} is committed` : lastContact !== null && `last contact with the leader ${ago(lastContact)}`]
     yield ['Log store', s.log_store, report.appends ? writes(report.appends) : false, ...shadow(s)]
   } else {
     yield ['Last seen', lastContact !== null ? `${ago(lastContact)} by the leader` : lastSeen ? time(lastSeen) : byLeader ? 'not since the last election' : 'unknown']
@@ -80,7 +80,8 @@ function* facts(o, member, report, newest, lastSeen) {
   }
   const u = s?.usage
   if (s && u) {
-    yield ['State', `${size(u.state_bytes)}${u.quota_bytes > 0 ? ` of ${size(u.quota_bytes)}` : ''}`, `${count(s.keys, 'key')}, history ${size(u.history_bytes)}`]
+    if (awaitsReplay(s)) yield ['State', 'unknown until it catches up with a leader']
+    else yield ['State', `${size(u.state_bytes)}${u.quota_bytes > 0 ? ` of ${size(u.quota_bytes)}` : ''}`, `${count(s.keys, 'key')}, history ${size(u.history_bytes)}`]
     yield ['Disk', `log ${size(u.log_bytes)}, snapshots ${size(u.snapshot_bytes)}`, u.free_bytes !== undefined && `${size(u.free_bytes)} free`]
   }
   yield ['Address', member.http_addr || 'unknown']
