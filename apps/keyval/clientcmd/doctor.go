@@ -95,6 +95,8 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 		return nil, nil, err
 	}
 	r := doctor.NewReport()
+	// A saved login names the nodes too, but may be of another cluster than a future directory.
+	chosen = chosen || len(s.logins) > 0 && datadir.IsDataDir(dir)
 	if x.Cluster.ClusterID == "" && dir != "" && !chosen {
 		r.Unknown = append(r.Unknown, doctor.Unknown{What: "cluster health", Why: "no node answers at " + strings.Join(s.endpoints, ", ") + ": specify one with -endpoints"})
 	} else {

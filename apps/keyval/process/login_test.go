@@ -171,4 +171,8 @@ func TestLoginAfterRotation(t *testing.T) {
 	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.dir); !strings.Contains(got.stdout, "checked "+n.id) {
 		t.Errorf("doctor with the node's directory: got %+v, want a report on %s", got, n.id)
 	}
+	kill9(n)
+	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.dir); got.code != 1 || !strings.Contains(got.stdout, "(no-answer)") {
+		t.Errorf("doctor with the directory of a dead node: got %+v, want exit code 1 and no-answer", got)
+	}
 }
