@@ -28,7 +28,7 @@ func TestDamagePreventsOpen(t *testing.T) {
 	disk, d := used(t)
 	damage(t, disk, 3)
 	for _, mode := range []Mode{On, Strict} {
-		if _, err := open(disk, d.restart(), mode); !contains(err, "log entry 3 in dir is damaged", "join again") {
+		if _, err := open(disk, d.restart(), mode); !contains(err, "log entry 3 in dir is damaged", "join again", "restore a backup into a new cluster") {
 			t.Errorf("%s: got %v, want an error that names entry 3 and what to do", mode, err)
 		}
 	}

@@ -51,7 +51,7 @@ func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 // remedy tells the operator how to recover from a log that lost data.
-const remedy = "restore an earlier copy of the directory, or join again as a new member with an empty directory"
+const remedy = "join again as a new member with an empty directory; if no other member is left, restore a backup into a new cluster"
 
 // damageError reports an entry that differs from what was stored.
 type damageError struct {

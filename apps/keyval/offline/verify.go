@@ -24,7 +24,7 @@ import (
 
 // Fixes for the problems that verify finds.
 const (
-	fixRejoin  = "let this node join again with an empty data directory; the other members have its data"
+	fixRejoin  = "let this node join again with an empty data directory; if no other member is left, use keyval restore in a new cluster"
 	fixUpgrade = "upgrade keyval"
 )
 
@@ -260,7 +260,7 @@ func (v *verifier) checkLog(ctx context.Context, store logstore.Store) (err erro
 	if v.last == 0 {
 		if m.Member && v.covered == 0 {
 			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker lists this node as a member of cluster %s, but its log is empty", m.ClusterID),
-				"restore the log; otherwise "+fixRejoin)
+				"move the log back (never an older copy); otherwise "+fixRejoin)
 		}
 		return nil
 	}

@@ -234,7 +234,7 @@ func (s *server) found() error {
 		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or use an empty directory to found another cluster", s.cfg.Dir)
 	}
 	if m.Member {
-		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: restore it, start with -join to rejoin as a new member, or use an empty directory to found another cluster",
+		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: move it back (never an older copy), start with -join to rejoin as a new member, or use an empty directory to found another cluster",
 			s.cfg.Dir, m.ClusterID)
 	}
 	id.clusterID = rand.Text()
