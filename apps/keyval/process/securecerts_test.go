@@ -324,6 +324,9 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 		}
 		defer resp.Body.Close() //nolint:errcheck // read-only
 		text, err := io.ReadAll(resp.Body)
+		if resp.StatusCode == http.StatusUnauthorized && resp.Header.Get("Keyval-Cluster") == "" {
+			t.Error("the refusal names no cluster, so the overview cannot tell a member from another cluster's node")
+		}
 		return errors.Join(err, answer{resp.StatusCode, resp.Header, string(text)}.is(http.StatusUnauthorized, "certificate_refused"))
 	})
 	kill9(n)

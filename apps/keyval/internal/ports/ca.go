@@ -235,7 +235,8 @@ func (c *clusterCA) serve(w http.ResponseWriter, r *http.Request, next http.Hand
 	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		if refusal := c.checkNode(r); refusal != nil {
-			w.Header().Set("Connection", "close") // or the answer would wait for the body of a stream
+			w.Header().Set("Connection", "close")           // or the answer would wait for the body of a stream
+			w.Header().Set(api.HeaderCluster, c.id.Cluster) // a rebuilt cluster may have the same CA
 			c.refuse(w, refusal)
 			return
 		}
