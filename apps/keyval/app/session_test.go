@@ -235,3 +235,13 @@ func TestDebugDefaultFile(t *testing.T) {
 	}
 	archive(dir, replay(t, node, "debug keyval-debug-named.tar.gz"))
 }
+
+func TestQuotaBelowUsageWarns(t *testing.T) {
+	node := serveInMemory(t)
+	replay(t, node, "put color blue")
+	for quota, warns := range map[string]bool{"8": true, "8GiB": false, "0": false} {
+		if got := replay(t, node, "settings quota_bytes="+quota); strings.Contains(got, "warning") != warns {
+			t.Errorf("a quota of %s: got %q, want a warning: %t", quota, got, warns)
+		}
+	}
+}

@@ -321,6 +321,8 @@ func (r *restorer) restore(ctx context.Context) error {
 	show.End()
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "quota_exceeded" {
 		return r.errTooLarge()
+	} else if ok && refused.Code == "no_root" {
+		return errNotRootInBackup
 	}
 	if err != nil {
 		return explainUnknownOutcome(err, "restore it again")

@@ -146,13 +146,15 @@ func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 	return r.requireVersion(ctx, r.backup.Version)
 }
 
+var errNotRootInBackup = errors.New("your user is not root in the backup; nothing was changed: log in as a user who is, adding one of that name if needed, or omit -access")
+
 // checkStaysRoot rejects a backup whose users would lock out the user who restores them.
 func (r *restorer) checkStaysRoot(self api.Self, backup *fsm.State) error {
 	if !r.access || !self.Enforced || self.Name == "" {
 		return nil
 	}
 	if u, found := backup.Access().User(self.Name); !found || !u.IsRoot() {
-		return fmt.Errorf("the user %s is not root in the backup; nothing was changed: log in as a user who is, or omit -access", self.Name)
+		return errNotRootInBackup
 	}
 	return nil
 }

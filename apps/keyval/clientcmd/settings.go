@@ -53,6 +53,11 @@ func settingsCommand() *command {
 			if err != nil {
 				return err
 			}
+			if quota := settingValues(changed)["quota_bytes"]; quota > 0 {
+				if u := s.anyStatus(ctx).Usage; u != nil && u.StateBytes > quota {
+					s.note("warning: the data already takes %d bytes, more than the quota of %d, so writes that add data will be refused", u.StateBytes, quota)
+				}
+			}
 			return s.showSettings(ctx, known, shown)
 		},
 	}

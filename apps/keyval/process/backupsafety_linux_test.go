@@ -78,6 +78,14 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 	old.logIn(old.nodes[0])
 	old.does(0, "", "backup", file)
 	o.logIn(o.nodes[0])
+	o.does(0, "", "user", "add", "-no-password", "-roles=root", "ops")
+	token := filepath.Join(o.dir, "ops.token")
+	if err := os.WriteFile(token, []byte(runIn(t, o.dir, "token", "add", "-user=ops", "ops").stdout), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o.does(0, "ops", "login", "-token-file", token, o.nodes[0].haddr)
+	o.does(1, "log in as a user who is", "restore", "-access", file)
+	o.logIn(o.nodes[0])
 	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 0 || !strings.Contains(got.stderr, "keyval user passwd") {
 		t.Fatalf("restore -access: got %+v, want exit code 0 and the command that sets a password", got)
 	}
