@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
-	github.com/forkbikash/keyval/storage v0.0.0-20261229174912-1271208380ca
+	github.com/forkbikash/keyval/storage v0.0.0-20261230015419-dc7a6a8c72ba
 	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
