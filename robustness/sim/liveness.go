@@ -28,6 +28,7 @@ const (
 
 const (
 	probeInterval = 250 * time.Millisecond
+	retryAfter    = 3 * time.Second // the timeout of a client's first attempt
 	leaseTTL      = 3 * time.Second
 	maxStale      = 500 * time.Millisecond
 	counterKey    = "counter"
@@ -165,7 +166,12 @@ func (w *watch) write() {
 			from = later(from, o.to)
 		}
 	}
-	if limit := from.Add(e.latency); err != nil || time.Now().After(limit) {
+	limit := from.Add(e.latency)
+	if retry := began.Add(retryAfter); retry.Before(limit) {
+		// The client may abandon an attempt that is still on time. Its retry waits for the disks again.
+		limit = later(limit, retry.Add(e.latency-e.apply))
+	}
+	if err != nil || time.Now().After(limit) {
 		w.report(TimelyWrites, "a write through %s took %v, and may take %v; its error is %v", m.id, time.Since(began), limit.Sub(began), err)
 	}
 }
@@ -281,7 +287,7 @@ func (c *cluster) awaitSameState(ctx context.Context) error {
 // expectCaughtUp checks that m applies within limit what the first leader has applied by now. It
 // checks nothing if the leader's or all disks are slow, or applies are, or the leader changes.
 func (e *episode) expectCaughtUp(m *machine, limit time.Duration) {
-	if e.adapt > 0 || e.sync > 0 || e.applies || len(e.outages) > 0 {
+	if e.adapt > 0 || e.sync > 0 || e.apply > 0 || len(e.outages) > 0 {
 		return
 	}
 	goal := e.first.process().node.Status().AppliedIndex

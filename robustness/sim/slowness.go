@@ -32,7 +32,7 @@ type episode struct {
 	far       *machine      // a follower on a bad link, which cannot lead well
 	late      time.Duration // the delay of that link
 	away      time.Duration // how long it is down at first
-	applies   bool          // some entries take seconds to apply
+	apply     time.Duration // of the entries that are slow to apply; part of latency
 }
 
 // outage is a time in which writes may wait.
@@ -247,7 +247,7 @@ func (e *episode) slowApply() string {
 		of = []*machine{e.randomMachine()}
 	}
 	setApplyDelay(of, delay)
-	e.applies = true
+	e.apply = delay
 	e.latency += delay
 	e.adapt += min(e.adapt, delay)
 	e.running.Go(func() {
