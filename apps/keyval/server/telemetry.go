@@ -192,8 +192,8 @@ func (s *server) unready(ctx context.Context) string {
 			why = append(why, c.Reason)
 		}
 	}
-	// After a restart, only the log may say that a login is required.
-	if len(why) > 0 && (s.node.LoadAccess(ctx) != nil || s.node.Access().Enforced()) {
+	// After a restart, only the log may say that a login is required. Reading it copies the state.
+	if len(why) > 0 && (s.node.Access().Enforced() || s.node.LoadAccess(ctx) != nil || s.node.Access().Enforced()) {
 		return "the node is not ready"
 	}
 	return strings.Join(why, "; ")
