@@ -42,8 +42,11 @@ func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
 	if got := replay(t, node, "restore -dry-run "+file); strings.Contains(got, "warning") {
 		t.Errorf("with the same limits: got %q, want no warning", got)
 	}
-	if got := replay(t, serveInMemory(t), "restore -dry-run "+file); !strings.Contains(got, "backup is of another cluster") {
-		t.Errorf("in another cluster: got %q, want a warning", got)
+	other := serveInMemory(t)
+	for _, command := range []string{"restore -dry-run ", "restore "} {
+		if got := replay(t, other, command+file); !strings.Contains(got, "backup is of another cluster") {
+			t.Errorf("%sin another cluster: got %q, want a warning", command, got)
+		}
 	}
 	if got := replay(t, node, "restore -access -dry-run "+file); !strings.Contains(got, "replaces all users, roles and tokens with the backup's (users: 0)") {
 		t.Errorf("with -access: got %q, want a warning about the users", got)

@@ -96,6 +96,8 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		if err := r.ask(ctx); err != nil {
 			return err
 		}
+	} else {
+		r.noteOrigin(ctx)
 	}
 	if r.saveTo != "" || s.questions.OnTerminal() && !r.noSave {
 		if err := r.save(ctx); errors.Is(err, client.ErrForbidden) {
@@ -127,19 +129,20 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	target, err := r.Members(ctx)
-	if err != nil {
-		return err
-	}
-	if r.backup.ClusterID != target.ClusterID {
-		r.note("warning: the backup is of another cluster, %s", clusterName(r.backup.ClusterID, r.backup.Members))
-	}
+	r.noteOrigin(ctx)
 	r.noteLimitChanges()
 	r.noteExceeded(backup)
 	if r.access {
 		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d), which may log you out", r.backup.Users)
 	}
 	return r.printDryRun(c)
+}
+
+// noteOrigin warns if the backup is known to be of another cluster.
+func (r *restorer) noteOrigin(ctx context.Context) {
+	if target, err := r.Members(ctx); err == nil && r.backup.ClusterID != target.ClusterID {
+		r.note("warning: the backup is of another cluster, %s", clusterName(r.backup.ClusterID, r.backup.Members))
+	}
 }
 
 // load reads the backup into memory.
