@@ -23,21 +23,40 @@ func (s *session) refreshLogin(ctx context.Context, retry bool) {
 	if s.login == nil || s.login.ClusterID == "" {
 		return
 	}
-	soon, cancel := context.WithTimeout(ctx, refreshTimeout)
-	defer cancel()
-	cluster, err := s.Members(soon)
-	if err != nil || cluster.Leader == "" { // without a leader, the list may be old
+	cluster := firstMembers(ctx, s.Client, len(s.endpoints))
+	if cluster.Leader == "" { // without a leader, the list may be old
 		return
 	}
 	if !describes(*s.login, cluster.ClusterID, s.endpoints) {
 		return
 	}
-	soon, cancel = context.WithTimeout(ctx, refreshTimeout)
+	soon, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	l := withMembers(soon, s.Client, *s.login, cluster, retry)
 	if l.ClusterID != s.login.ClusterID || !slices.Equal(l.Endpoints, s.login.Endpoints) || !slices.Equal(l.Members, s.login.Members) {
 		_ = logins.Refresh(s.loginFile, l)
 	}
+}
+
+// firstMembers returns the members from the first of c's n endpoints to respond, or the zero value. A
+// machine that is powered off lets a request wait, so it sends further ones, which take turns among
+// the endpoints.
+func firstMembers(ctx context.Context, c *client.Client, n int) api.Cluster {
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	answers := make(chan api.Cluster, n)
+	for range n {
+		go func() {
+			cluster, _ := c.Members(ctx) // a failure leaves the zero value
+			answers <- cluster
+		}()
+		select {
+		case cluster := <-answers:
+			return cluster
+		case <-time.After(refreshTimeout / 10):
+		}
+	}
+	return <-answers
 }
 
 // describes reports whether l is the login for a cluster that has accepted it at the given endpoints.

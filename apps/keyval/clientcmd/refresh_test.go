@@ -67,3 +67,19 @@ func TestLoginFollowsRecoveredCluster(t *testing.T) {
 		t.Error("the login follows another cluster that no CA identifies")
 	}
 }
+
+func TestLoginIsRefreshedPastSilentMachines(t *testing.T) {
+	for _, up := range []string{"a", "b", "c"} {
+		synctest.Test(t, func(t *testing.T) {
+			endpoints := []string{"https://a", "https://b", "https://c"}
+			c, err := client.New(endpoints, client.Options{Transport: nodes{up: {ClusterID: "1"}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if got := firstMembers(t.Context(), c, len(endpoints)); got.ClusterID != "1" {
+				t.Errorf("with only %s up: got %+v, want its answer", up, got)
+			}
+		})
+	}
+}
