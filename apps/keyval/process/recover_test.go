@@ -3,12 +3,14 @@
 package process_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
 )
@@ -85,6 +87,26 @@ func TestRecoveryFromOpenNonvoter(t *testing.T) {
 	n.put("user2", "robin")
 	c.awaitKey("user1", "batman", n)
 	c.members(n, c.join(n))
+}
+
+// A cluster that is rebuilt from a backup begins at the time in microseconds. Its fencing tokens would
+// fall if a recovery had passed that.
+func TestQuickRecoveryDoesNotOvertakeClock(t *testing.T) {
+	t.Parallel()
+	lost, c := newCluster(t, "", fast...), newCluster(t, "", fast...)
+	file := filepath.Join(c.dir, "backup")
+	succeedsIn(t, c.dir, "backup", "-endpoints", lost.found().haddr, file)
+	n := c.found()
+	succeedsIn(t, c.dir, "restore", "-endpoints", n.haddr, file)
+	kill9(n)
+	succeedsIn(t, c.dir, "recover", n.dir)
+	var got struct{ Revision int64 }
+	if err := json.Unmarshal([]byte(succeedsIn(t, c.dir, "recover", "-dry-run", "-o=json", n.dir).stdout), &got); err != nil {
+		t.Fatal(err)
+	}
+	if now := time.Now().UnixMicro(); got.Revision == 0 || got.Revision > now+1 {
+		t.Errorf("got revision %d, want at most %d", got.Revision, now+1)
+	}
 }
 
 func TestRecoveryWithoutCAKey(t *testing.T) {
