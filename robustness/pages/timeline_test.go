@@ -212,6 +212,19 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 	}
 }
 
+// A recovery drops the dead members without an event, and new machines may take their names.
+func TestJoiningEndsAbsence(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	got := p.eval(`import('./incidents.js').then(({ absences }) => {
+		const at = (minutes) => new Date(60_000 * minutes).toISOString()
+		const events = ['silent', 'joined', 'silent'].map((e, i) => ({ at: at(i), node: 'a', kind: 'member_' + e }))
+		return absences({ at: at(9), outages: [], events, members: [{ id: 'a', error: 'no answer' }] }).map((a) => a.from / 60_000 + '-' + a.to / 60_000).join(' ')
+	})`)
+	if want := "0-1 2-9"; got != want {
+		t.Errorf("got absences in the minutes %q, want %q", got, want)
+	}
+}
+
 func TestEventNamesAuthor(t *testing.T) {
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	got := p.eval(`import('./incidents.js').then(({ eventText }) => eventText({ message: 'a sent a backup', user: 'backup' }))`)

@@ -84,7 +84,9 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.does(0, "ops", "login", "-token-file", token, o.nodes[0].haddr)
-	o.does(1, "log in as a user who is", "restore", "-access", file)
+	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 1 || !strings.Contains(got.stderr, "log in as a user who is") {
+		t.Errorf("restore -access as ops: got %+v, want exit code 1 and a remedy", got)
+	}
 	o.logIn(o.nodes[0])
 	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 0 || !strings.Contains(got.stderr, "keyval user passwd") {
 		t.Fatalf("restore -access: got %+v, want exit code 0 and the command that sets a password", got)
@@ -98,5 +100,10 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 		"-ca", filepath.Join(string(dir), "ca.crt"), "-cert", filepath.Join(string(dir), "node.crt"), "-key", filepath.Join(string(dir), "node.key"), "root")
 	if got.code != 0 || !strings.Contains(got.stdout, "root") {
 		t.Errorf("user passwd: got %+v, want that the password of root was changed", got)
+	}
+	o.does(0, "as root", "login", "-user=root", "-password-file", password, o.nodes[0].haddr)
+	o.does(0, "", "restore", file)
+	if got := runIn(t, o.dir, "events").stdout; strings.Count(got, "replaced all keys, users") != 1 {
+		t.Errorf("got the events\n%s\nwant that only the first restore replaced the users", got)
 	}
 }

@@ -27,7 +27,11 @@ func (r *Recorder) Change(c node.Change) {
 	all.members(c.Before.Members, c.After.Members)
 	all.encryption(c.Before.Encryption, c.After.Encryption)
 	if c.Restored { // its users may be thousands
-		all.add(api.TimelineEvent{Kind: api.KindRestore, Severity: warning}, "a backup was restored, and replaced all keys")
+		replaced := "keys"
+		if c.Before.Access.Hash() != c.After.Access.Hash() {
+			replaced = "keys, users, roles and tokens"
+		}
+		all.add(api.TimelineEvent{Kind: api.KindRestore, Severity: warning}, "a backup was restored, and replaced all %s", replaced)
 	} else if c.Before.Access != c.After.Access {
 		all.users(c.Before.Access, c.After.Access)
 		all.roles(c.Before.Access, c.After.Access)

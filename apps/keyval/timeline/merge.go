@@ -144,7 +144,7 @@ func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 			if !known {
 				latest[about] = len(once)
 			}
-		case api.KindNodeStarted:
+		case api.KindNodeStarted, api.KindMemberJoined:
 			delete(latest, about)
 		}
 		if !known {

@@ -24,8 +24,11 @@ func explainsOutages(e api.TimelineEvent) bool {
 		api.KindNodeStarted, api.KindNodeStopped, api.KindNodeCrashed, api.KindNodePaused, api.KindSyncFailed:
 		return true
 	}
-	return false
+	return isRecovery(e)
 }
+
+// isRecovery reports whether e is from [RecordRecovery], after which the other members are gone.
+func isRecovery(e api.TimelineEvent) bool { return e.Kind == api.KindRestore && e.Node != "" }
 
 // leadership is one leader's term.
 type leadership struct {
@@ -122,7 +125,7 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 		if away := absent.during(o, l.leader); orderly && len(away) == 0 && l.steppedDown() {
 			o.Nodes, why = []string{l.leader}, []string{"the leader " + l.leader + " handed over, and the election was slow"}
 		} else {
-			o.Nodes, why = blame(l, away)
+			o.Nodes, why = blame(l, o.Since, away)
 		}
 		if i+1 < len(terms) && slices.Contains(o.Nodes, o.Leader) && !terms[i+1].dated { // those who saw it were cut off from it
 			undated = append(undated, len(all))
@@ -159,7 +162,11 @@ func noteAbsence(by map[string]api.TimelineEvent, e api.TimelineEvent) {
 // during returns the members that were away in an outage. Outages must be passed in order.
 func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEvent {
 	for ; len(a.pending) > 0 && a.pending[0].At.Before(o.Since); a.pending = a.pending[1:] {
-		switch e := a.pending[0]; e.Kind {
+		e := a.pending[0]
+		if isRecovery(e) {
+			clear(a.by)
+		}
+		switch e.Kind {
 		case api.KindMemberBack, api.KindNodeStarted, api.KindMemberRemoved, api.KindLeaderElected:
 			delete(a.by, e.Node)
 		default:
@@ -195,7 +202,7 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 }
 
 // blame returns the members that caused an outage, and phrases that say how.
-func blame(l *leadership, away map[string]api.TimelineEvent) (nodes, why []string) {
+func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (nodes, why []string) {
 	if _, known := away[l.leader]; !known && len(l.losses) > 0 && (!l.steppedDown() || len(away) == 0) {
 		away[l.leader] = api.TimelineEvent{Kind: api.KindLeaderLost}
 	}
@@ -204,7 +211,9 @@ func blame(l *leadership, away map[string]api.TimelineEvent) (nodes, why []strin
 	names := map[string][]string{} // by what they did
 	for _, id := range nodes {
 		did := cmp.Or(absenceTexts[away[id].Kind], "became unreachable")
-		if id == l.leader {
+		if id == l.leader && len(nodes) > 1 && l.steppedDown() && away[id].At.Sub(since) > requestTimeout {
+			did += " later" // it was no longer the leader
+		} else if id == l.leader {
 			id = "the leader " + id
 		}
 		names[did] = append(names[did], id)

@@ -72,6 +72,13 @@ func TestOutages(t *testing.T) {
 		"and its return": {quorum + "; 29 a back b; 30 ab found a 2", "c", "ab", []string{
 			"10-30 [b c] There was no leader for 20 s: b and c became unreachable. Then a was elected.",
 		}},
+		"and a restart of the survivor": {quorum + "; 50 a node_stopped; 55 a node_started", "bc", "", []string{
+			"10- [a b c] a can reach no leader: b and c became unreachable, and a stopped later.",
+		}},
+		"and a crash after the recovery": {
+			quorum + "; 30 a restore; 31 a found a 2; 60 a node_crashed; 70 a node_started; 71 a found a 3", "bc", "a",
+			[]string{"10-31 [b c] ", "60-71 [a] "},
+		},
 		"a leader that is cut off": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 10 bc silent a; 12 bc found c 2", "", "bc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
 		}},

@@ -82,7 +82,7 @@ export function beginning({ begin, complete }) {
   if (!begin?.time) return unrecorded
   const thinned = complete && complete.revision > begin.revision
   const since = complete?.time ? time(complete.time) : `revision ${complete?.revision ?? 0}`
-  return `The history begins at ${time(begin.time)}.${thinned ? ` Before ${since}, it may lack changes, mostly those of busy keys.` : ''}`
+  return `The history begins at ${time(begin.time)}.${thinned ? ` Before ${since}, it may lack changes: those of busy keys, or any that a restore or recovery lost.` : ''}`
 }
 
 /**

@@ -32,7 +32,7 @@ export const spanOf = ({ at, until }) => ({ from: Date.parse(at), to: Date.parse
 export const outageSpans = ({ outages, at }) => outages.map((o) => ({ ...o, from: Date.parse(o.since), to: Date.parse(o.until ?? at), open: !o.until }))
 
 const leaves = new Set(['member_silent', 'node_crashed', 'node_stopped', 'sync_failed'])
-const returns = new Set(['member_back', 'node_started', 'member_removed'])
+const returns = new Set(['member_back', 'node_started', 'member_joined', 'member_removed'])
 
 /**
  * Reports whether a member was drained at a time. Only the message of an event says what changed about a member.

@@ -25,7 +25,7 @@ export function memberCard(o, member, newest, lastSeen) {
       roles(member, report).map((r) => el('span', { class: r === 'Leader' ? 'badge accent' : 'badge' }, r)),
       el('span', { class: `badge state ${grade}` }, state),
     ),
-    report.error && el('p.body', null, `${o.node_id === member.id ? 'Status unavailable' : `Not reachable from ${o.node_id}`}: ${report.error}.`),
+    report.error && el('p.body', null, `${o.node_id === member.id ? 'Status unavailable' : `${o.node_id} cannot get its status`}: ${report.error}.`),
     el('dl.body', null, [...facts(o, member, report, newest, lastSeen)].map(([name, ...values]) => [el('dt', null, name), el('dd', null, values.map((v) => v && el('div', null, v)))]).flat()),
     el('footer.row', null, actions(o, member, report)),
   )
