@@ -133,11 +133,13 @@ groups:
           description: "1% of the appends at {{ $labels.instance }} take over {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvaldiskslow
 
+      # A target that has just changed its cluster id still has the old cluster's errors in its rate.
       - alert: KeyvalRequestsFail
         expr: |
           sum by (job, cluster, exported_cluster) (
             rate(keyval_http_requests_total{status=~"5..",route!~"/readyz|/healthz"}[5m])
               * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+              unless on (job, instance) count by (job, instance) (last_over_time(instance:keyval_node_info:present[5m])) > 1
           ) / sum by (job, cluster, exported_cluster) (
             rate(keyval_http_requests_total{route!~"/readyz|/healthz"}[5m])
               * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present

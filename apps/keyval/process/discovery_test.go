@@ -128,6 +128,24 @@ func TestAlertsWithEachDiscovery(t *testing.T) {
 	}
 }
 
+func TestRecoveredClusterDoesNotInheritErrors(t *testing.T) {
+	t.Parallel()
+	rules, err := filepath.Abs(rulesFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &scrapes{targets: discoveries["static"]}
+	s.node(s.at(0), "c", always, untilThen)
+	s.add(s.at(0), "keyval_node_info", fromThen, "cluster", "recovered", "node", "keyval-0")
+	s.add(s.at(0), "keyval_http_requests_total", "0+10x4 stale", "route", "/key", "status", "503")
+	runPromtoolTests(t, yamlMap{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": []yamlMap{{
+		"interval": "1m", "input_series": s.series, "promql_expr_test": []yamlMap{{
+			"expr": `group by (cluster) (last_over_time(ALERTS{alertname="KeyvalRequestsFail"}[1h]))`, "eval_time": "20m",
+			"exp_samples": []yamlMap{{"labels": `{cluster="c"}`, "value": 1}},
+		}},
+	}}})
+}
+
 type yamlMap = map[string]any
 
 func runPromtoolTests(t *testing.T, tests yamlMap) {
