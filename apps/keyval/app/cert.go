@@ -238,7 +238,7 @@ func (p program) certRotate(c *cli.Context, o *output) error {
 		addr := strings.TrimPrefix(url, "http://")
 		err = peers.Call(c.Context, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
-			text := "replaced the certificate authority: log in again with keyval login -ca " + f.CA() + " and a password, and create new join tokens\n" +
+			text := "replaced the certificate authority: log in again with keyval login -ca " + f.CA() + " " + addr + " and a password, and create new join tokens\n" +
 				"token files and " + cmdline.TokenVariable + " name the old CA, and no longer work: create new ones for each program, including the nightly backup\n" +
 				"passwords and the tokens themselves are not revoked: if a copy of the first node's data directory was exposed, revoke the token in root.token"
 			return o.print(p.Stdout, text, map[string]any{"message": text})

@@ -368,7 +368,7 @@ func (d *nodeDialer) explainTLSError(addr string, err error) (words string, comm
 	case d.token && isPlain:
 		return "it serves plain HTTP, so the token was not sent: unset " + cmdline.TokenVariable, true
 	case d.login && (other || !d.withCA && errors.As(err, new(x509.UnknownAuthorityError))):
-		return "its certificate is from a different CA than at login, so nothing was sent: if the cluster was recreated or has rotated its CA, log in again with keyval login; otherwise the node may be an impostor", true
+		return "its certificate is from a different CA than at login, so nothing was sent: if the cluster was recreated or has rotated its CA, log in again with keyval login https://" + addr + "; otherwise the node may be an impostor", true
 	case other:
 		return "its certificate is not from the CA with that fingerprint, so nothing was sent: the cluster has rotated its CA, or the node belongs to another cluster or is an impostor", true
 	case d.login && isPlain:

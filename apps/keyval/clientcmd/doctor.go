@@ -20,7 +20,7 @@ import (
 )
 
 const doctorAbout = `Checks every member of the cluster, including whether it can reach the others, and reports existing
-and potential problems. With DIR, a node's existing or future data directory, it also checks this
+and potential problems. With DIR, a node's data directory or an empty one, it also checks this
 machine: the write latency of each log store, free space, file permissions, and the clock. The node
 can keep running.
 

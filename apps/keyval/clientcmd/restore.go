@@ -29,7 +29,7 @@ cluster from a backup, start a node with an empty directory and restore into it.
 
 At a terminal, it shows what would change and asks. It then saves the current state to a new file in
 the current directory, and prints the command that returns to it. With standard input or error
-redirected, it does neither, but takes -save. The saved file is encrypted like FILE.
+redirected, it does neither, but takes -save. A passphrase or -identity also encrypts the saved file.
 
 Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
 above any that the old one can have reached. Watchers are told that they have missed events, and

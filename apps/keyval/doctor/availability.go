@@ -47,7 +47,7 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 			f.Remedy = "log in with keyval login " + m.URL
 		case x.Cluster.ClusterID == "" && errors.Is(m.Err, pinned.ErrOtherAuthority):
 			f.Message = "running at " + m.URL + ", but its certificate is not from the CA that the login or the token names"
-			f.Remedy = "if the cluster was recreated or has rotated its CA, log in again with keyval login, or use a new token; otherwise check the address: the node may be an impostor"
+			f.Remedy = "if the cluster was recreated or has rotated its CA, log in again with keyval login " + m.URL + ", or use a new token; otherwise check the address: the node may be an impostor"
 		case x.Cluster.ClusterID == "":
 			f.Remedy = "start it, or specify running nodes with -endpoints"
 		case isTimeout(m.Err):
@@ -99,7 +99,8 @@ func (x *Examination) judgeForeign(r *Report) {
 // addOtherCluster reports a node of another cluster. Either cluster may be the one with the current data.
 func addOtherCluster(r *Report, name string, m *Member) {
 	other, _ := errors.AsType[otherClusterError](m.Err)
-	r.add("state", name, "the node at %s belongs to another cluster, %s, and not to %s", m.URL, other.id, r.ClusterID)
+	_, addr, _ := strings.Cut(m.URL, "://") // a node's URLs for its peers begin with http, even over TLS
+	r.add("state", name, "the node at %s belongs to another cluster, %s, and not to %s", addr, other.id, r.ClusterID)
 	r.last().Remedy = "if the address is wrong, correct it; otherwise decide which cluster to keep, stop the nodes of the other, and rejoin them with empty data directories"
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime/debug"
+	"strings"
 
 	"github.com/hashicorp/raft"
 	"github.com/urfave/cli/v2"
@@ -96,6 +97,7 @@ type verifier struct {
 const maxProblems = 100
 
 func (v *verifier) problem(where, what, fix string) {
+	what, _, _ = strings.Cut(what, ": join again as a new member") // the guard's advice, which fix repeats
 	v.problems++
 	if v.problems <= maxProblems {
 		v.listed = append(v.listed, finding{where, what, fix})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/logstore"
 )
 
@@ -63,6 +64,21 @@ func flip(at int) func([]byte) []byte {
 		b = bytes.Clone(b)
 		b[at] ^= 1
 		return b
+	}
+}
+
+func TestVerifyAdvisesOnce(t *testing.T) {
+	path := member(t, "bolt", func(s logstore.Store) {
+		filled(t, 3)(s)
+		mustDo(t, s.StoreLog(&raft.Log{Index: 4, Term: 3, Data: anEntry(command.InitCluster("intact"))}))
+	})
+	files, err := filepath.Glob(filepath.Join(path, "log", "*.db"))
+	mustDo(t, err)
+	for _, file := range files {
+		edit(t, file, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("intact"), []byte("broken")) })
+	}
+	if got := keyval("log", "verify", path).stdout; strings.Count(got, "join again") != 1 {
+		t.Errorf("got %q, want the advice to join again once", got)
 	}
 }
 

@@ -133,6 +133,7 @@ func TestLoginIsNotSentToRecreatedCluster(t *testing.T) {
 	}
 	n.start("-secure")
 	o.does(2, "from a different CA than at login", "get", "k")
+	o.does(2, "keyval login https://"+n.haddr, "get", "k")
 	o.does(2, "has changed since the last login", "login", "-user=root", n.haddr)
 	o.does(0, "as root", "login", "-token-file", own.Folder(n.security()).RootToken(), n.haddr)
 	o.does(0, "revision", "put", "k", "v")

@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/node"
@@ -109,7 +110,7 @@ func plainJoinError(err error) error {
 func byRelevance(a, b error) int {
 	rank := func(err error) int {
 		switch {
-		case membership.Starting(err):
+		case membership.Starting(err), placeholder.Caused(err):
 			return 2
 		case errors.As(plainJoinError(err), new(net.Error)):
 			return 1

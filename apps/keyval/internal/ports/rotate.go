@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -119,6 +120,9 @@ func (c *clusterCA) dialMember(ctx context.Context, m node.Member) (net.Conn, *x
 func unwrapRefusal(err error) error {
 	if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
 		return errors.New(refused.Reason())
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return failed.Err // its URL begins with http, although the connection uses TLS
 	}
 	return err
 }
