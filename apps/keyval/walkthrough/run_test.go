@@ -106,7 +106,7 @@ func (s *session) run(c command) error {
 		return s.checkBenchmarks(strings.TrimSuffix(rest, runBenchmarks))
 	case strings.HasPrefix(c.text, "go install "):
 		return s.install(c)
-	case verb == "rm", verb == "printf", verb == "cat", verb == "sed", verb == "sh", strings.HasPrefix(c.text, "go run ./apps/keyval"):
+	case verb == "rm", verb == "printf", verb == "cat", verb == "sed", verb == "sh", verb == "umask", strings.HasPrefix(c.text, "go run ./apps/keyval"):
 		return s.once(c, true)
 	}
 	return errors.New("the test does not know how to run this")
