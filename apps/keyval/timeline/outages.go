@@ -195,10 +195,16 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 			noteAbsence(away, e)
 		}
 	}
-	if _, cutOff := away[leader]; cutOff {
+	if e, cutOff := away[leader]; cutOff && !wentDownLater(e, o.Since) {
 		maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool { return blamedByLeader(e) })
 	}
 	return away
+}
+
+// wentDownLater reports whether e is a member's own record of an absence that began too long after an
+// outage to be its cause.
+func wentDownLater(e api.TimelineEvent, outage time.Time) bool {
+	return e.Kind != api.KindMemberSilent && e.At.Sub(outage) > requestTimeout
 }
 
 // blame returns the members that caused an outage, and phrases that say how.
@@ -211,7 +217,7 @@ func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (n
 	names := map[string][]string{} // by what they did
 	for _, id := range nodes {
 		did := cmp.Or(absenceTexts[away[id].Kind], "became unreachable")
-		if id == l.leader && len(nodes) > 1 && l.steppedDown() && away[id].At.Sub(since) > requestTimeout {
+		if id == l.leader && len(nodes) > 1 && l.steppedDown() && wentDownLater(away[id], since) {
 			did += " later" // it was no longer the leader
 		} else if id == l.leader {
 			id = "the leader " + id

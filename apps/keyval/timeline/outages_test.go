@@ -79,6 +79,9 @@ func TestOutages(t *testing.T) {
 			quorum + "; 30 a restore; 31 a found a 2; 60 a node_crashed; 70 a node_started; 71 a found a 3", "bc", "a",
 			[]string{"10-31 [b c] ", "60-71 [a] "},
 		},
+		"and the election of a member that returns": {quorum + "; 50 a node_stopped; 55 a node_started; 60 a found b 2", "bc", "a", []string{
+			"10-60 [a b c] There was no leader for 50 s: b and c became unreachable, and a stopped later.",
+		}},
 		"a leader that is cut off": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 10 bc silent a; 12 bc found c 2", "", "bc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
 		}},
