@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230015426-e30f44511342
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230051248-30627343b86c
 	github.com/forkbikash/keyval/bench v0.0.0-20261230015427-a06100389692
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2
