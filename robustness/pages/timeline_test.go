@@ -212,16 +212,24 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 	}
 }
 
-// A recovery drops the dead members without an event, and new machines may take their names.
-func TestJoiningEndsAbsence(t *testing.T) {
+// No record tells of a member's return if those who missed it have restarted, or after a recovery.
+func TestAbsenceEndsWithoutRecordOfReturn(t *testing.T) {
 	p := open(t, page(start(t, 1), 0, "timeline"))
-	got := p.eval(`import('./incidents.js').then(({ absences }) => {
-		const at = (minutes) => new Date(60_000 * minutes).toISOString()
-		const events = ['silent', 'joined', 'silent'].map((e, i) => ({ at: at(i), node: 'a', kind: 'member_' + e }))
-		return absences({ at: at(9), outages: [], events, members: [{ id: 'a', error: 'no answer' }] }).map((a) => a.from / 60_000 + '-' + a.to / 60_000).join(' ')
-	})`)
-	if want := "0-1 2-9"; got != want {
-		t.Errorf("got absences in the minutes %q, want %q", got, want)
+	for between, want := range map[string]string{
+		"20, 'member_joined', 'a'":  "0-20 60-90",
+		"58, 'leader_elected', 'a'": "0-58 60-90",
+		"20, 'leader_elected', 'b'": "0-20 60-90",
+		"58, 'leader_elected', 'b'": "0-90", // the new leader misses it too
+		"20, 'leader_elected', 'c'": "0-90", // b has not asked before
+	} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ absences }) => {
+			const at = (seconds) => new Date(1000 * seconds).toISOString()
+			const events = [[0, 'member_silent', 'a'], [%s], [60, 'member_silent', 'a']].map(([s, kind, node]) => ({ at: at(s), kind, node, seen_by: ['b'] }))
+			return absences({ at: at(90), outages: [], events, members: [{ id: 'a', error: 'no answer' }] }).map((a) => a.from / 1000 + '-' + a.to / 1000).join(' ')
+		})`, between))
+		if got != want {
+			t.Errorf("with %s: got absences in the seconds %q, want %q", between, got, want)
+		}
 	}
 }
 

@@ -34,6 +34,7 @@ func isRecovery(e api.TimelineEvent) bool { return e.Kind == api.KindRestore && 
 type leadership struct {
 	leader string
 	since  time.Time
+	seenBy []string            // who recorded since
 	dated  bool                // since is at most the time that the leader itself recorded
 	losses []api.TimelineEvent // by each member that lost the leader for good
 }
@@ -43,7 +44,7 @@ func leaderships(seen []api.TimelineEvent) (all []*leadership) {
 	byTerm := map[uint64]*leadership{}
 	for _, e := range seen {
 		if e.Kind == api.KindLeaderElected && byTerm[e.Term] == nil {
-			byTerm[e.Term] = &leadership{leader: e.Node, since: e.At}
+			byTerm[e.Term] = &leadership{leader: e.Node, since: e.At, seenBy: e.SeenBy}
 		}
 	}
 	for _, e := range seen {
@@ -91,6 +92,12 @@ func (l *leadership) steppedDown() bool {
 	return slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
 }
 
+// mayBeOlder reports whether the only records of the election may be late, because the leader or its
+// witness was away.
+func (l *leadership) mayBeOlder(away []string) bool {
+	return !l.dated && slices.ContainsFunc(away, func(id string) bool { return id == l.leader || slices.Contains(l.seenBy, id) })
+}
+
 // between returns the sorted events from one time up to another. A zero time is no limit.
 func between(seen []api.TimelineEvent, from, to time.Time) []api.TimelineEvent {
 	index := func(t time.Time) int {
@@ -108,7 +115,6 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
 	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
 	var causes [][]string
-	var undated []int // indexes in all
 	for i, l := range terms {
 		var o api.Outage
 		if i+1 < len(terms) {
@@ -127,17 +133,15 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 		} else {
 			o.Nodes, why = blame(l, o.Since, away)
 		}
-		if i+1 < len(terms) && slices.Contains(o.Nodes, o.Leader) && !terms[i+1].dated { // those who saw it were cut off from it
-			undated = append(undated, len(all))
-		}
+		o.AtMost = i+1 < len(terms) && terms[i+1].mayBeOlder(o.Nodes)
 		all, causes = append(all, o), append(causes, why)
 	}
 	countLostWrites(all, seen)
-	for i := range all {
-		all[i].Message = outageText(all[i], causes[i], members)
-	}
-	for _, i := range undated {
-		all[i].Message += " The records of " + all[i].Leader + " are missing, so it may have been elected earlier."
+	for i, o := range all {
+		recovered := slices.ContainsFunc(between(seen, o.Since, o.Until), isRecovery)
+		if all[i].Message = outageText(o, causes[i], recovered, members); o.AtMost {
+			all[i].Message += " The records of " + o.Leader + " are missing, so it may have been elected earlier."
+		}
 	}
 	return all
 }
@@ -180,7 +184,9 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 		return unsure || e.Kind == api.KindNodePaused && e.Until.Before(o.Since)
 	})
 	for _, e := range between(a.pending, o.Since, o.Until) {
-		noteAbsence(away, e)
+		if _, known := away[e.Node]; !known || !wentDownLater(e, o.Since) {
+			noteAbsence(away, e)
+		}
 	}
 	if o.Leader == "" || o.Leader == leader {
 		return away
@@ -217,8 +223,8 @@ func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (n
 	names := map[string][]string{} // by what they did
 	for _, id := range nodes {
 		did := cmp.Or(absenceTexts[away[id].Kind], "became unreachable")
-		if id == l.leader && len(nodes) > 1 && l.steppedDown() && wentDownLater(away[id], since) {
-			did += " later" // it was no longer the leader
+		if len(nodes) > 1 && wentDownLater(away[id], since) && (id != l.leader || l.steppedDown()) {
+			did += " later"
 		} else if id == l.leader {
 			id = "the leader " + id
 		}
@@ -268,7 +274,7 @@ func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 	}
 }
 
-func outageText(o api.Outage, why []string, members []api.MemberTimeline) string {
+func outageText(o api.Outage, why []string, recovered bool, members []api.MemberTimeline) string {
 	var present []string
 	for _, m := range members {
 		if m.Error == "" {
@@ -276,15 +282,20 @@ func outageText(o api.Outage, why []string, members []api.MemberTimeline) string
 		}
 	}
 	text := "There is no leader"
-	if !o.Until.IsZero() {
+	switch {
+	case o.AtMost:
+		text = "There was no leader for at most " + durationText(o.Until.Sub(o.Since))
+	case !o.Until.IsZero():
 		text = "There was no leader for " + durationText(o.Until.Sub(o.Since))
-	} else if len(present) < len(members) { // the others may have one
+	case len(present) < len(members): // the others may have one
 		text = list(present) + " can reach no leader"
 	}
 	if why != nil {
 		text += ": " + strings.Join(why, ", and ")
 	}
-	if o.Leader != "" {
+	if o.Leader != "" && recovered {
+		text += ". Then the cluster was recovered from " + o.Leader
+	} else if o.Leader != "" {
 		text += ". Then " + o.Leader + " was elected"
 	}
 	rejected := writes(o.Refused) + " were rejected"

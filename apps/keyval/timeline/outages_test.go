@@ -63,6 +63,12 @@ func TestOutages(t *testing.T) {
 		"and its own account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a crashed or was killed.",
 		}},
+		"and only that account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "bc", "a", []string{
+			"6-61 [a] There was no leader for at most 55 s: the leader a crashed or was killed.",
+		}},
+		"a follower survives, and is restarted": {"10 b lost a 1; 10 b silent a; 10 b silent c; 50 b node_stopped; 55 b node_started", "ac", "", []string{
+			"10- [a b c] b can reach no leader: the leader a and c became unreachable, and b stopped later.",
+		}},
 		"a slow transfer": {"10 abc replaced a 1; 12 abc found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a handed over, and the election was slow. Then b was elected.",
 		}},
@@ -77,10 +83,13 @@ func TestOutages(t *testing.T) {
 		}},
 		"and a crash after the recovery": {
 			quorum + "; 30 a restore; 31 a found a 2; 60 a node_crashed; 70 a node_started; 71 a found a 3", "bc", "a",
-			[]string{"10-31 [b c] ", "60-71 [a] "},
+			[]string{"10-31 [b c] There was no leader for 21 s: b and c became unreachable. Then the cluster was recovered from a.", "60-71 [a] "},
 		},
 		"and the election of a member that returns": {quorum + "; 50 a node_stopped; 55 a node_started; 60 a found b 2", "bc", "a", []string{
-			"10-60 [a b c] There was no leader for 50 s: b and c became unreachable, and a stopped later.",
+			"10-60 [a b c] There was no leader for at most 50 s: b and c became unreachable, and a stopped later.",
+		}},
+		"and its return by a restart": {quorum + "; 28 b node_stopped; 29 b node_started; 30 ab found a 2", "c", "ab", []string{
+			"10-30 [b c] There was no leader for 20 s: b and c became unreachable.",
 		}},
 		"a leader that is cut off": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 10 bc silent a; 12 bc found c 2", "", "bc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
@@ -89,7 +98,7 @@ func TestOutages(t *testing.T) {
 			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable.",
 		}},
 		"and only its records remain": {"10 a lost a 1; 10 a silent b; 10 a silent c; 60 a found c 2", "bc", "a", []string{
-			"10-60 [b c] There was no leader for 50 s: b and c became unreachable. Then c was elected. No running member recorded a rejected or failed write. The records of c are missing, so it may have been elected earlier.",
+			"10-60 [b c] There was no leader for at most 50 s: b and c became unreachable. Then c was elected. No running member recorded a rejected or failed write. The records of c are missing, so it may have been elected earlier.",
 		}},
 		"all lose power": {"10 abc node_crashed; 50 abc node_started; 52 abc found c 2", "", "abc", []string{
 			"10-52 [a b c] There was no leader for 42 s: the leader a, b and c crashed or were killed. Then c was elected. No running",

@@ -184,7 +184,7 @@ function leaderships(o, timeline) {
     const regained = all.slice(i + 1).some((earlier) => earlier.leader && earlier.term === l.term) // only this member had lost the leader
     const election = !regained && electionOf(timeline, l.term)
     const gap = election && outages.find((each) => each.until === election.at)
-    const waited = gap ? duration((gap.to - gap.from) / 1000) : ''
+    const waited = gap ? (gap.at_most ? 'at most ' : '') + duration((gap.to - gap.from) / 1000) : ''
     const lost = outages.find((each) => each.from > Date.parse(l.since))?.from ?? Infinity
     const until = i > 0 ? Math.min(lost, Date.parse(all[i - 1].since)) : Date.parse(o.at)
     return [el('tr', { 'data-key': `${l.term} ${l.leader}` },

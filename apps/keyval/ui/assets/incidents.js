@@ -11,7 +11,7 @@ import { count, duration, sentence, time } from './text.js'
  * The response to GET /timeline, and its parts.
  * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
  *   seen_by: string[], user?: string, count?: number, term?: number}} Event
- * @typedef {{since: string, until?: string, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
+ * @typedef {{since: string, until?: string, at_most?: boolean, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
  * @typedef {{at: string, seconds: number, writes: number, incomplete?: boolean, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
  *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
  * @typedef {{id: string, error?: string, warning?: string, begins?: string, points: Point[] | null}} Member
@@ -32,7 +32,7 @@ export const spanOf = ({ at, until }) => ({ from: Date.parse(at), to: Date.parse
 export const outageSpans = ({ outages, at }) => outages.map((o) => ({ ...o, from: Date.parse(o.since), to: Date.parse(o.until ?? at), open: !o.until }))
 
 const leaves = new Set(['member_silent', 'node_crashed', 'node_stopped', 'sync_failed'])
-const returns = new Set(['member_back', 'node_started', 'member_joined', 'member_removed'])
+const returns = new Set(['member_back', 'node_started', 'member_joined', 'member_removed', 'leader_elected'])
 
 /**
  * Reports whether a member was drained at a time. Only the message of an event says what changed about a member.
@@ -47,6 +47,18 @@ function wasDrained({ now, events }, node, at) {
   if (changes.length === 0) return now.includes(node)
   const last = changes.findLast((e) => Date.parse(e.at) <= at)
   return last ? begins(last) : ends(changes[0])
+}
+
+/**
+ * Returns since when a member must have been reachable before it fell silent, or 0. A new leader notices
+ * within ten seconds who is away.
+ * @param {Event[]} events
+ * @param {Event} silence
+ */
+function contactSince(events, silence) {
+  const { from } = spanOf(silence)
+  const elected = events.findLast((e) => e.kind === 'leader_elected' && spanOf(e).from <= from)
+  return elected && silence.seen_by.includes(elected.node ?? '') && from - spanOf(elected).from > 11 * second ? spanOf(elected).from : 0
 }
 
 /**
@@ -71,6 +83,8 @@ export function absences(timeline, drained = { now: [], events: [] }) {
     const last = all.findLast((a) => a.node === node)
     if (returns.has(kind) && last?.open) Object.assign(last, { to: from, open: false })
     if (!leaves.has(kind) && kind !== 'node_paused') continue
+    const back = kind === 'member_silent' && last?.open ? contactSince(events, event) : 0
+    if (last && back > last.from) Object.assign(last, { to: back, open: false }) // the record of its return is missing
     if (!last || (!last.open && from > last.to)) all.push({ node, from, to, open: !event.until, cause: event })
     else if (last.cause.kind === 'member_silent') last.cause = event // the member's own record is more exact
   }
@@ -119,7 +133,7 @@ function incidents(timeline, drained) {
   const all = outages.map((o) => {
     const brief = !o.open && o.to - o.from <= failover
     const title = o.open ? `Writes have been unavailable${where} for` : brief && timeline.members.length > 1 && (o.nodes?.length ?? 0) <= 1 ? 'A failover took' : 'Writes were unavailable for'
-    return { from: o.from, to: o.to, open: o.open, subject: 'outage', grade: brief ? 'warn' : 'bad', title: `${title} ${lengthOf(o)}`, text: o.message }
+    return { from: o.from, to: o.to, open: o.open, subject: 'outage', grade: brief ? 'warn' : 'bad', title: `${title} ${o.at_most ? 'at most ' : ''}${lengthOf(o)}`, text: o.message }
   })
   for (const a of absences(timeline, drained).filter((each) => !each.planned)) {
     if (outages.some((o) => o.nodes?.includes(a.node) && o.from - explainedBy <= a.from && a.to <= o.to + explainedBy)) continue
