@@ -70,7 +70,7 @@ func (t thin) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	return &thinPipeline{AppendPipeline: p, notifier: p.(notifier), pass: t.to(id), window: func() int { return t.window(id) }}, nil
+	return newThinPipeline(p, t.to(id), func() int { return t.window(id) }), nil
 }
 
 // window returns how many requests may be in flight to id: two, and as many as its disk stores during
@@ -91,6 +91,36 @@ type thinPipeline struct {
 	pass   func(bytes int)
 	window func() int
 	sent   []raft.AppendFuture // the last requests, which may still be in flight
+
+	answers chan raft.AppendFuture
+	stop    context.CancelFunc
+}
+
+// newThinPipeline buffers the responses of p, as the TCP and gRPC transports do. Raft may stop reading
+// them while its sender waits for the window.
+func newThinPipeline(p raft.AppendPipeline, pass func(bytes int), window func() int) *thinPipeline {
+	ctx, stop := context.WithCancel(context.Background())
+	answers := make(chan raft.AppendFuture, 1024)
+	go func() {
+		for {
+			select {
+			case f := <-p.Consumer():
+				answers <- f
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return &thinPipeline{AppendPipeline: p, notifier: p.(notifier), pass: pass, window: window, answers: answers, stop: stop}
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *thinPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+
+// Close implements raft.AppendPipeline.
+func (p *thinPipeline) Close() error {
+	p.stop()
+	return p.AppendPipeline.Close()
 }
 
 // AppendEntries implements raft.AppendPipeline.
