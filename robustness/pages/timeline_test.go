@@ -218,9 +218,7 @@ func TestAbsenceEndsWithoutRecordOfReturn(t *testing.T) {
 	for between, want := range map[string]string{
 		"20, 'member_joined', 'a'":  "0-20 60-90",
 		"58, 'leader_elected', 'a'": "0-58 60-90",
-		"20, 'leader_elected', 'b'": "0-20 60-90",
 		"58, 'leader_elected', 'b'": "0-90", // the new leader misses it too
-		"20, 'leader_elected', 'c'": "0-90", // b has not asked before
 	} {
 		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ absences }) => {
 			const at = (seconds) => new Date(1000 * seconds).toISOString()

@@ -43,6 +43,7 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	dateCrashes(seen)
 	excuseStops(seen)
 	orderElections(seen)
+	seen = append(seen, impliedReturns(seen)...)
 	slices.SortStableFunc(seen, byTime)
 	gaps := outages(seen, t.Members)
 	for _, o := range gaps {
@@ -123,6 +124,37 @@ func orderElections(seen []api.TimelineEvent) {
 	}
 }
 
+// impliedReturns returns the returns that no member recorded, because those who missed the member have
+// restarted or stopped leading. A new leader soon notices who is away. If it misses a member only
+// later, that member was back by the election.
+func impliedReturns(seen []api.TimelineEvent) (returns []api.TimelineEvent) {
+	var won api.TimelineEvent // the latest election
+	missed := map[string]time.Time{}
+	for _, e := range seen {
+		switch e.Kind {
+		case api.KindMemberSilent:
+			since, away := missed[e.Node]
+			if away && since.Before(won.At) && slices.Contains(e.SeenBy, won.Node) && e.At.Sub(won.At) > requestTimeout+slack {
+				back := api.TimelineEvent{ID: e.ID + "/back", At: won.At, Kind: api.KindMemberBack, Severity: note, Node: e.Node, SeenBy: e.SeenBy}
+				describe(&back)
+				returns = append(returns, back)
+			}
+			missed[e.Node] = e.At
+		case api.KindLeaderElected:
+			if delete(missed, e.Node); e.Term > won.Term {
+				won = e
+			}
+		case api.KindNodeStarted:
+			if delete(missed, e.Node); e.Node == won.Node {
+				won.Node = "" // it reports all silences anew
+			}
+		case api.KindMemberBack, api.KindMemberJoined, api.KindMemberRemoved:
+			delete(missed, e.Node)
+		}
+	}
+	return returns
+}
+
 // distinct returns sorted events once each, with the earliest time at which a member saw them.
 func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 	type subject struct {
@@ -144,8 +176,8 @@ func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 			if !known {
 				latest[about] = len(once)
 			}
-		case api.KindNodeStarted, api.KindMemberJoined:
-			delete(latest, about)
+		case api.KindNodeStarted, api.KindMemberJoined, api.KindLeaderElected:
+			delete(latest, subject{node: e.Node})
 		}
 		if !known {
 			byID[e.ID], once = len(once), append(once, e)

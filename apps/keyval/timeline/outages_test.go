@@ -125,6 +125,27 @@ func TestOutages(t *testing.T) {
 	}
 }
 
+func TestReturnWithoutRecord(t *testing.T) {
+	for script, want := range map[string]string{
+		"20 ab found b 2; 40 b silent c":                    "silent 10, back 20, silent 40",
+		"20 ab found b 2; 25 b silent c":                    "silent 10",
+		"20 ab found b 2; 40 a silent c":                    "silent 10, silent 40",
+		"20 ab found b 2; 39 b node_started; 40 b silent c": "silent 10",
+		"15 a back c; 20 ab found b 2; 40 b silent c":       "silent 10, back 15, silent 40",
+		"20 ab found c 2; 25 b lost c 2; 25 b silent c":     "silent 10, silent 25",
+	} {
+		var got []string
+		for _, e := range play(t, "10 a silent c;"+script, "c", "ab", always).Events {
+			if kind, ok := strings.CutPrefix(e.Kind, "member_"); ok {
+				got = append(got, fmt.Sprint(kind, " ", e.At.Sub(second(0)).Seconds()))
+			}
+		}
+		if got := strings.Join(got, ", "); got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+	}
+}
+
 func TestEventsAppearOnce(t *testing.T) {
 	const script = "6 a node_crashed; 10 b lost a 1; 10.1 c lost a 1; 10.2 bc silent a; 12 b found b 2; 12.1 c found b 2; 60 a node_started; 61 a found b 2; 61 b back a; 70 b silent a"
 	got := play(t, script, "", "abc", always)

@@ -50,18 +50,6 @@ function wasDrained({ now, events }, node, at) {
 }
 
 /**
- * Returns since when a member must have been reachable before it fell silent, or 0. A new leader notices
- * within ten seconds who is away.
- * @param {Event[]} events
- * @param {Event} silence
- */
-function contactSince(events, silence) {
-  const { from } = spanOf(silence)
-  const elected = events.findLast((e) => e.kind === 'leader_elected' && spanOf(e).from <= from)
-  return elected && silence.seen_by.includes(elected.node ?? '') && from - spanOf(elected).from > 11 * second ? spanOf(elected).from : 0
-}
-
-/**
  * Returns the times in which members were down or could not be reached.
  * @param {Timeline} timeline
  * @param {Drains} [drained] drained members are expected to stop, which their own records can confirm only while they are up
@@ -83,8 +71,6 @@ export function absences(timeline, drained = { now: [], events: [] }) {
     const last = all.findLast((a) => a.node === node)
     if (returns.has(kind) && last?.open) Object.assign(last, { to: from, open: false })
     if (!leaves.has(kind) && kind !== 'node_paused') continue
-    const back = kind === 'member_silent' && last?.open ? contactSince(events, event) : 0
-    if (last && back > last.from) Object.assign(last, { to: back, open: false }) // the record of its return is missing
     if (!last || (!last.open && from > last.to)) all.push({ node, from, to, open: !event.until, cause: event })
     else if (last.cause.kind === 'member_silent') last.cause = event // the member's own record is more exact
   }
