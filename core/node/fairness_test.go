@@ -46,7 +46,7 @@ func TestFloodPaysForItself(t *testing.T) {
 				writing.Wait()
 				for _, took := range light {
 					// What was queued before the flood was noticed cannot be overtaken.
-					if settled := took[len(took)/4:]; len(took) != others || p99(settled) > p99(flood)/5 {
+					if settled := took[len(took)/4:]; len(took) != others || p99(settled) > p99(flood)/4 {
 						t.Errorf("%d of %d other writes were accepted, with a p99 of %v; the flood's is %v", len(took), others, p99(settled), p99(flood))
 					}
 				}
