@@ -230,8 +230,9 @@ func (s *State) beginAfter(before *State, origin string, n *note) {
 }
 
 const (
-	countsPerSecond = 1_000_000 // more revisions or ids than a cluster can use
-	earliestMs      = 1e12      // in 2001; an earlier clock is not set
+	countsPerSecond = 1_000_000      // more revisions or ids than a cluster can use
+	earliestMs      = 1e12           // in 2001; an earlier clock is not set
+	latestMs        = 1 << 52 / 1000 // in 2112
 )
 
 // counterAbove returns the revision or id at which a cluster continues the backup of another one. That
@@ -239,10 +240,7 @@ const (
 // fewer than a million per second. So the Unix time in microseconds is above them all. It stays below
 // 2^53, which JavaScript's numbers can hold.
 func counterAbove(known uint64, nowMs int64) uint64 {
-	const (
-		blindSkip = 1_000_000_000
-		latestMs  = 1 << 52 / 1000
-	)
+	const blindSkip = 1_000_000_000
 	if now := uint64(min(max(0, nowMs), latestMs)) * 1000; nowMs >= earliestMs && now+countsPerSecond > known {
 		return max(now, known)
 	}

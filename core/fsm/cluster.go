@@ -274,11 +274,12 @@ func (s *State) currentCluster() *cluster { return s.shared.Load() }
 // created without its survivor knowing.
 const refoundedGap = 10_000_000_000
 
-// counterAfterRecovery returns the revision or id at which a survivor continues. It does not overtake
-// the clock, on which a later [counterAbove] relies. A clock that is not clearly ahead is ignored.
+// counterAfterRecovery returns the revision or id at which a survivor continues. Like [counterAbove],
+// it uses the clock, because the survivor may have missed a restore, or the recovery of another member.
+// A clock that is implausible or not clearly ahead is ignored.
 func counterAfterRecovery(known uint64, nowMs int64) uint64 {
-	if now := uint64(max(0, nowMs)) * 1000; nowMs >= earliestMs && now > known+countsPerSecond {
-		return min(known+refoundedGap, now)
+	if now := uint64(max(0, nowMs)) * 1000; nowMs >= earliestMs && nowMs <= latestMs && now > known+countsPerSecond {
+		return now
 	}
 	return known + refoundedGap
 }

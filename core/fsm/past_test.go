@@ -226,6 +226,40 @@ func TestCountersGrowThroughRecoveryAndRebuild(t *testing.T) {
 	}
 }
 
+// A survivor may know nothing of an earlier recovery or restore, after which the counters jumped.
+func TestCountersPassJumpThatSurvivorMissed(t *testing.T) {
+	other := newTimed(t, &pb.Settings{})
+	other.must(command.InitCluster("other"))
+	recoverAs := func(s *timed, id string) {
+		index, term := s.Index()
+		s.ForceNewCluster(index, term, s.now, id, "node0")
+	}
+	for name, jump := range map[string]func(*timed){
+		"recovery": func(s *timed) { recoverAs(s, "first") },
+		"restore":  func(s *timed) { s.restore(snapshotOf(t, other.State)) },
+	} {
+		s := newTimed(t, &pb.Settings{})
+		s.must(command.InitCluster("lost"))
+		survivor := restored(t, s.State)
+		jump(s)
+		revision, lease := s.set("k", "v"), s.must(command.GrantLease(time.Minute)).ID
+		s.State, s.now = survivor, s.now.Add(time.Minute)
+		recoverAs(s, "second")
+		if r, l := s.set("k", "v"), s.must(command.GrantLease(time.Minute)).ID; r <= revision || l <= lease {
+			t.Errorf("missed %s: got revision %d and lease %d after %d and %d", name, r, l, revision, lease)
+		}
+	}
+}
+
+func TestRecoveryIgnoresImplausibleClock(t *testing.T) {
+	known := uint64(epoch.UnixMicro())
+	for _, now := range []time.Time{{}, time.Unix(5, 0), epoch.Add(-time.Hour), epoch.AddDate(500, 0, 0)} {
+		if got, want := counterAfterRecovery(known, now.UnixMilli()), known+refoundedGap; got != want {
+			t.Errorf("at %v: got %d, want %d", now, got, want)
+		}
+	}
+}
+
 // Hundreds of locks come and go. Each is remembered, and the keys beside their directory stay known.
 func TestLeaseEndsStayInTheirDirectory(t *testing.T) {
 	s := forgetful(t, 1<<20)

@@ -131,7 +131,11 @@ func (st *StoredState) WriteTo(w io.Writer) (int64, error) {
 //
 // clusterID must never have been used. The live members of the old cluster may still be a majority
 // of it, and must be neither followed nor counted. Transports keep clusters apart by id.
+//
+// Revisions continue at the Unix time in microseconds. Just after a restore or another recovery,
+// ForceNewCluster waits a few seconds for the clock to advance.
 func (st *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
+	awaitClock(st.state.Revision())
 	// Use a new index, so that this snapshot is strictly the newest.
 	index := st.Index + 1
 	st.state.ForceNewCluster(index, st.Term, time.Now(), clusterID, survivor.ID)
@@ -144,6 +148,17 @@ func (st *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshot
 	s := st.state.Snapshot()
 	defer s.Release()
 	return persist(s, sink, sink)
+}
+
+// awaitClock waits if a restore or a recovery has only just set the revision from the clock. A recovery
+// distrusts a clock that is not a second ahead of the revision, and would then jump so far that a
+// cluster that is rebuilt later begins with lower fencing tokens.
+func awaitClock(revision uint64) {
+	const margin = 2 * time.Second
+	set := time.UnixMicro(int64(revision)) //nolint:gosec // revisions fit
+	if age := time.Since(set); age.Abs() < margin {
+		time.Sleep(margin - age)
+	}
 }
 
 // Refound is the former name of [StoredState.ForceNewCluster].

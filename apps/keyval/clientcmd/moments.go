@@ -125,7 +125,7 @@ func looksLikeMoment(text string) bool {
 }
 
 // checkNumber refuses a Unix time that has as many digits as the cluster's revision. In a cluster that
-// was rebuilt from a backup, revisions look like Unix times in microseconds.
+// was recovered or rebuilt from a backup, revisions look like Unix times in microseconds.
 func (f *momentFlag) checkNumber(revision uint64) error {
 	if !f.isBareNumber() || f.time.IsZero() || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
 		return nil

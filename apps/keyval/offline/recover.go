@@ -199,7 +199,6 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 	if err != nil {
 		return err
 	}
-	awaitClock(r.Revision)
 	id := rand.Text()
 	if err := r.ForceNewCluster(id, survivor, to); err != nil {
 		return err
@@ -215,17 +214,6 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 	timeline.RecordRecovery(dir.TimelineDir(), survivor.ID, id, r.Revision, slog.New(slog.NewTextHandler(p.Stderr, nil)))
 	p.PrintLine("\n%s is now the only member of cluster %s. Start it, then start the others with empty data directories.", survivor.ID, id)
 	return nil
-}
-
-// awaitClock waits if a restore or a recovery has only just set the revision from the clock. A recovery
-// distrusts a clock that is not a second ahead of the revision, and would then jump so far that a
-// cluster that is rebuilt later begins with lower fencing tokens.
-func awaitClock(revision uint64) {
-	const margin = 2 * time.Second
-	set := time.UnixMicro(int64(revision)) //nolint:gosec // revisions fit
-	if age := time.Since(set); age.Abs() < margin {
-		time.Sleep(margin - age)
-	}
 }
 
 // statusTimeout is how long the other members have to answer.
