@@ -29,6 +29,9 @@ const (
 	fixUpgrade = "upgrade keyval"
 )
 
+// guardAdvice ends the guard's errors about damage. A finding omits it, because its fix says the same.
+const guardAdvice = ": join again as a new member with an empty directory; if no other member is left, restore a backup into a new cluster"
+
 // verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
 // exit code tells whether any of them is damage.
 func (p program) verifyCommand(c *cli.Context, t target) error {
@@ -97,7 +100,7 @@ type verifier struct {
 const maxProblems = 100
 
 func (v *verifier) problem(where, what, fix string) {
-	what, _, _ = strings.Cut(what, ": join again as a new member") // the guard's advice, which fix repeats
+	what = strings.ReplaceAll(what, guardAdvice, "")
 	v.problems++
 	if v.problems <= maxProblems {
 		v.listed = append(v.listed, finding{where, what, fix})
