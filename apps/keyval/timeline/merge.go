@@ -131,6 +131,9 @@ func impliedReturns(seen []api.TimelineEvent) (returns []api.TimelineEvent) {
 	var won api.TimelineEvent // the latest election
 	missed := map[string]time.Time{}
 	for _, e := range seen {
+		if endsAbsence(e) {
+			delete(missed, e.Node)
+		}
 		switch e.Kind {
 		case api.KindMemberSilent:
 			since, away := missed[e.Node]
@@ -141,15 +144,13 @@ func impliedReturns(seen []api.TimelineEvent) (returns []api.TimelineEvent) {
 			}
 			missed[e.Node] = e.At
 		case api.KindLeaderElected:
-			if delete(missed, e.Node); e.Term > won.Term {
+			if e.Term > won.Term {
 				won = e
 			}
 		case api.KindNodeStarted:
-			if delete(missed, e.Node); e.Node == won.Node {
+			if e.Node == won.Node {
 				won.Node = "" // it reports all silences anew
 			}
-		case api.KindMemberBack, api.KindMemberJoined, api.KindMemberRemoved:
-			delete(missed, e.Node)
 		}
 	}
 	return returns
@@ -176,8 +177,10 @@ func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 			if !known {
 				latest[about] = len(once)
 			}
-		case api.KindNodeStarted, api.KindMemberJoined, api.KindLeaderElected:
-			delete(latest, subject{node: e.Node})
+		default:
+			if endsAbsence(e) {
+				delete(latest, subject{node: e.Node})
+			}
 		}
 		if !known {
 			byID[e.ID], once = len(once), append(once, e)

@@ -163,6 +163,15 @@ func noteAbsence(by map[string]api.TimelineEvent, e api.TimelineEvent) {
 	}
 }
 
+// endsAbsence reports whether e shows that its node is back, or is no longer expected.
+func endsAbsence(e api.TimelineEvent) bool {
+	switch e.Kind {
+	case api.KindMemberBack, api.KindNodeStarted, api.KindLeaderElected, api.KindMemberJoined, api.KindMemberRemoved:
+		return true
+	}
+	return false
+}
+
 // during returns the members that were away in an outage. Outages must be passed in order.
 func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEvent {
 	for ; len(a.pending) > 0 && a.pending[0].At.Before(o.Since); a.pending = a.pending[1:] {
@@ -170,12 +179,10 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 		if isRecovery(e) {
 			clear(a.by)
 		}
-		switch e.Kind {
-		case api.KindMemberBack, api.KindNodeStarted, api.KindMemberRemoved, api.KindLeaderElected:
+		if endsAbsence(e) {
 			delete(a.by, e.Node)
-		default:
-			noteAbsence(a.by, e)
 		}
+		noteAbsence(a.by, e)
 	}
 	away := maps.Clone(a.by)
 	maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool {
