@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230055305-243dd6525787
 	github.com/forkbikash/keyval/client v0.0.0-20261230052609-d7af75863eb9
-	github.com/forkbikash/keyval/core v0.0.0-20261230055304-26bd45176261
+	github.com/forkbikash/keyval/core v0.0.0-20261230075141-503ee010eca8
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/storage v0.0.0-20261230015419-dc7a6a8c72ba
