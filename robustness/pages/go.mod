@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230055305-243dd6525787
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230075142-405d64763fd2
 )
 
 require (
