@@ -230,7 +230,7 @@ type Outage struct {
 	// zero if there is none yet.
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until,omitzero"`
-	// AtMost means that the outage may have ended before Until, because records are missing.
+	// AtMost means that the outage may have been shorter, because records are missing.
 	AtMost bool `json:"at_most,omitempty"`
 	// Nodes lists the members that were down or silent.
 	Nodes []string `json:"nodes"`

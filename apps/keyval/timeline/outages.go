@@ -19,12 +19,7 @@ const requestTimeout = 10 * time.Second
 
 // explainsOutages reports whether outages are derived from e.
 func explainsOutages(e api.TimelineEvent) bool {
-	switch e.Kind {
-	case api.KindLeaderElected, api.KindLeaderLost, api.KindMemberSilent, api.KindMemberBack, api.KindMemberRemoved,
-		api.KindNodeStarted, api.KindNodeStopped, api.KindNodeCrashed, api.KindNodePaused, api.KindSyncFailed:
-		return true
-	}
-	return isRecovery(e)
+	return e.Kind == api.KindLeaderLost || telling[e.Kind] > 0 || endsAbsence(e) || isRecovery(e)
 }
 
 // isRecovery reports whether e is from [RecordRecovery], after which the other members are gone.
@@ -87,6 +82,29 @@ func (l *leadership) end(during []api.TimelineEvent, members int) (at time.Time,
 	return at, orderly
 }
 
+// endBeforeRecovery returns when a follower that was then recovered went down, if it had the leader
+// until then, or else zero. The others may have continued, but their records are gone.
+func (l *leadership) endBeforeRecovery(during []api.TimelineEvent) (at time.Time) {
+	i := slices.IndexFunc(during, isRecovery)
+	if i < 0 || len(l.losses) > 0 || during[i].Node == l.leader {
+		return time.Time{}
+	}
+	var missed bool // whether the current run found the leader silent
+	for _, e := range slices.Backward(during[:i]) {
+		switch e.Kind {
+		case api.KindNodeStopped, api.KindNodeCrashed:
+			at, missed = e.At, false
+		case api.KindMemberSilent:
+			missed = missed || e.Node == l.leader
+		case api.KindNodeStarted:
+			if !missed && at.Sub(e.At) > requestTimeout+slack { // long enough to notice
+				return at
+			}
+		}
+	}
+	return at
+}
+
 // steppedDown reports whether the leader itself recorded the end of its leadership.
 func (l *leadership) steppedDown() bool {
 	return slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
@@ -115,6 +133,7 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
 	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
 	var causes [][]string
+	var caveats []string
 	for i, l := range terms {
 		var o api.Outage
 		if i+1 < len(terms) {
@@ -123,7 +142,13 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 			break
 		}
 		var orderly bool
-		o.Since, orderly = l.end(between(seen, l.since, o.Until), len(members))
+		var caveat string
+		during := between(seen, l.since, o.Until)
+		if o.Since = l.endBeforeRecovery(during); o.Since.IsZero() {
+			o.Since, orderly = l.end(during, len(members))
+		} else if o.Leader != "" {
+			caveat = " The records of " + l.leader + " are missing, so it may have led for longer."
+		}
 		if gap := o.Until.Sub(o.Since); o.Since.IsZero() || !o.Until.IsZero() && (gap <= 0 || orderly && gap < slack) {
 			continue
 		}
@@ -133,15 +158,16 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 		} else {
 			o.Nodes, why = blame(l, o.Since, away)
 		}
-		o.AtMost = i+1 < len(terms) && terms[i+1].mayBeOlder(o.Nodes)
-		all, causes = append(all, o), append(causes, why)
+		if i+1 < len(terms) && terms[i+1].mayBeOlder(o.Nodes) {
+			caveat = " The records of " + o.Leader + " are missing, so it may have been elected earlier."
+		}
+		o.AtMost = caveat != ""
+		all, causes, caveats = append(all, o), append(causes, why), append(caveats, caveat)
 	}
 	countLostWrites(all, seen)
 	for i, o := range all {
 		recovered := slices.ContainsFunc(between(seen, o.Since, o.Until), isRecovery)
-		if all[i].Message = outageText(o, causes[i], recovered, members); o.AtMost {
-			all[i].Message += " The records of " + o.Leader + " are missing, so it may have been elected earlier."
-		}
+		all[i].Message = outageText(o, causes[i], recovered, members) + caveats[i]
 	}
 	return all
 }

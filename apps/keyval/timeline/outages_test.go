@@ -69,6 +69,14 @@ func TestOutages(t *testing.T) {
 		"a follower survives, and is restarted": {"10 b lost a 1; 10 b silent a; 10 b silent c; 50 b node_stopped; 55 b node_started", "ac", "", []string{
 			"10- [a b c] b can reach no leader: the leader a and c became unreachable, and b stopped later.",
 		}},
+		"all crash, and a follower is recovered": {"10 b node_crashed; 30 b restore; 31 b node_started; 31 b found b 2", "ac", "b", []string{
+			"10-31 [b] There was no leader for at most 21 s: b crashed or was killed. Then the cluster was recovered from b.",
+		}},
+		"and that follower had restarts": {
+			"3 b node_stopped; 4 b node_started; 20 b node_crashed; 30 b node_started; 32 b silent a; 50 b node_stopped; " +
+				"51 b node_started; 52 b node_stopped; 60 b restore; 61 b found b 2", "ac", "b",
+			[]string{"20-61 [a b] There was no leader for at most 41 s: "},
+		},
 		"a slow transfer": {"10 abc replaced a 1; 12 abc found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a handed over, and the election was slow. Then b was elected.",
 		}},
