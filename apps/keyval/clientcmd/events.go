@@ -47,8 +47,11 @@ func eventsCommand() *command {
 	}
 }
 
-// resolveTime replaces the revision in a flag with its time.
+// resolveTime replaces the revision in a flag with its time. It refuses a number that could be either.
 func (s *session) resolveTime(ctx context.Context, f *momentFlag) error {
+	if f.isBareNumber() && !f.time.IsZero() {
+		return f.checkNumber(s.anyStatus(ctx).Revision)
+	}
 	if !f.given() || !f.time.IsZero() {
 		return nil
 	}

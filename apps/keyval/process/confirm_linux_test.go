@@ -129,6 +129,7 @@ func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	revision := strconv.FormatUint(n.mustStatus().Revision, 10)
 	do("revert -all -to "+revision, "is ambiguous: write r"+revision, "code=2")
 	check(n.has("test", "changed"))
+	do("events -until "+revision, "is ambiguous: write r"+revision, "code=2")
 
 	identity, err := age.GenerateX25519Identity()
 	check(errors.Join(err, os.WriteFile(keyFile, []byte(identity.String()), 0o600)))
