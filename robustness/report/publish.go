@@ -81,7 +81,11 @@ func table(all []Tally) string {
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "| from %s to %s | how often | promises broken |\n|---|---|---|\n", first.Format("2006-01-02"), last.Format("2006-01-02"))
+	period := last.Format(time.DateOnly)
+	if from := first.Format(time.DateOnly); from != period {
+		period = "from " + from + " to " + period
+	}
+	fmt.Fprintf(&b, "| %s | how often | promises broken |\n|---|---|---|\n", period)
 	lived.row(&b, "clusters of real processes")
 	virtual.row(&b, "clusters in virtual time")
 	for _, what := range slices.Sorted(maps.Keys(tried)) {
