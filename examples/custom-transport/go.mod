@@ -41,7 +41,7 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261230052609-d7af75863eb9 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261230081254-39b46ae7f99c // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261230075141-503ee010eca8 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261230015419-dc7a6a8c72ba // indirect
