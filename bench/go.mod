@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230075142-405d64763fd2
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230081256-21921f4c83cb
 	github.com/forkbikash/keyval/client v0.0.0-20261230081254-39b46ae7f99c
 	github.com/forkbikash/keyval/core v0.0.0-20261230081255-7f2f3688026d
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31

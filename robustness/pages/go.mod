@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230075142-405d64763fd2
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230081256-21921f4c83cb
 )
 
 require (
