@@ -237,18 +237,6 @@ func (c *Cluster) isVoter(ctx context.Context, n *node) error {
 	return errors.New("not a voter")
 }
 
-// ownerOf returns the ID of the node at the other end of a connection, or "".
-func (c *Cluster) ownerOf(conn *net.TCPConn) string {
-	socket, err := otherEnd(conn)
-	c.must(err)
-	for _, n := range c.nodes {
-		if n.owns(socket) {
-			return n.id
-		}
-	}
-	return ""
-}
-
 // release removes the nodes' disks. If keep is true, it first copies their data.
 func (c *Cluster) release(keep bool) error {
 	var errs []error

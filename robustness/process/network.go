@@ -4,19 +4,11 @@ package process
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Link describes the faults in one direction between two nodes. The zero value is a
@@ -249,67 +241,4 @@ func (n *Network) pass(from, to string, sent time.Time) error {
 			return n.ended.Err()
 		}
 	}
-}
-
-// owns reports whether a process has the socket open. On a loopback interface all
-// connections come from the same address, so only the kernel knows their owner.
-func owns(pid int, socket string) bool {
-	dir, err := os.Open(filepath.Join("/proc", strconv.Itoa(pid), "fd"))
-	if err != nil {
-		return false // it has ended
-	}
-	defer dir.Close()                          //nolint:errcheck // it was only read
-	files, _ := dir.Readdirnames(-1)           // it may end meanwhile
-	for _, f := range slices.Backward(files) { // newest first: thousands of sockets may precede it
-		if to, err := os.Readlink(filepath.Join(dir.Name(), f)); err == nil && to == socket {
-			return true
-		}
-	}
-	return false
-}
-
-// otherEnd returns the /proc name of the socket at the other end of a local connection, or
-// "" if it is gone. It queries the kernel for this socket only: with thousands of
-// untrusted clients, reading the whole table would exceed a node's timeouts.
-func otherEnd(c *net.TCPConn) (string, error) {
-	const tcp, anyCookie = 6, "\xff\xff\xff\xff\xff\xff\xff\xff"
-	local, remote := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)
-	// struct inet_diag_req_v2 of linux/inet_diag.h, behind its netlink header.
-	req := make([]byte, unix.SizeofNlMsghdr, 72)
-	req = append(req, unix.AF_INET, tcp, 0, 0, 0xff, 0xff, 0xff, 0xff)
-	req = binary.BigEndian.AppendUint16(req, uint16(local.Port))  //nolint:gosec // a port
-	req = binary.BigEndian.AppendUint16(req, uint16(remote.Port)) //nolint:gosec // a port
-	for _, ip := range []net.IP{local.IP, remote.IP} {
-		req = append(append(req, ip.To4()...), make([]byte, 12)...)
-	}
-	req = append(append(req, make([]byte, 4)...), anyCookie...)
-	binary.NativeEndian.PutUint32(req, uint32(len(req))) //nolint:gosec // it is 72
-	binary.NativeEndian.PutUint16(req[4:], unix.SOCK_DIAG_BY_FAMILY)
-	binary.NativeEndian.PutUint16(req[6:], unix.NLM_F_REQUEST)
-
-	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return "", err
-	}
-	defer unix.Close(s) //nolint:errcheck // it was only queried
-	answer := make([]byte, 4096)
-	if err := unix.Sendto(s, req, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return "", err
-	}
-	n, _, err := unix.Recvfrom(s, answer, 0)
-	if err != nil {
-		return "", err
-	}
-	const inode = unix.SizeofNlMsghdr + 68 // in struct inet_diag_msg
-	if binary.NativeEndian.Uint16(answer[4:]) == unix.NLMSG_ERROR {
-		err := unix.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:]))) //nolint:gosec // the kernel's encoding of errno
-		if err == unix.ENOENT {
-			return "", nil
-		}
-		return "", err
-	}
-	if n < inode+4 {
-		return "", fmt.Errorf("the kernel returned %d bytes of socket information", n)
-	}
-	return fmt.Sprintf("socket:[%d]", binary.NativeEndian.Uint32(answer[inode:])), nil
 }

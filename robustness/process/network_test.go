@@ -3,48 +3,11 @@
 package process
 
 import (
-	"net"
-	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 )
-
-// A link's faults are those of the node that a connection comes from.
-func TestOwnerOfAConnection(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	far, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer far.Close()
-	socket, err := otherEnd(far.(*net.TCPConn))
-	if err != nil || !owns(os.Getpid(), socket) {
-		t.Errorf("got %q and error %v, want a socket of this process", socket, err)
-	}
-	if owns(os.Getppid(), socket) {
-		t.Errorf("%s is said to be of another process", socket)
-	}
-	// The kernel forgets a connection that is reset.
-	if err := near.(*net.TCPConn).SetLinger(0); err != nil {
-		t.Fatal(err)
-	}
-	if err := near.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if socket, err := otherEnd(far.(*net.TCPConn)); socket != "" || err != nil {
-		t.Errorf("of a connection that was reset: got %q and error %v", socket, err)
-	}
-}
 
 func TestConnectionsShareAThinLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -27,6 +27,8 @@ type node struct {
 	http        string // where clients reach it
 	generations int    // number of data directories so far; each is a new member
 
+	files fileTable
+
 	// busy is held by the fault that is starting or stopping the node.
 	busy sync.Mutex
 
@@ -145,12 +147,6 @@ func stop(by syscall.Signal, nodes ...*node) error {
 		}
 	}
 	return nil
-}
-
-// owns reports whether the node's process has the socket open.
-func (n *node) owns(socket string) bool {
-	pid := n.pid()
-	return pid != 0 && owns(pid, socket)
 }
 
 // pid returns the process ID, or 0 before the first start.
