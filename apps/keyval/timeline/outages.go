@@ -32,6 +32,7 @@ type leadership struct {
 	seenBy []string            // who recorded since
 	dated  bool                // since is at most the time that the leader itself recorded
 	losses []api.TimelineEvent // by each member that lost the leader for good
+	size   int                 // the number of members when it ended
 }
 
 // leaderships returns the terms that had a leader, in order.
@@ -57,9 +58,30 @@ func leaderships(seen []api.TimelineEvent) (all []*leadership) {
 	return all
 }
 
+// countMembers sets the size of each term, by undoing the later changes of the current members.
+func countMembers(terms []*leadership, seen []api.TimelineEvent, current []api.MemberTimeline) {
+	ids := map[string]bool{}
+	for _, m := range current {
+		ids[m.ID] = true
+	}
+	var until time.Time
+	for _, l := range slices.Backward(terms) {
+		l.size = len(ids)
+		for _, e := range slices.Backward(between(seen, l.since, until)) {
+			switch e.Kind {
+			case api.KindMemberJoined:
+				delete(ids, e.Node)
+			case api.KindMemberRemoved:
+				ids[e.Node] = true
+			}
+		}
+		until = l.since
+	}
+}
+
 // end returns when the leadership was last confirmed, or zero if that is unknown, and whether it
 // was handed over. During has the events until the next election.
-func (l *leadership) end(during []api.TimelineEvent, members int) (at time.Time, orderly bool) {
+func (l *leadership) end(during []api.TimelineEvent) (at time.Time, orderly bool) {
 	for _, e := range l.losses { // oldest first: a member that was cut off lost it early
 		if at, orderly = e.At, e.Reason == reasonReplaced; slices.Contains(e.SeenBy, l.leader) {
 			return at, orderly // the leader knows best
@@ -72,7 +94,7 @@ func (l *leadership) end(during []api.TimelineEvent, members int) (at time.Time,
 			if e.Node == l.leader {
 				return later(at, e.At), orderly
 			}
-			if down[e.Node] = e.At; at.IsZero() && 2*len(down) > members {
+			if down[e.Node] = e.At; at.IsZero() && 2*len(down) > l.size {
 				at = e.At
 			}
 		case api.KindNodeStarted:
@@ -132,8 +154,12 @@ func between(seen []api.TimelineEvent, from, to time.Time) []api.TimelineEvent {
 func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.Outage) {
 	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
 	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
-	var causes [][]string
-	var caveats []string
+	countMembers(terms, seen, members)
+	type explanation struct {
+		why    []string
+		caveat string
+	}
+	var explained []explanation
 	for i, l := range terms {
 		var o api.Outage
 		if i+1 < len(terms) {
@@ -145,7 +171,7 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 		var caveat string
 		during := between(seen, l.since, o.Until)
 		if o.Since = l.endBeforeRecovery(during); o.Since.IsZero() {
-			o.Since, orderly = l.end(during, len(members))
+			o.Since, orderly = l.end(during)
 		} else if o.Leader != "" {
 			caveat = " The records of " + l.leader + " are missing, so it may have led for longer."
 		}
@@ -162,12 +188,12 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 			caveat = " The records of " + o.Leader + " are missing, so it may have been elected earlier."
 		}
 		o.AtMost = caveat != ""
-		all, causes, caveats = append(all, o), append(causes, why), append(caveats, caveat)
+		all, explained = append(all, o), append(explained, explanation{why, caveat})
 	}
 	countLostWrites(all, seen)
 	for i, o := range all {
 		recovered := slices.ContainsFunc(between(seen, o.Since, o.Until), isRecovery)
-		all[i].Message = outageText(o, causes[i], recovered, members) + caveats[i]
+		all[i].Message = outageText(o, explained[i].why, recovered, members) + explained[i].caveat
 	}
 	return all
 }

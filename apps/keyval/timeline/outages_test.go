@@ -254,3 +254,22 @@ func TestOutageCountsWritesOutsideThePeriod(t *testing.T) {
 		t.Errorf("got the outages %+v and %d events, want one with 300 rejected and 2 failed writes, and no events", got.Outages, len(got.Events))
 	}
 }
+
+// Two followers of three are a majority, whatever the size of the cluster is later.
+func TestOutageOutlivesGrowth(t *testing.T) {
+	seen := []api.TimelineEvent{
+		{At: second(0), Kind: api.KindLeaderElected, Node: "a", Term: 1},
+		{At: second(10), Kind: api.KindNodeCrashed, Node: "b"},
+		{At: second(10), Kind: api.KindNodeCrashed, Node: "c"},
+		{At: second(52), Kind: api.KindLeaderElected, Node: "c", Term: 2},
+		{At: second(60), Kind: api.KindMemberRemoved, Node: "a"},
+	}
+	members := []api.MemberTimeline{{ID: "b"}, {ID: "c", Leader: "c"}}
+	for _, id := range []string{"d", "e", "f"} {
+		members = append(members, api.MemberTimeline{ID: id})
+		seen = append(seen, api.TimelineEvent{At: second(70), Kind: api.KindMemberJoined, Node: id})
+		if got := outages(seen, members); len(got) != 1 || !got[0].Since.Equal(second(10)) {
+			t.Errorf("with %d members: got the outages %+v, want one since second 10", len(members), got)
+		}
+	}
+}
