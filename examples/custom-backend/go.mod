@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230084324-aed51b6427c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230111414-4d328312ac6b
 	github.com/forkbikash/keyval/bench v0.0.0-20261230084325-b970d3322c9a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
 	github.com/gofrs/flock v0.13.2

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230084324-aed51b6427c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230111414-4d328312ac6b
 	github.com/forkbikash/keyval/robustness v0.0.0-20261230084325-b970d3322c9a
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
