@@ -95,7 +95,8 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 	if mode != "wal" {
 		return fmt.Errorf("this file system does not support a write-ahead log: journal_mode is %s", mode)
 	}
-	return nil
+	// SQLite has created the write-ahead log. It syncs the directory too, but ignores an error.
+	return syncFiles(dir)
 }
 
 // connect returns a database with a single, permanent connection.
