@@ -68,6 +68,7 @@ const (
 //   - torn writes: the last unsynced write is cut off at an arbitrary byte.
 //   - disk errors: the n-th write or sync fails once. What a failed sync should
 //     have written is lost, though it can still be read and the next sync succeeds.
+//     Syncs of directories are rare, so they are counted separately.
 //   - full disk: no more than n bytes fit.
 //
 // After each fault the store is reopened and must have everything that was acknowledged:

@@ -41,7 +41,7 @@ func (r *crashRecorder) watch(op crashfs.Op) syscall.Errno {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case op == crashfs.OpSync:
+	case op == crashfs.OpSync, op == crashfs.OpSyncDir:
 		r.take(beforeSync, r.disk.ImageLocked)
 	case r.rng.IntN(6) == 0:
 		r.take(beforeWrite, r.disk.ImageLocked)

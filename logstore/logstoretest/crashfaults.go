@@ -41,6 +41,12 @@ func (c *crashCount) add(op crashfs.Op) int {
 	return c.ops[op]
 }
 
+func (c *crashCount) get(op crashfs.Op) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ops[op]
+}
+
 // diskErrors fails the n-th sync or write, once.
 func (k *crashKit) diskErrors() []error {
 	seed := k.seed + 2_000
@@ -49,11 +55,16 @@ func (k *crashKit) diskErrors() []error {
 		return []error{err}
 	}
 	var faults []crashFault
-	for op, name := range []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync"} {
+	names := []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync", crashfs.OpSyncDir: "directory sync"}
+	for op, name := range names {
 		op := crashfs.Op(op)
 		tries := max(4, k.cutCount/12)
-		if op == crashfs.OpName {
+		switch op {
+		case crashfs.OpName:
 			tries /= 4
+		case crashfs.OpSyncDir:
+			tries = max(tries, k.cutCount/4) // each tends to be in different code
+		default:
 		}
 		for _, nth := range spread(tries, count.ops[op]) {
 			faults = append(faults, crashFault{
@@ -124,7 +135,7 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 	var trials []crashTrial
 	err := k.session(func(s *crashSession) error {
 		for _, f := range faults {
-			trial, err := k.withFault(s, seed, f)
+			more, err := k.withFault(s, seed, f)
 			if err != nil {
 				k.made++
 				failures = append(failures, fmt.Errorf("%s: %w", f.label, err))
@@ -133,7 +144,7 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 				}
 				continue
 			}
-			trials = append(trials, trial)
+			trials = append(trials, more...)
 		}
 		return nil
 	})
@@ -147,13 +158,23 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 	return append(failures, k.try(trials)...)
 }
 
-func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashTrial, error) {
+// withFault returns a power cut at the end of the script. If the store tolerates a failed directory
+// sync, it also returns one before the next, which would hide the failure.
+func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]crashTrial, error) {
 	disk := crashfs.NewDisk()
-	f.arm(disk)
+	count := f.arm(disk)
 	r := &crashRecorder{disk: disk}
 	var image *crashfs.Image
 	var accepted []string
+	var early []crashTrial
 	ended := "the store tolerated it"
+	cut := func() crashTrial {
+		return crashTrial{
+			image: image,
+			order: crashOrder{Seed: seed, Acked: r.acked, Begun: r.begun},
+			label: fmt.Sprintf("%s (%s)", f.label, ended),
+		}
+	}
 	_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps, Promises: k.promises}, func(n crashReport) bool {
 		r.note(n)
 		switch n.Event {
@@ -165,6 +186,9 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 			return true
 		}
 		image = disk.Image() // the last image is taken before the store is closed
+		if n.Event == crashAcks && f.op == crashfs.OpSyncDir && count.get(f.op) == f.nth {
+			early = []crashTrial{cut()}
+		}
 		if n.Event == crashFails {
 			disk.Watch(nil)
 			disk.Limit(0)
@@ -176,22 +200,19 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 		ended = "the process exited"
 		image = disk.Image()
 	case err != nil:
-		return crashTrial{}, err
+		return nil, err
 	case len(accepted) > 0:
-		return crashTrial{}, fmt.Errorf("%s, but later accepted: %v", ended, accepted)
+		return nil, fmt.Errorf("%s, but later accepted: %v", ended, accepted)
 	}
-	return crashTrial{
-		image: image,
-		order: crashOrder{Seed: seed, Acked: r.acked, Begun: r.begun},
-		label: fmt.Sprintf("%s (%s)", f.label, ended),
-	}, nil
+	if count.get(f.op) == f.nth {
+		early = nil // there was no next
+	}
+	return append(early, cut()), nil
 }
 
-func (f crashFault) arm(disk *crashfs.Disk) {
+// arm makes disk fail, and returns the count of its operations.
+func (f crashFault) arm(disk *crashfs.Disk) *crashCount {
 	disk.Limit(f.limit)
-	if f.nth == 0 {
-		return
-	}
 	c := &crashCount{ops: make(map[crashfs.Op]int)}
 	disk.Watch(func(op crashfs.Op) syscall.Errno {
 		if n := c.add(op); op == f.op && n == f.nth {
@@ -199,6 +220,7 @@ func (f crashFault) arm(disk *crashfs.Disk) {
 		}
 		return 0
 	})
+	return c
 }
 
 // CrashDamage flips a random bit in the files of a store that lost power, and reopens it.

@@ -45,6 +45,7 @@ func TestCrashCatches(t *testing.T) {
 		{opensOnlyWhole, (*crashKit).tornWrites, "failed to open"},
 		{recoversLoosely, (*crashKit).tornWrites, "second cut"},
 		{ignoresErrors, (*crashKit).diskErrors, "is lost"},
+		{ignoresDirErrors, (*crashKit).diskErrors, "misses a directory sync"},
 		{triesAgain, (*crashKit).diskErrors, "is lost"},
 		{goesOn, (*crashKit).diskErrors, "later accepted"},
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
@@ -115,6 +116,7 @@ const (
 	opensOnlyWhole    crashMistake = "does not open when a record is torn"
 	panicsIfTorn      crashMistake = "panics when a record is torn"
 	ignoresErrors     crashMistake = "ignores that a sync failed"
+	ignoresDirErrors  crashMistake = "ignores that a directory sync failed"
 	triesAgain        crashMistake = "syncs again when a sync failed"
 	goesOn            crashMistake = "writes on after an error"
 	recoversLoosely   crashMistake = "does not sync any more once it has found a torn record"
@@ -152,7 +154,7 @@ func openDiary(m crashMistake) logstore.Opener {
 			return nil, err
 		}
 		if m != neverSyncsItsName {
-			if err := syncPath(dir); err != nil {
+			if err := syncPath(dir); err != nil && m != ignoresDirErrors {
 				return nil, errors.Join(err, d.file.Close())
 			}
 		}

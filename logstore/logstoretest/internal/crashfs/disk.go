@@ -15,9 +15,10 @@ type Op int
 
 // The kinds of operation.
 const (
-	OpWrite Op = iota // a write, or a change of size
-	OpName            // a creation, rename or removal
-	OpSync            // fsync or fdatasync, of a file or directory
+	OpWrite   Op = iota // a write, or a change of size
+	OpName              // a creation, rename or removal
+	OpSync              // fsync or fdatasync of a file
+	OpSyncDir           // the same of a directory
 )
 
 // Disk is one file system. Its methods may be called from several goroutines.
@@ -175,7 +176,11 @@ func (d *Disk) nameAt(seq uint64, dir *node, sets ...binding) {
 }
 
 func (d *Disk) sync(n *node) syscall.Errno {
-	if errno := d.callWatcher(OpSync); errno != 0 {
+	op := OpSync
+	if n.dir {
+		op = OpSyncDir
+	}
+	if errno := d.callWatcher(op); errno != 0 {
 		n.lose()
 		return errno
 	}
