@@ -14,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
 
 // The files in a CA's directory.
@@ -166,5 +168,5 @@ func writeNew(name string, mode os.FileMode, kind string, der []byte) (err error
 	if err := pem.Encode(f, &pem.Block{Type: kind, Bytes: der}); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(f.Sync(), f.Close(), dirsync.Parent(name))
 }

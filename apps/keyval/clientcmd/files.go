@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
 
 // interruptible returns a reader of r whose reads fail once ctx is done. A read from a terminal
@@ -166,23 +167,21 @@ func writeInto(ctx context.Context, file string, write func(io.Writer) error) er
 }
 
 // replaceFile replaces target atomically. Errors mention file, the name that the user gave.
-func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) error) (err error) {
+func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) error) error {
 	dir, name := filepath.Split(target)
 	f, err := os.CreateTemp(cmp.Or(dir, "."), name+".*.tmp")
 	if err != nil {
 		return cannotWrite(file, err)
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	err = errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close())
-	if err != nil {
-		return err
+	if err == nil {
+		err = os.Rename(f.Name(), target)
 	}
-	return os.Rename(f.Name(), target)
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return dirsync.Parent(target)
 }
 
 // maxLinks limits a chain of symbolic links, as on Linux.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -287,14 +288,13 @@ func (r *restorer) save(ctx context.Context) (err error) {
 	}()
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	d, err := r.encryptedBackup(ctx, to, &r.from, nil)
-	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close(), dirsync.Parent(f.Name())); err != nil {
 		return err
 	}
 	file, err := filepath.Abs(f.Name())
 	if err != nil {
 		return err
 	}
-	_ = datadir.SyncDir(filepath.Dir(file)) // not every file system can
 	undo := slices.Concat([]string{"keyval", r.cmd.name}, r.cmd.givenFlags("yes", "save", "no-save"), []string{shellWord(file)})
 	r.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, strings.Join(undo, " "))
 	r.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")

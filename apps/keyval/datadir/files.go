@@ -6,8 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
 
 // WriteFile replaces the named file with b, atomically and durably: after a crash the file has
@@ -62,16 +63,7 @@ func mkdirAllSync(dir string) (made []string, err error) {
 
 // SyncDir makes the entries of dir durable. On Windows, which has no such call, the file system's
 // journal does that.
-func SyncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func SyncDir(dir string) error { return dirsync.Dir(dir) }
 
 // syncEvery limits the unsynced bytes of a large file. A file system may flush them with the next
 // sync of any file, such as the log's, which then has to wait for all of them.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
@@ -110,9 +111,8 @@ func writeNew(name string, from io.WriterTo) error {
 	}
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	_, err = from.WriteTo(to)
-	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close(), dirsync.Parent(name)); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	_ = datadir.SyncDir(filepath.Dir(name)) // not every file system can
 	return nil
 }

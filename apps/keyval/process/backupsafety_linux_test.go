@@ -107,3 +107,37 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 		t.Errorf("got the events\n%s\nwant that only the first restore replaced the users", got)
 	}
 }
+
+// A command must not report success for a file whose name a power loss can take.
+func TestCommandsSyncTheDirectory(t *testing.T) {
+	t.Parallel()
+	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil {
+		t.Skipf("needs strace: %v: %s", err, out)
+	}
+	c := startCluster(t, "wal", 1, steady...)
+	n := c.nodes[0]
+	n.put("user1", "batman")
+	check := func(args ...string) {
+		t.Helper()
+		for errno, fails := range map[string]bool{"EIO": true, "EINVAL": false} { // EINVAL: it is not supported
+			dir := t.TempDir()
+			inject := []string{"-f", "-o", os.DevNull, "-P", dir, "-e", "inject=fsync:error=" + errno, binary}
+			cmd := exec.CommandContext(t.Context(), "strace", slices.Concat(inject, args)...)
+			cmd.Dir, cmd.Env = dir, []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + n.haddr}
+			out, err := cmd.CombinedOutput()
+			if (err != nil) != fails || strings.Contains(string(out), "power loss") != fails {
+				t.Errorf("%s with %s: got error %v, want failure %t:\n%s", args, errno, err, fails, out)
+			}
+		}
+	}
+	backup := filepath.Join(c.dir, "backup")
+	if r := runIn(t, c.dir, "backup", "-endpoints", n.haddr, backup); r.code != 0 {
+		t.Fatal(r.stderr)
+	}
+	check("backup", "file")
+	check("export", "-file", "file")
+	check("restore", "-yes", "-save", "file", backup)
+	check("cert", "init", ".")
+	kill9(n)
+	check("log", "backup", "-file", "file", n.dir)
+}

@@ -1,0 +1,37 @@
+// Package dirsync syncs directories, so that the names of new files survive a power loss.
+package dirsync
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+)
+
+// Dir syncs a directory. It does nothing on Windows, which has no such call.
+func Dir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// Parent syncs the directory of a file that the user named. That directory may be unreadable, or on
+// a file system that cannot sync directories, so neither is an error.
+func Parent(file string) error {
+	dir, _ := filepath.Split(file) // not cleaned: it may have links
+	err := Dir(cmp.Or(dir, "."))
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) ||
+		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) {
+		return nil
+	}
+	return fmt.Errorf("%s might not survive a power loss: %w; check the disk, or choose another", file, err)
+}
