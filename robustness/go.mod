@@ -7,7 +7,7 @@ require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230111414-4d328312ac6b
 	github.com/forkbikash/keyval/client v0.0.0-20261230081254-39b46ae7f99c
 	github.com/forkbikash/keyval/core v0.0.0-20261230084323-35e2a87f2bde
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
+	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
 	github.com/forkbikash/keyval/storage v0.0.0-20261230015419-dc7a6a8c72ba

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/dgraph-io/badger/v4 v4.9.6
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226194252-93da44999f31
+	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226194315-8b9885ef6024
 	github.com/forkbikash/keyval/storage v0.0.0-20261230015419-dc7a6a8c72ba
 	github.com/hashicorp/raft v1.7.3
