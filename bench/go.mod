@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230111414-4d328312ac6b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230121333-f6dc598e711c
 	github.com/forkbikash/keyval/client v0.0.0-20261230081254-39b46ae7f99c
 	github.com/forkbikash/keyval/core v0.0.0-20261230084323-35e2a87f2bde
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
