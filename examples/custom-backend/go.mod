@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230121333-f6dc598e711c
-	github.com/forkbikash/keyval/bench v0.0.0-20261230111415-ec842a846a60
+	github.com/forkbikash/keyval/bench v0.0.0-20261230121334-895220189315
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
