@@ -149,3 +149,25 @@ func TestCountAtOldRevision(t *testing.T) {
 		}
 	}
 }
+
+// A page that a compaction ends early keeps its revision. With 0, the listing would continue at the
+// newest, and show a state that never existed.
+func TestCompactionBetweenChunksOfPage(t *testing.T) {
+	s := New()
+	for i := range pageChunk + 1 {
+		applyAll(t, s, command.Write(command.Put(fmt.Appendf(nil, "%06d", i), nil)))
+	}
+	var page Page
+	q, then := Query{Limit: 2 * pageChunk}, s.Revision()
+	if err := s.extend(&page, q); err != nil {
+		t.Fatal(err)
+	}
+	applyAll(t, s, command.Write(command.Put([]byte("later"), nil)), command.Compact(then+1))
+	if err := s.extend(&page, q); err == nil || page.Revision != then {
+		t.Errorf("the second chunk: got revision %d and error %v, want %d and an error", page.Revision, err, then)
+	}
+	q.From, q.Revision = page.Next, page.Revision
+	if next, err := s.List(q); !errors.As(err, new(*CompactedError)) {
+		t.Errorf("the next page: got %d keys and error %v, want a CompactedError", len(next.Items), err)
+	}
+}

@@ -114,14 +114,15 @@ func (s *State) List(q Query) (Page, error) {
 	return page, nil
 }
 
-// extend adds the next keys to a page.
-func (s *State) extend(page *Page, q Query) (err error) {
+// extend adds the next keys to a page. An error leaves the page unchanged.
+func (s *State) extend(page *Page, q Query) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var kept []*keptRevision
-	if page.Revision, kept, err = s.listable(page.Revision); err != nil {
+	revision, kept, err := s.listable(page.Revision)
+	if err != nil {
 		return err
 	}
+	page.Revision = revision
 	var trees forest
 	version, upper := func(at slot) (record, bool) { return s.versionAt(at, page.Revision) }, pageChunk
 	if kept == nil {
