@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230121333-f6dc598e711c
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230131641-f73ad5076dd3
 )
 
 require (
