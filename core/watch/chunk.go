@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"math"
 	"sync"
 
@@ -28,7 +29,8 @@ type Chunk struct {
 	Next fsm.Position
 	Err  error
 
-	once sync.Once
+	once  sync.Once
+	first uint64 // revision of the first change in it
 }
 
 // Chunks caches recent chunks in one encoding, since watches of the same range need the same ones.
@@ -78,8 +80,8 @@ func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 	}
 	key := chunkKey{w.keys, after}
 	c.mu.Lock()
-	chunk := c.cache[key]
-	if chunk == nil {
+	chunk, cached := c.cache[key]
+	if !cached {
 		chunk = &Chunk{}
 		c.cache[key] = chunk
 	}
@@ -88,7 +90,20 @@ func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 		c.fill(chunk, w, after, math.MaxUint64)
 		c.keep(key, chunk)
 	})
+	if cached && chunk.first != 0 && discarded(w.hub.feed, chunk.first) { // perhaps by a purge or a restore
+		return c.ReadUpTo(w, after, math.MaxUint64)
+	}
 	return chunk
+}
+
+// discarded reports whether the history has lost the changes of a revision.
+func discarded(f Feed, revision uint64) bool {
+	if f, ok := f.(interface{ Compacted() (uint64, uint32) }); ok {
+		oldest, _ := f.Compacted()
+		return revision <= oldest
+	}
+	_, _, err := f.Events(fsm.Range{}, fsm.Position{Revision: revision - 1}, 1)
+	return err != nil
 }
 
 func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {
@@ -98,7 +113,7 @@ func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {
 		if beyond = e.ModRevision > upTo; beyond {
 			return true
 		}
-		chunk.Last = e.ModRevision
+		chunk.first, chunk.Last = cmp.Or(chunk.first, e.ModRevision), e.ModRevision
 		chunk.Text, encodeErr = c.encode(chunk.Text, e)
 		return encodeErr != nil || len(chunk.Text) > ChunkBytes || c.whole && after.N > 0 && e.Position.N == 0
 	})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/feedtest"
 )
@@ -141,5 +142,39 @@ func TestChunksOfWholeRevisions(t *testing.T) {
 	}
 	if some := c.ReadUpTo(w, rest.Next, 2); string(some.Text) != "next\n" || some.Next != (fsm.Position{Revision: 2}) {
 		t.Errorf("up to revision 2: got %q, at %+v", some.Text, some.Next)
+	}
+}
+
+// compactedFeed is a feed that tells its oldest revision.
+type compactedFeed struct {
+	Feed
+	state *fsm.State
+}
+
+func (f compactedFeed) Compacted() (oldest uint64, lossless uint32) { return f.state.Compacted() }
+
+// A purge relies on the history being the only source of old values.
+func TestCacheDoesNotOutliveHistory(t *testing.T) {
+	for _, tells := range []bool{true, false} {
+		n, state := feedtest.New(), fsm.New()
+		n.Replace(state)
+		var f Feed = struct{ Feed }{n}
+		if tells {
+			f = compactedFeed{n, state}
+		}
+		h := NewHub(f, 10)
+		values := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value...), nil })
+		n.Put(t, "secret")
+		n.Put(t, "secret")
+		first, second := join(t, h, fsm.Range{}), join(t, h, fsm.Range{})
+		if c := values.Read(first, first.At()); c.Err != nil || c != values.Read(second, second.At()) {
+			t.Errorf("Compacted %t: the chunk is not shared, or has the error %v", tells, c.Err)
+		}
+		n.Apply(t, command.Compact(1))
+		if c := values.Read(second, second.At()); len(c.Text) > 0 || !errors.As(c.Err, new(*fsm.CompactedError)) {
+			t.Errorf("Compacted %t: got %q and error %v, want a CompactedError", tells, c.Text, c.Err)
+		}
+		first.Leave()
+		second.Leave()
 	}
 }

@@ -17,8 +17,8 @@ var ErrClosed = errors.New("the node is shutting down")
 // On a busy machine the node itself uses up some of it.
 const shutdownGrace = 3 * time.Second
 
-// Feed is what watches need from a node. It may also have the Scan method of [fsm.State]. Without
-// that, watches deliver the same events, but finding the changed keys costs more.
+// Feed is what watches need from a node. It may also have the Scan and Compacted methods of
+// [fsm.State]. Without them, watches deliver the same events, but cost more.
 type Feed interface {
 	// News returns a channel that is closed at the next state change.
 	News() <-chan struct{}
