@@ -173,7 +173,7 @@ func (s *Server) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVRes
 			return nil, err
 		}
 		hash, at, err := s.hashAt(ctx, at, r.Revision == 1)
-		if r.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) {
+		if r.Revision <= 0 && errors.As(err, new(*fsm.CompactedError)) {
 			continue // the newest revision was compacted while it was read
 		}
 		if err != nil {

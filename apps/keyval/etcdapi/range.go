@@ -64,7 +64,7 @@ func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
 	for {
 		answer, err := s.read(r, keys, count)
-		if r.Revision != 0 || !errors.As(err, new(*fsm.CompactedError)) || ctx.Err() != nil {
+		if r.Revision > 0 || !errors.As(err, new(*fsm.CompactedError)) || ctx.Err() != nil {
 			return answer, err
 		}
 	}

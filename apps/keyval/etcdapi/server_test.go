@@ -274,6 +274,24 @@ func (n alwaysCompacted) List(fsm.Query) (fsm.Page, error) {
 	return fsm.Page{}, &fsm.CompactedError{}
 }
 
+// Revisions up to 0 mean the newest, which a compaction cannot take away.
+func TestReadsOfNewestRevisionAreRetried(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	put(t, n, "a", "1")
+	ctx, s := withCaller(t.Context(), n.server.anonymous), &Server{Config: n.server.Config}
+	once := alwaysCompacted{n.Node, func() { s.node = n.Node }}
+	for _, revision := range []int64{0, -1} {
+		s.node = once
+		if _, err := s.Range(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision}); err != nil {
+			t.Errorf("Range at %d: %v", revision, err)
+		}
+		s.node = once
+		if _, err := s.HashKV(ctx, &pb.HashKVRequest{Revision: revision}); err != nil {
+			t.Errorf("HashKV at %d: %v", revision, err)
+		}
+	}
+}
+
 // A range that keeps running into compaction stops retrying once its client has disconnected.
 func TestRangeStopsRetryingWhenCanceled(t *testing.T) {
 	n := startNodes(t, 1)[0]

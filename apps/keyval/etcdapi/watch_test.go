@@ -117,6 +117,21 @@ func TestWatchPrevKVPredatesTransaction(t *testing.T) {
 	})
 }
 
+func TestFirstRevisionHasNoPrevKV(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
+		n, r := w.leader(), since(1)
+		must[*pb.TxnResponse](t)(n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{
+			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a"), Value: []byte("1")}}},
+			{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte{0}}}},
+		}}))
+		n.put(t, "a=later")
+		s := n.watch(t, t.Context())
+		r.PrevKv = true
+		s.create(r)
+		s.want("replayed", "0 at 3 created", "0 at 3, a=1 2/2 v1, a= 0/2 v0 deleted, a=later 3/3 v1")
+	})
+}
+
 // A watch cannot start before the compacted revision. An event at that revision has no previous
 // version, even though earlier watches reported one.
 func TestWatchAtCompactedRevision(t *testing.T) {

@@ -78,7 +78,7 @@ func (s *Server) appendEvent(b []byte, e *fsm.Event, previous bool) ([]byte, err
 // not exist or etcd would have compacted it.
 func (s *Server) versionBefore(e *fsm.Event) *mvccpb.KeyValue {
 	was, existed := e.Previous()
-	if !existed || !s.hasPrevious(e.ModRevision) {
+	if !existed || e.ModRevision == 1 || !s.hasPrevious(e.ModRevision) { // revision 0 would mean the newest
 		return nil
 	}
 	if was.ModRevision == e.ModRevision { // the same transaction had put it
