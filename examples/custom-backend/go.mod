@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230131641-f73ad5076dd3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230132102-7d2125dd1293
 	github.com/forkbikash/keyval/bench v0.0.0-20261230131642-1c4fd47b2a7b
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/gofrs/flock v0.13.2
