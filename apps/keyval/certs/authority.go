@@ -140,7 +140,7 @@ func writePair(certFile, keyFile string, cert []byte, key any) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(certFile), 0o700); err != nil {
+	if _, err := dirsync.MkdirAll(filepath.Dir(certFile)); err != nil {
 		return err
 	}
 	if err := writeNew(keyFile, 0o600, "PRIVATE KEY", der); err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
 
 // The layout of etcd's data directory, and what keyval adds to it.
@@ -134,7 +136,7 @@ func (d *Dir) guard() error {
 	if exists(name) {
 		return nil
 	}
-	made, err := mkdirAllSync(filepath.Dir(name))
+	made, err := dirsync.MkdirAll(filepath.Dir(name))
 	d.made.dirs = append(d.made.dirs, made...)
 	if err == nil {
 		d.made.guard = name
@@ -264,7 +266,7 @@ func moveFiles(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := mkdirAllSync(to); err != nil {
+	if _, err := dirsync.MkdirAll(to); err != nil {
 		return err
 	}
 	var names []string

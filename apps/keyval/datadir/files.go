@@ -38,29 +38,6 @@ func writeSynced(name string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// mkdirAllSync is a durable os.MkdirAll. It returns the directories that it created, outermost
-// first, even if it fails.
-func mkdirAllSync(dir string) (made []string, err error) {
-	parent := filepath.Dir(dir)
-	if _, err := os.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
-		if made, err = mkdirAllSync(parent); err != nil {
-			return made, err
-		}
-	}
-	err = os.Mkdir(dir, 0o700)
-	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return made, err
-	}
-	if err == nil {
-		made = append(made, dir)
-	}
-	err = SyncDir(parent)
-	if errors.Is(err, fs.ErrPermission) {
-		err = nil // a parent that is writable but not readable cannot be synced
-	}
-	return made, err
-}
-
 // SyncDir makes the entries of dir durable. On Windows, which has no such call, the file system's
 // journal does that.
 func SyncDir(dir string) error { return dirsync.Dir(dir) }

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"github.com/gofrs/flock"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
 
 // Options describe the node that opens the directory.
@@ -93,7 +95,7 @@ func (d *Dir) create() error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		d.made.dirs, err = mkdirAllSync(d.path)
+		d.made.dirs, err = dirsync.MkdirAll(d.path)
 	}
 	if err != nil {
 		return d.explain("cannot create", err)

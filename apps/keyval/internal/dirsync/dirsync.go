@@ -35,3 +35,22 @@ func Parent(file string) error {
 	}
 	return fmt.Errorf("%s might not survive a power loss: %w; check the disk, or choose another", file, err)
 }
+
+// MkdirAll is a durable os.MkdirAll. It returns the directories that it created, outermost
+// first, even if it fails.
+func MkdirAll(dir string) (made []string, err error) {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		if made, err = MkdirAll(parent); err != nil {
+			return made, err
+		}
+	}
+	err = os.Mkdir(dir, 0o700)
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return made, err
+	}
+	if err == nil {
+		made = append(made, dir)
+	}
+	return made, Parent(filepath.Clean(dir))
+}
