@@ -88,7 +88,7 @@ func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, o
 		d, err = s.encryptedBackup(ctx, w, to, options)
 		return err
 	}
-	if file == stdinName {
+	if s.namesStdout(file) {
 		return s.writeBinary(write)
 	}
 	if err := s.writeFile(ctx, file, write); err != nil {

@@ -222,7 +222,7 @@ func debugCommand() *command {
 		switch {
 		case len(s.args) == 0:
 			return s.writeDefaultArchive(ctx, write)
-		case s.args[0] == stdinName:
+		case s.namesStdout(s.args[0]):
 			return s.writeBinary(write)
 		}
 		if err := s.writeFile(ctx, s.args[0], write); err != nil {

@@ -129,6 +129,12 @@ func (s *session) writeBinary(write func(io.Writer) error) error {
 	return write(s.stdout)
 }
 
+// namesStdout reports whether file means standard output, where no message may follow its contents.
+func (s *session) namesStdout(file string) bool {
+	info, err := os.Stat(file)
+	return file == stdinName || err == nil && s.isStdout(info)
+}
+
 // isStdout reports whether info is the file behind standard output, as /dev/stdout is. Such a file
 // must not be replaced, since the shell may have opened it for appending.
 func (s *session) isStdout(info os.FileInfo) bool {

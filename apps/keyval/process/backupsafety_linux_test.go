@@ -25,6 +25,18 @@ func TestBackupToATerminalIsRefused(t *testing.T) {
 	}
 }
 
+// A message after the data would corrupt it.
+func TestBackupToDevStdout(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 1, steady...)
+	for _, command := range []string{"backup", "debug"} {
+		r := runIn(t, c.dir, command, "-endpoints", c.nodes[0].haddr, "/dev/stdout")
+		if _, message, found := strings.Cut(r.stdout, "wrote /dev/stdout"); r.code != 0 || r.stdout == "" || found {
+			t.Errorf("%s exited with %d after %d bytes and the message %q: %s", command, r.code, len(r.stdout), message, r.stderr)
+		}
+	}
+}
+
 // The newest backup is kept even if the clock was set back, so that its name sorts first.
 func TestNewestBackupIsKept(t *testing.T) {
 	t.Parallel()
@@ -138,6 +150,7 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 	check("export", "-file", "file")
 	check("restore", "-yes", "-save", "file", backup)
 	check("cert", "init", ".")
+	check("cert", "init", "new/ca")
 	kill9(n)
 	check("log", "backup", "-file", "file", n.dir)
 }
