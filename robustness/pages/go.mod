@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230132102-7d2125dd1293
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230132521-72b2c87e5c28
 )
 
 require (
