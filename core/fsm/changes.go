@@ -49,6 +49,8 @@ type ChangePage struct {
 	Next ChangeCursor
 	// Revision is the state's newest.
 	Revision uint64
+	// Restored is the revision of the newest restore, or 0. Cursors from before it are invalid.
+	Restored uint64
 	// Begin is the revision after which changes have times. Complete is the one after which all
 	// changes are kept; before it, only those in the journal are. Unknown times are zero.
 	Begin, Complete Moment
@@ -175,6 +177,7 @@ func (r *changeReader) readRevision(revision, start, end uint64) (done, known bo
 // readRestores adds the restores down to the next page.
 func (r *changeReader) readRestores() {
 	for _, one := range slices.Backward(r.clock.restores) {
+		r.Restored = max(r.Restored, one.revision)
 		if one.revision <= r.Start.Revision && one.revision > max(r.After, r.Next.Revision) {
 			r.Restores = append(r.Restores, r.clock.describe(&one))
 		}

@@ -10,7 +10,8 @@ type DiffQuery struct {
 	Then uint64
 	// Last, if it is after Then, makes the earlier moment a [Span] from Then to Last.
 	Last uint64
-	// Now is the later revision, which must be in the history. 0 is the newest.
+	// Now is the later revision, which must be in the history. 0 is the newest. With Past, it may have
+	// left the history, unless a restore has replaced that.
 	Now uint64
 	// Past selects the keys that existed at Then, instead of those that differ.
 	Past bool

@@ -135,7 +135,7 @@ func (c *comparison) read(from string) (ch chunk, err error) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	s := c.state
-	if c.pastOnly {
+	if c.pastOnly && !s.clock.restoredAfter(c.now) {
 		c.now = s.revision
 	}
 	switch {

@@ -2,6 +2,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/binary"
@@ -54,6 +55,13 @@ func (h *Handler) checkHistory() error {
 
 func errNoHistory() error {
 	return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support the history of changes"}
+}
+
+func errRestoredMeanwhile(oldest uint64) error {
+	return &failure{
+		status: http.StatusGone, code: codeCompacted, oldest: oldest,
+		detail: "the cluster was restored or recovered during this listing: restart the listing",
+	}
 }
 
 // moment is a time or a revision in a request.
@@ -164,6 +172,9 @@ const (
 	pastKeys pastKind = cursorVersion + 1 + iota
 	pastChanges
 	pastDiff
+
+	// readAtTag and a revision precede a cursor of changes, once all members record restores.
+	readAtTag
 )
 
 // pastQuery is a parsed request for a page of changes, differences or earlier keys.
@@ -177,6 +188,8 @@ type pastQuery struct {
 	// Where the page starts, if it is not the first.
 	n   int
 	key string
+	// readAt is the newest revision when the previous page of changes was read, or 0.
+	readAt uint64
 }
 
 // parsePast returns the parse step of GET /history or GET /diff.
@@ -211,7 +224,11 @@ func (q *pastQuery) parsePage(p *parameters) {
 // appendCursor appends the JSON field that requests the page at a position. n belongs to the position
 // among changes; for keys, it counts the further revisions of since.
 func (q *pastQuery) appendCursor(b []byte, since, until, n uint64, key string) []byte {
-	c := []byte{byte(q.kind)}
+	var c []byte
+	if q.readAt != 0 {
+		c = binary.AppendUvarint(append(c, byte(readAtTag)), q.readAt)
+	}
+	c = append(c, byte(q.kind))
 	for _, number := range []uint64{since, until, n, uint64(len(key)), uint64(len(q.From))} {
 		c = binary.AppendUvarint(c, number)
 	}
@@ -222,6 +239,13 @@ func (q *pastQuery) appendCursor(b []byte, since, until, n uint64, key string) [
 // setCursor reverses appendCursor, and reports whether the cursor is valid.
 func (q *pastQuery) setCursor(text string) bool {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if rest, tagged := bytes.CutPrefix(b, []byte{byte(readAtTag)}); tagged && q.kind == pastChanges {
+		var size int
+		if q.readAt, size = binary.Uvarint(rest); size <= 0 {
+			return false
+		}
+		b = rest[size:]
+	}
 	if err != nil || len(b) == 0 || pastKind(b[0]) != q.kind {
 		return false
 	}
@@ -251,7 +275,7 @@ func (q *pastQuery) setCursor(text string) bool {
 // admitPast checks that the sender may read the history of a range, and that there is one. If q names
 // a revision that this node lacks, the node catches up first, so that the rules are as recent as the data.
 func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
-	if max(q.since.revision, q.until.revision) > h.node.Revision() {
+	if max(q.since.revision, q.until.revision, q.readAt) > h.node.Revision() {
 		if err := h.catchUp(w, r); err != nil {
 			return err
 		}
@@ -275,6 +299,12 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 		return err
 	}
 	page, size := h.changesThatFit(query, q.keysOnly)
+	if q.readAt != 0 && q.readAt < page.Restored {
+		return errRestoredMeanwhile(page.Complete.Revision)
+	}
+	if h.optional.history.MinVersion() > api.HistoryVersion {
+		q.readAt = page.Revision
+	}
 	if err := h.memory.reserve(w, r, size); err != nil {
 		return err
 	}
@@ -426,7 +456,9 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 	}
 	then, err = h.spanAt(q.since)
 	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Then: then.First, Last: then.Last, Past: q.kind == pastKeys, Limit: q.limit}
-	if err == nil && q.until.given && !query.Past {
+	if query.Past {
+		query.Now = q.until.revision // of the previous page
+	} else if err == nil && q.until.given {
 		var until fsm.Span
 		until, err = h.spanAt(q.until)
 		switch query.Now, query.Last = until.Last, min(then.Last, until.Last); {
@@ -444,6 +476,9 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 	}
 	if err == nil {
 		page, err = h.optional.history.Diff(query)
+	}
+	if gone, ok := errors.AsType[*fsm.CompactedError](err); ok && query.Past { // which survives compactions
+		return then, page, errRestoredMeanwhile(gone.Oldest)
 	}
 	if err != nil {
 		return then, page, historyFailure(err)

@@ -284,3 +284,46 @@ func TestHistoryAheadOfTheClock(t *testing.T) {
 		})
 	})
 }
+
+// After a restore, the revisions in a cursor may be those of another history.
+func TestCursorEndsAtRestore(t *testing.T) {
+	start := func(value string) *Handler {
+		h := New(restoringNode{newStateNode()}, Options{})
+		t.Cleanup(h.Close)
+		for _, key := range []string{"a", "b", "c"} {
+			call(h, "PUT", "/key/"+key, value)
+		}
+		return h
+	}
+	backup := call(start("theirs"), "GET", "/backup", "").Body.String()
+	for _, target := range []string{"/keys?prefix=", "/keys?at_revision=3", "/diff?since_revision=0", "/history?prefix="} {
+		h := start("ours")
+		var first struct{ Cursor string }
+		if err := json.Unmarshal(call(h, "GET", target+"&limit=1", "").Body.Bytes(), &first); err != nil {
+			t.Fatal(err)
+		}
+		call(h, "PUT", "/restore/1?offset=0", backup)
+		call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
+		if w := call(h, "GET", target+"&cursor="+first.Cursor, ""); w.Code != 410 || !strings.Contains(w.Body.String(), codeCompacted) {
+			t.Errorf("%s continued with %d %s, want 410 %s", target, w.Code, w.Body, codeCompacted)
+		}
+		if pages := allPages[struct{}](t, h, target, 1); len(pages) != 3 {
+			t.Errorf("%s has %d pages after the restore, want 3", target, len(pages))
+		}
+	}
+}
+
+type version8Node struct{ stateNode }
+
+func (version8Node) MinVersion() uint32 { return api.HistoryVersion }
+
+// During an upgrade, the next page may come from a member of the previous release.
+func TestHistoryCursorOfVersion8(t *testing.T) {
+	h := New(version8Node{newStateNode()}, Options{})
+	defer h.Close()
+	call(h, "POST", "/key", `{"a":"1","b":"1"}`)
+	const want = "AwABAQAA"
+	if pages := allPages[api.History](t, h, "/history?prefix=", 1); len(pages) != 2 || pages[0].Cursor != want {
+		t.Errorf("got %+v, want 2 pages and the cursor %s", pages, want)
+	}
+}

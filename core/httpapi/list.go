@@ -448,7 +448,7 @@ func listingFailure(l listing, err error) error {
 	}
 	return &failure{
 		status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
-		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB or too many listings are in progress. Restart the listing and read its pages sooner",
+		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB, too many listings are in progress, or the cluster is restored. Restart the listing and read its pages sooner",
 			l.Revision, listingIdleTimeout, fsm.KeptBytes>>20),
 	}
 }
