@@ -314,6 +314,20 @@ func TestDryRunRefusesWhatVersion8GetsWrong(t *testing.T) {
 	if r := s.DryRun(revertOf(Range{}, 3, 0)); r.Err != nil || r.Written != 1 {
 		t.Errorf("a revert that it gets right: got %+v, want 1 key written", r)
 	}
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	const writes = 20_000
+	writer.Go(func() { // compacts what the dry run examines
+		for i := range uint64(writes) {
+			c := put("other", "")
+			s.ApplyEntry(Entry{Index: 8 + i, Version: version8, Time: epoch, Commands: []*pb.Command{c, c}}, nil)
+		}
+	})
+	for s.Revision() < 2*writes {
+		if err := s.DryRun(revertOf(Single("k"), 1, 0)).Err; !errors.Is(err, command.ErrTooNew) {
+			t.Fatalf("during writes: got %v, want %v", err, command.ErrTooNew)
+		}
+	}
 }
 
 // churn writes and deletes random keys, n in all.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -55,6 +56,8 @@ func (s *State) DryRun(c *pb.Command) Result {
 	}
 	switch old := s.dryRun(c.GetRevert(), true); {
 	case c.GetRevert().GetLastRevision() != 0, old.Err == nil && (r.Err != nil || r.Deleted != old.Deleted):
+		return Result{Revision: r.Revision, Err: command.ErrTooNew}
+	case errors.As(old.Err, new(*CompactedError)): // the revert may be such a one
 		return Result{Revision: r.Revision, Err: command.ErrTooNew}
 	case old.Err != nil:
 		return old
