@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/forkbikash/keyval/core/command"
 )
 
 func put(t *testing.T, n *testNode, key, value string) int64 {
@@ -267,6 +270,41 @@ func TestDefaultValueLimitMatchesEtcd(t *testing.T) {
 				t.Errorf("%d bytes at node %d: got %v, want %v", test.size, i, err, test.want)
 			}
 		}
+	}
+}
+
+// rangeReceiver is a stream that passes each part to a function.
+type rangeReceiver struct {
+	pb.KV_RangeStreamServer
+	ctx     context.Context
+	receive func(*pb.RangeResponse)
+}
+
+func (r rangeReceiver) Context() context.Context { return r.ctx }
+
+func (r rangeReceiver) Send(part *pb.RangeStreamResponse) error {
+	r.receive(part.RangeResponse)
+	return nil
+}
+
+// After a purge, the next write makes the newest revision count as compacted.
+func TestRangeStreamAfterPurge(t *testing.T) {
+	t.Parallel()
+	n := startNodes(t, 1)[0]
+	const want = firstPart + 1
+	for i := range want + 1 {
+		put(t, n, "k"+strconv.Itoa(i%want), "v")
+	}
+	if r, err := n.Propose(t.Context(), command.Purge(nil, nil)); err != nil || r.Deleted != 1 {
+		t.Fatalf("purge: got %+v and error %v, want 1 version", r, err)
+	}
+	got := 0
+	stream := rangeReceiver{ctx: withCaller(t.Context(), n.server.anonymous), receive: func(part *pb.RangeResponse) {
+		got += len(part.Kvs)
+		put(t, n, "kz", "later")
+	}}
+	if err := n.server.RangeStream(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, stream); err != nil || got != want {
+		t.Errorf("got %d keys and error %v, want %d keys", got, err, want)
 	}
 }
 

@@ -104,10 +104,13 @@ func (s *Server) nodeRevision(revision int64) (uint64, error) {
 	return uint64(revision) - 1, nil
 }
 
-// read serves r from this node's state. count is the number of keys in the range, or 0 if that is
-// not known yet.
+// read serves r from this node's state. count is the number of keys in the range, which is known
+// only for the later parts of a stream, or else 0.
 func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
 	at, err := s.nodeRevision(r.Revision)
+	if count > 0 { // the stream continues for as long as the node has its revision
+		at, err = uint64(r.Revision)-1, nil
+	}
 	switch {
 	case err != nil:
 		return nil, err
