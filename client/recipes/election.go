@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"strings"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -108,6 +109,9 @@ func (o *observer) observe(ctx context.Context) error {
 			delete(o.places, e.Key)
 		} else {
 			o.places[e.Key] = e.KeyValue
+		}
+		if strings.Contains(e.ID, ".") { // the revision has more events
+			continue
 		}
 		if o.report(); o.stopped {
 			return nil

@@ -75,3 +75,34 @@ func TestElection(t *testing.T) {
 		}
 	})
 }
+
+// A candidate that is deleted together with the leader never leads.
+func TestObserveSeesWholeRevisions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connect(t, fake.New())
+		ann, err := recipes.Campaign(t.Context(), c, "e", recipes.Options{Value: []byte("ann")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		bob := ann.Held().Key + "2"
+		if _, err := c.Txn().Then(client.OpPut(bob, []byte("bob"))).Commit(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		var seen []string
+		for l, err := range recipes.Observe(t.Context(), c, "e") {
+			if seen = append(seen, string(l.Value)); len(seen) == 1 && err == nil {
+				_, err = c.Txn().Then(client.OpDelete(ann.Held().Key), client.OpDelete(bob)).Commit(t.Context())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if l.Token == 0 {
+				break
+			}
+		}
+		if want := []string{"ann", ""}; !slices.Equal(seen, want) {
+			t.Errorf("got the leaders %q, want %q", seen, want)
+		}
+		_ = ann.Resign() // it has lost its key
+	})
+}

@@ -237,10 +237,14 @@ func (s *Store) watch(w http.ResponseWriter, r *http.Request) {
 		}
 		events, news := s.events[sent:], s.news
 		s.mu.Unlock()
-		for _, e := range events {
-			if e.ModRevision > since && within(r.URL.Query(), e.Key) {
-				_, _ = io.WriteString(w, EventText(e))
+		wanted := slices.DeleteFunc(slices.Clone(events), func(e api.Event) bool {
+			return e.ModRevision <= since || !within(r.URL.Query(), e.Key)
+		})
+		for i, e := range wanted {
+			if i+1 < len(wanted) && wanted[i+1].ModRevision == e.ModRevision {
+				e.ID += "." + strconv.Itoa(i+1) // the store cannot resume there
 			}
+			_, _ = io.WriteString(w, EventText(e))
 		}
 		sent += len(events)
 		_ = http.NewResponseController(w).Flush()
