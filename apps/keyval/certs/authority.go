@@ -152,7 +152,7 @@ func writePair(certFile, keyFile string, cert []byte, key any) error {
 	return nil
 }
 
-func writeNew(name string, mode os.FileMode, kind string, der []byte) (err error) {
+func writeNew(name string, mode os.FileMode, kind string, der []byte) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("%s: %w, and is never overwritten: choose another directory", name, os.ErrExist)
@@ -160,13 +160,5 @@ func writeNew(name string, mode os.FileMode, kind string, der []byte) (err error
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(name))
-		}
-	}()
-	if err := pem.Encode(f, &pem.Block{Type: kind, Bytes: der}); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return errors.Join(f.Sync(), f.Close(), dirsync.Parent(name))
+	return dirsync.Finish(f, pem.Encode(f, &pem.Block{Type: kind, Bytes: der}))
 }

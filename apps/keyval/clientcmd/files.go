@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -207,6 +208,15 @@ func linkTarget(file string) (string, error) {
 		file = to
 	}
 	return "", errors.New("too many levels of symbolic links")
+}
+
+// fullName returns the absolute name of a file, or else file. A name with .. is left alone, because
+// its meaning depends on links, also in the name of the working directory.
+func fullName(file string) string {
+	if abs, err := filepath.Abs(file); err == nil && !strings.Contains(filepath.ToSlash(file), "../") {
+		return abs
+	}
+	return file
 }
 
 // withoutPath strips the path from an os.PathError, since it may not be the name that the user

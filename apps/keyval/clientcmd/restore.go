@@ -11,7 +11,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -276,26 +275,17 @@ func (s *session) printDryRun(c keyChanges) error {
 }
 
 // save writes a backup of the present state to a new private file, and tells how to return to it.
-func (r *restorer) save(ctx context.Context) (err error) {
+func (r *restorer) save(ctx context.Context) error {
 	f, err := r.createSaveFile()
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	d, err := r.encryptedBackup(ctx, to, &r.from, nil)
-	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close(), dirsync.Parent(f.Name())); err != nil {
+	if err := dirsync.Finish(f, cmp.Or(err, to.Flush())); err != nil {
 		return err
 	}
-	file, err := filepath.Abs(f.Name())
-	if err != nil {
-		return err
-	}
-	undo := slices.Concat([]string{"keyval", r.cmd.name}, r.cmd.givenFlags("yes", "save", "no-save"), []string{shellWord(file)})
+	undo := slices.Concat([]string{"keyval", r.cmd.name}, r.cmd.givenFlags("yes", "save", "no-save"), []string{shellWord(fullName(f.Name()))})
 	r.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, strings.Join(undo, " "))
 	r.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
 	return nil

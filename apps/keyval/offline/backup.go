@@ -3,7 +3,6 @@ package offline
 import (
 	"bufio"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -111,8 +110,5 @@ func writeNew(name string, from io.WriterTo) error {
 	}
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	_, err = from.WriteTo(to)
-	if err := cmp.Or(err, to.Flush(), f.Sync(), f.Close(), dirsync.Parent(name)); err != nil {
-		return errors.Join(err, os.Remove(name))
-	}
-	return nil
+	return dirsync.Finish(f, cmp.Or(err, to.Flush()))
 }

@@ -154,3 +154,23 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 	kill9(n)
 	check("log", "backup", "-file", "file", n.dir)
 }
+
+// The parent of a symbolic link is not the directory that holds the link.
+func TestRestoreNamesTheSavedFile(t *testing.T) {
+	t.Parallel()
+	n, dir := startCluster(t, "wal", 1, steady...).nodes[0], t.TempDir()
+	n.put("user1", "batman")
+	if err := os.Symlink(t.TempDir(), filepath.Join(dir, "link")); err != nil {
+		t.Fatal(err)
+	}
+	runIn(t, dir, "backup", "-endpoints", n.haddr, "backup")
+	r := runIn(t, dir, "restore", "-endpoints", n.haddr, "-yes", "-save", "link/../saved", "backup")
+	_, advice, found := strings.Cut(r.stderr, "run:\n  keyval ")
+	if !found {
+		t.Fatalf("got no command to return with:\n%s", r.stderr)
+	}
+	advice, _, _ = strings.Cut(advice, "\n")
+	if r := runIn(t, dir, append(strings.Fields(advice), "-yes")...); r.code != 0 {
+		t.Errorf("%s: %s", advice, r.stderr)
+	}
+}

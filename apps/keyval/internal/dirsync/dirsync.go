@@ -54,3 +54,12 @@ func MkdirAll(dir string) (made []string, err error) {
 	}
 	return made, Parent(filepath.Clean(dir))
 }
+
+// Finish closes a new file and makes it durable. If that fails, or writeErr is not nil, it removes
+// the file and returns the error.
+func Finish(f *os.File, writeErr error) error {
+	if err := cmp.Or(writeErr, f.Sync(), f.Close(), Parent(f.Name())); err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}
