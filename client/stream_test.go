@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -169,7 +170,10 @@ func TestInitialBurstWaitsForStream(t *testing.T) {
 		n := &node{streams: true, seen: map[string]bool{}}
 		s := &http.Server{Handler: n}
 		go func() { _ = s.Serve(p) }()
-		transport := &http.Transport{DialContext: p.dial}
+		transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			time.Sleep(time.Millisecond) // all calls start before one ends
+			return p.dial(ctx, network, address)
+		}}
 		c, err := client.New([]string{"http://a"}, client.Options{Transport: transport})
 		if err != nil {
 			t.Fatal(err)
