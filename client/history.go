@@ -97,6 +97,7 @@ type RevertOptions struct {
 	DryRun bool
 	// ExpectedRevision, such as that of a dry run, makes the revert fail with [ErrConflict] if one
 	// of the keys has changed after it. [api.Problem.KeyNames] of the [Error] lists them.
+	// 0 is no condition, so do not follow a dry run that found nothing to change with a revert.
 	ExpectedRevision uint64
 	// Partial skips the keys whose earlier versions are no longer known, instead of failing with
 	// [ErrHistoryIncomplete].
