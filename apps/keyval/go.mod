@@ -6,7 +6,7 @@ require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
-	github.com/forkbikash/keyval/core v0.0.0-20261230132101-652c696018a9
+	github.com/forkbikash/keyval/core v0.0.0-20261230164447-eb8aaa8c807a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/storage v0.0.0-20261230121332-33b2c1d12f42
