@@ -3,6 +3,8 @@
 package process
 
 import (
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -76,5 +78,28 @@ func TestDiskStaysEmptied(t *testing.T) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.at, &s); err != nil || s.Bfree < s.Blocks/2 {
 		t.Errorf("%d of %d blocks are free, %v", s.Bfree, s.Blocks, err)
+	}
+}
+
+// A node that outlived its disk could acknowledge a write that the disk has dropped.
+func TestNodeDoesNotSeePowerCut(t *testing.T) {
+	d := testDisk(t)
+	for range 10 {
+		writer := exec.Command("sh", "-c", "exec 3>>file; echo; while echo >&3; do :; done; echo failed")
+		writer.Dir = d.at
+		out, err := writer.StdoutPipe()
+		if err := errors.Join(err, writer.Start()); err != nil {
+			t.Fatal(err)
+		}
+		_, err = out.Read(make([]byte, 1))
+		err = errors.Join(err, (&node{disk: d, process: writer.Process}).cutPower())
+		seen, readErr := io.ReadAll(out)
+		_ = writer.Wait() // reports the kill
+		if err := errors.Join(err, readErr, d.unmount(), d.mount()); err != nil {
+			t.Fatal(err)
+		}
+		if len(seen) > 0 {
+			t.Fatal("the process saw its disk fail")
+		}
 	}
 }

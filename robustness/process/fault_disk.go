@@ -192,8 +192,7 @@ func (inj *injector) cutAllPower(ctx context.Context) {
 func (inj *injector) powerCycle(ctx context.Context, name string, nodes ...*node) {
 	from := inj.c.now()
 	for _, n := range nodes {
-		n.expectEnd()
-		inj.c.must(n.disk.cutPower())
+		inj.c.must(n.cutPower())
 	}
 	inj.c.must(stop(syscall.SIGKILL, nodes...))
 	wait(ctx, inj.between(0, 2*time.Second))

@@ -130,6 +130,14 @@ func (n *node) signal(s syscall.Signal) {
 	_ = n.process.Signal(s) // it may have ended
 }
 
+// cutPower kills the process and drops its unsynced data, without waiting for its exit. The process
+// goes first: a sync that overlaps the shutdown of ext4 can succeed although its data is dropped.
+func (n *node) cutPower() error {
+	n.expectEnd()
+	n.signal(syscall.SIGKILL)
+	return n.disk.cutPower()
+}
+
 // stop sends a signal to all the nodes at once and waits until they have exited.
 func stop(by syscall.Signal, nodes ...*node) error {
 	gone := make([]<-chan struct{}, len(nodes))
