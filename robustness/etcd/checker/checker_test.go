@@ -118,7 +118,7 @@ func TestFaults(t *testing.T) {
 		outcome := ""
 		switch err := judge(reports, unique); {
 		case errors.Is(err, errUndecided):
-			t.Logf("round %d: %v", number, err)
+			t.Logf("round %d: %v\nits files are in %s", number, err, dir)
 		case err != nil:
 			broken = append(broken, err.Error())
 			fallthrough
@@ -129,9 +129,11 @@ func TestFaults(t *testing.T) {
 		if len(broken) > 0 {
 			outcome = "broken"
 			t.Errorf("round %d: %q\nits files are in %s", number, broken, dir)
-			err = save(filepath.Join(dir, "history"), reports, unique)
-		} else {
+		}
+		if outcome == "good" {
 			err = os.RemoveAll(dir)
+		} else {
+			err = save(filepath.Join(dir, "history"), reports, unique)
 		}
 		if err := errors.Join(err, count(outcome)); err != nil {
 			t.Error(err)

@@ -26,12 +26,15 @@ var errUndecided = errors.New("undecided")
 // judge returns the violation in a history, if there is one. Unique says that each write has its own
 // revision.
 func judge(reports []report.ClientReport, unique bool) error {
-	log, idle, err := persisted(reports)
+	log, applied, idle, err := persisted(reports)
 	if err != nil {
 		return fmt.Errorf("derive the log: %w", err)
 	}
 	// Each unanswered write can double the search, so those without an effect are left out first.
 	effective := without(reports, idle)
+	if ordered, ok := byRevision(effective, applied); ok && check(ordered, unique, log) == nil {
+		return refusals(effective)
+	}
 	if err := check(effective, unique, log); err != nil && check(reports, unique, log) != nil {
 		return err
 	}

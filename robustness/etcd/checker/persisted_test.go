@@ -5,6 +5,7 @@ package checker
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/anishathalye/porcupine"
@@ -37,14 +38,15 @@ func operations(reports []report.ClientReport) (all []porcupine.Operation) {
 // through its model, so watches are never compared with themselves. A wrong choice here can
 // cause a false alarm, but only narrows the orders that the linearizability search accepts.
 //
-// It also returns the unanswered writes that changed no key.
-func persisted(reports []report.ClientReport) (log []model.EtcdRequest, idle []porcupine.Operation, err error) {
+// It also returns the write behind each revision, with the model's answer if the client got none,
+// and the unanswered writes that changed no key.
+func persisted(reports []report.ClientReport) (log []model.EtcdRequest, applied, idle []porcupine.Operation, err error) {
 	ops := operations(reports)
 	seen, last := sightings(reports)
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	var compactions []model.EtcdRequest
 	var writes, revoked, maybeRevoked []porcupine.Operation // their revisions are not known
-	acknowledged := map[int64]model.EtcdRequest{}
+	acknowledged := map[int64]porcupine.Operation{}
 	for _, op := range ops {
 		request, response := parts(op)
 		last = max(last, response.Revision)
@@ -64,9 +66,9 @@ func persisted(reports []report.ClientReport) (log []model.EtcdRequest, idle []p
 			writes = append(writes, op)
 		case changed(request.Txn, response.Txn):
 			if _, taken := acknowledged[response.Revision]; taken {
-				return nil, nil, fmt.Errorf("two writes were acknowledged with revision %d", response.Revision)
+				return nil, nil, nil, fmt.Errorf("two writes were acknowledged with revision %d", response.Revision)
 			}
-			acknowledged[response.Revision] = request
+			acknowledged[response.Revision] = op
 		}
 	}
 	open := slices.Concat(writes, revoked, maybeRevoked)
@@ -75,7 +77,7 @@ func persisted(reports []report.ClientReport) (log []model.EtcdRequest, idle []p
 		state, _ = state.Step(grant)
 	}
 	for revision := int64(2); revision <= last; revision++ {
-		request, known := acknowledged[revision]
+		write, known := acknowledged[revision]
 		if !known {
 			i := slices.IndexFunc(open, func(op porcupine.Operation) bool { return explains(op, state, seen[revision], true) })
 			if i < 0 { // if no watch saw the revision, reads may have seen only a part of it
@@ -83,21 +85,26 @@ func persisted(reports []report.ClientReport) (log []model.EtcdRequest, idle []p
 			}
 			switch {
 			case i < 0 && len(seen[revision]) == 0:
-				return nil, nil, fmt.Errorf("%w: no answer, read or watch shows the change at revision %d", errUndecided, revision)
+				return nil, nil, nil, fmt.Errorf("%w: no answer, read or watch shows the change at revision %d", errUndecided, revision)
 			case i < 0:
-				return nil, nil, fmt.Errorf("no request explains revision %d: %+v", revision, seen[revision][0].Event)
+				return nil, nil, nil, fmt.Errorf("no request explains revision %d: %+v", revision, seen[revision][0].Event)
 			}
-			request, _ = parts(open[i])
+			write = open[i]
 			open = slices.Delete(open, i, i+1)
 		}
-		if state, _ = state.Step(request); state.Revision != revision {
-			return nil, nil, fmt.Errorf("the write that was acknowledged with revision %d cannot have succeeded: %+v", revision, *request.Txn)
+		request, response := parts(write)
+		var answer model.MaybeEtcdResponse
+		if state, answer = state.Step(request); state.Revision != revision {
+			return nil, nil, nil, fmt.Errorf("the write that was acknowledged with revision %d cannot have succeeded: %+v", revision, *request.Txn)
 		}
-		log = append(log, request)
+		if response.Error != "" {
+			write.Output, write.Return = answer, math.MaxInt64
+		}
+		log, applied = append(log, request), append(applied, write)
 	}
 	idle = append(idle, slices.DeleteFunc(open, func(op porcupine.Operation) bool { _, r := parts(op); return r.Error == "" })...)
 	// At the end of the log, an unanswered compaction stays one that may or may not have happened.
-	return append(log, compactions...), idle, nil
+	return append(log, compactions...), applied, idle, nil
 }
 
 func changed(request *model.TxnRequest, response *model.TxnResponse) bool {
