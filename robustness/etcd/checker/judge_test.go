@@ -45,6 +45,8 @@ func judge(reports []report.ClientReport, unique bool) error {
 func check(reports []report.ClientReport, unique bool, log []model.EtcdRequest) error {
 	r := validate.ValidateAndReturnVisualize(zap.NewNop(), validate.Config{ExpectRevisionUnique: unique}, reports, log, searchTimeout)
 	switch {
+	case r.Assumptions.Status == validate.Failure:
+		return r.Error()
 	case r.Linearization.Status == validate.Failure:
 		return fmt.Errorf("%w; %s", r.Error(), stuckAt(r.Linearization, reports))
 	case r.Watch.Status == validate.Failure || r.Serializable.Status == validate.Failure:
