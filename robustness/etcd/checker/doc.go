@@ -19,7 +19,8 @@
 // Instead of the logs on disk, the nodes' hashes are compared. Whether an unanswered request without a
 // visible effect was stored is not checked. In addition to etcd's checks, no node may exit by itself,
 // history may be missing only where a client compacted it, no read may find an acknowledged revision in
-// the future, and a put that is refused with "no leader" must have no effect.
+// the future, no call may get an older revision than a watch reported before it, and a put that is refused
+// with "no leader" must have no effect.
 //
 // # Controls
 //

@@ -30,6 +30,9 @@ func judge(reports []report.ClientReport, unique bool) error {
 	if err != nil {
 		return fmt.Errorf("derive the log: %w", err)
 	}
+	if err := behindWatches(reports); err != nil {
+		return err
+	}
 	// Each unanswered write can double the search, so those without an effect are left out first.
 	effective := without(reports, idle)
 	if ordered, ok := byRevision(effective, applied); ok && check(ordered, unique, log) == nil {
@@ -71,6 +74,38 @@ func stuckAt(r validate.LinearizationResult, reports []report.ClientReport) stri
 	}
 	op := slices.MinFunc(left, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return, b.Return) })
 	return fmt.Sprintf("no place for the call at %v: %.200s", time.Duration(op.Call), r.Model.DescribeOperation(op.Input, op.Output))
+}
+
+// behindWatches checks that no call gets an older revision than a watch had reported before the call
+// began. etcd's checker does not relate the times of watches and calls.
+func behindWatches(reports []report.ClientReport) error {
+	reported := map[int64]time.Duration{} // when a watch first reported each revision
+	note := func(revision int64, at time.Duration) {
+		if earlier, ok := reported[revision]; !ok || at < earlier {
+			reported[revision] = at
+		}
+	}
+	for _, r := range reports {
+		for _, w := range r.Watch {
+			for _, response := range w.Responses {
+				if response.IsProgressNotify {
+					note(response.Revision, response.Time)
+				}
+				for _, e := range response.Events {
+					note(e.Revision, response.Time)
+				}
+			}
+		}
+	}
+	for _, op := range operations(reports) {
+		_, response := parts(op)
+		for revision, at := range reported {
+			if began := time.Duration(op.Call); at < began && 0 < response.Revision && response.Revision < revision {
+				return fmt.Errorf("the call at %v got revision %d, but a watch had reported %d at %v", began, response.Revision, revision, at)
+			}
+		}
+	}
+	return nil
 }
 
 // refusals checks what etcd's checker leaves out: that history is missing only where a client

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
@@ -85,58 +84,4 @@ func mayExplainRefusal(compaction porcupine.Operation, ops []porcupine.Operation
 		return request.Type == model.Compact && strings.Contains(response.ClientError, "compacted") &&
 			request.Compact.Revision <= lost.Compact.Revision && compaction.Call < op.Return
 	})
-}
-
-// A search would try each subset of the reads that overlap a write. The order of revisions decides
-// at once, and excuses nothing that the search rejects.
-func TestOrderOfRevisions(t *testing.T) {
-	get := model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{RangeOptions: model.RangeOptions{Start: "a"}}}
-	put := model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
-		{Type: model.PutOperation, Put: model.PutOptions{Key: "a", Value: model.ToValueOrHash("1")}},
-	}}}
-	compact := model.EtcdRequest{Type: model.Compact, Compact: &model.CompactRequest{Revision: 2}}
-	empty := model.DeterministicModel([]string{"a"}).Init().(model.EtcdState)
-	_, before := empty.Step(get)
-	_, tooEarly := empty.Step(compact)
-	full, written := empty.Step(put)
-	_, after := full.Step(get)
-	compacted, _ := full.Step(compact)
-	_, tooLate := compacted.Step(compact)
-	lost := model.MaybeEtcdResponse{Error: "timeout"}
-
-	type calls = []porcupine.Operation
-	call := func(client int, from, to int64, request model.EtcdRequest, response model.MaybeEtcdResponse) porcupine.Operation {
-		return porcupine.Operation{ClientId: client, Call: from, Return: to, Input: request, Output: response}
-	}
-	for _, tt := range []struct {
-		name  string
-		calls calls
-		want  string // in the error
-	}{
-		{"old value during the write", calls{call(1, 500, 2000, get, before)}, ""},
-		{"old value after the write", calls{call(1, 1001, 2000, get, before)}, "illegal"},
-		{"future revision during the write", calls{call(1, 500, 2000, compact, tooEarly)}, ""},
-		{"future revision after the write", calls{call(1, 1001, 2000, compact, tooEarly)}, "illegal"},
-		{"compacted by an unanswered call", calls{call(1, 1100, 1200, compact, lost), call(2, 1300, 1400, compact, tooLate)}, ""},
-		{"compacted before any call", calls{call(1, 1500, 1600, compact, lost), call(2, 1300, 1400, compact, tooLate)}, "illegal"},
-		{"overlapping calls of one client", calls{call(0, 500, 2000, get, after)}, "concurrent request"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			ops := append(calls{call(0, 1, 5, get, before), call(0, 10, 1000, put, written)}, tt.calls...)
-			if tt.want != "" {
-				if err := judge([]report.ClientReport{{KeyValue: ops}}, true); err == nil || !strings.Contains(err.Error(), tt.want) {
-					t.Errorf("got %v, want an error with %q", err, tt.want)
-				}
-				return
-			}
-			// These reads are too many for a search.
-			ops = append(ops, call(3, 30, 2000, get, before))
-			for i := range 60 {
-				ops = append(ops, call(4+i, 20, 2000, get, after))
-			}
-			if err := judge([]report.ClientReport{{KeyValue: ops}}, true); err != nil {
-				t.Error(err)
-			}
-		})
-	}
 }

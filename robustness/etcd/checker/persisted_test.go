@@ -97,6 +97,9 @@ func persisted(reports []report.ClientReport) (log []model.EtcdRequest, applied,
 		if state, answer = state.Step(request); state.Revision != revision {
 			return nil, nil, nil, fmt.Errorf("the write that was acknowledged with revision %d cannot have succeeded: %+v", revision, *request.Txn)
 		}
+		if slices.ContainsFunc(revoked, func(op porcupine.Operation) bool { return leftKeys(op, state) }) {
+			return nil, nil, nil, fmt.Errorf("the lease that was revoked at revision %d still has keys", revision)
+		}
 		if response.Error != "" {
 			write.Output, write.Return = answer, math.MaxInt64
 		}
@@ -105,6 +108,17 @@ func persisted(reports []report.ClientReport) (log []model.EtcdRequest, applied,
 	idle = append(idle, slices.DeleteFunc(open, func(op porcupine.Operation) bool { _, r := parts(op); return r.Error == "" })...)
 	// At the end of the log, an unanswered compaction stays one that may or may not have happened.
 	return append(log, compactions...), applied, idle, nil
+}
+
+// leftKeys reports whether a revoke was acknowledged with the state's revision, although its lease has
+// keys there. The search would give that revision to the revoke, and the watches' log to another write.
+func leftKeys(revoke porcupine.Operation, state model.EtcdState) bool {
+	request, response := parts(revoke)
+	if response.Revision != state.Revision {
+		return false
+	}
+	after, _ := state.Step(request)
+	return after.Revision != state.Revision
 }
 
 func changed(request *model.TxnRequest, response *model.TxnResponse) bool {
