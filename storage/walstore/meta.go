@@ -74,10 +74,15 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 		settled, err = sealTail(m.vfs, dir, settled)
 		m.sealed = settled.Segments[:max(len(settled.Segments)-1, 0)]
 	}
-	if err == nil && len(settled.Segments) != len(state.Segments) {
-		err = m.CommitState(settled)
+	if err != nil {
+		return settled, err
 	}
-	return settled, err
+	if len(settled.Segments) != len(state.Segments) {
+		return settled, m.CommitState(settled)
+	}
+	// If the last commit failed to sync, the list came from the page cache, and no later sync writes it.
+	// An empty transaction does, and needs no new page.
+	return settled, db.Update(func(*bbolt.Tx) error { return nil })
 }
 
 func openBolt(path string, readOnly bool) (*bbolt.DB, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -34,6 +35,10 @@ type Store struct {
 	gate lifecycle.Gate
 	lock *dirlock.Lock
 	wal  *wal.WAL
+
+	// After a failed deletion, raft-wal would append to a segment that may no longer be listed.
+	writing   sync.Mutex // held during appends and deletions
+	deleteErr error
 
 	vfs         types.VFS
 	dir         string
@@ -111,22 +116,34 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("log entry %d has %d bytes, over this store's limit of %d", l.Index, size, maxEntry)
 		}
 	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if s.deleteErr != nil {
+		return s.deleteErr
+	}
 	return s.wal.StoreLogs(logs)
 }
 
 // DeleteRange removes the entries from low to high, inclusive. The range must be a prefix
-// or a suffix of the log.
+// or a suffix of the log. If the disk fails, the log takes no changes until it is opened again.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
 	}
 	defer s.gate.Leave()
-	last, err := s.wal.LastIndex()
-	if err != nil || low > high || low > last {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	first, firstErr := s.wal.FirstIndex()
+	last, lastErr := s.wal.LastIndex()
+	if err := errors.Join(s.deleteErr, firstErr, lastErr); err != nil || low > high || low > last {
 		return err
 	}
 	// raft-wal adds one to the upper end, which must not overflow.
-	return s.wal.DeleteRange(low, min(high, last))
+	err := s.wal.DeleteRange(low, min(high, last))
+	if valid := low <= first || high >= last; err != nil && valid {
+		s.deleteErr = fmt.Errorf("the log must be opened again after a failed deletion: %w", err)
+	}
+	return err
 }
 
 // Set stores a value.

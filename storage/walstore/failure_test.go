@@ -1,0 +1,86 @@
+package walstore
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/metadb"
+
+	"github.com/forkbikash/keyval/logstore"
+)
+
+// After a failed sync, a page stays readable although the disk lacks it. Entries that are stored after
+// the log is reopened must not depend on such a list of segments.
+func TestAppendAfterUnsyncedSegmentList(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, metadb.FileName)
+	use := func(do func(*Store) error) {
+		t.Helper()
+		s, err := openOn(walfs.New(), dir, logstore.Options{}, minSegment)
+		if err == nil {
+			err = errors.Join(do(s.(*Store)), s.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func() []byte {
+		t.Helper()
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	var synced []byte
+	use(func(s *Store) error {
+		err := s.StoreLog(&raft.Log{Index: 1})
+		synced = read()
+		return errors.Join(err, s.Scrub()) // lists a new segment
+	})
+	cached := read()
+	use(func(s *Store) error { return s.StoreLog(&raft.Log{Index: 2}) })
+
+	// Lose what Scrub wrote to bbolt's two meta pages, unless the page was written again.
+	disk, size := read(), os.Getpagesize()
+	for _, at := range []int{0, size} {
+		if page := disk[at:][:size]; bytes.Equal(page, cached[at:][:size]) {
+			copy(page, synced[at:])
+		}
+	}
+	if err := os.WriteFile(path, disk, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	use(func(s *Store) error { return s.GetLog(2, new(raft.Log)) })
+}
+
+func TestAppendAfterFailedDelete(t *testing.T) {
+	disk := &fullFS{VFS: walfs.New()}
+	s, err := openOn(disk, t.TempDir(), logstore.Options{}, minSegment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close() //nolint:errcheck // it has failed
+	if err := s.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}, {Index: 3}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.DeleteRange(2, 2); err == nil {
+		t.Fatal("deleted the middle of the log")
+	}
+	if err := s.StoreLog(&raft.Log{Index: 4}); err != nil {
+		t.Fatalf("append after an invalid range: %v", err)
+	}
+	disk.full = true
+	if err := s.DeleteRange(1, 4); !errors.Is(err, errFull) {
+		t.Fatalf("DeleteRange: got %v, want %v", err, errFull)
+	}
+	disk.full = false
+	if err := s.StoreLog(&raft.Log{Index: 5}); !errors.Is(err, errFull) {
+		t.Errorf("append to a segment that is no longer listed: got %v, want %v", err, errFull)
+	}
+}
