@@ -34,6 +34,7 @@ type disk struct {
 	unsynced []change
 	changes  uint64
 	hole     uint64 // the first change after a failed write; 0 if none failed
+	failing  int    // writes that have failed, but not returned yet
 }
 
 // change is a modification that has not been synced yet.

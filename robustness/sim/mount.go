@@ -51,13 +51,20 @@ func (m *mount) leave() {
 	m.disk.Store(d.copy())
 }
 
-// write makes a change and returns when it is synced.
+// write makes a change and returns when it is synced. While a write of the log store is failing, so do
+// those that follow it: their callers cannot know of the failure yet.
 func (m *mount) write(file string, do func(*disk) (uint64, error)) error {
 	d := m.lock()
 	before := d.changes
 	number, err := do(d)
-	if err == nil && file == logFile && d.fails.CompareAndSwap(true, false) {
+	if err == nil && file == logFile && (d.failing > 0 || d.fails.CompareAndSwap(true, false)) {
 		err = d.fail(before)
+		d.failing++
+		defer func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.failing--
+		}()
 	}
 	d.mu.Unlock()
 	if err != nil && !errors.Is(err, errSync) {

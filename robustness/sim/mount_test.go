@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 )
@@ -36,4 +37,20 @@ func TestKilledProcessWritesNothing(t *testing.T) {
 			t.Fatalf("the disk has entry %d, which was written after the end", found.last)
 		}
 	}
+}
+
+// A write that begins while another is failing is lost with it, so it must not succeed.
+func TestWriteDuringFailingWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mount{}
+		m.disk.Store(newDisk(false, false))
+		m.disk.Load().fails.Store(true)
+		first := make(chan error)
+		go func() { first <- m.Set([]byte("a"), nil) }()
+		synctest.Wait()
+		second := m.Set([]byte("b"), nil)
+		if err := <-first; err == nil || second == nil {
+			t.Errorf("got errors %v and %v, want two", err, second)
+		}
+	})
 }

@@ -131,7 +131,7 @@ func (o *opening) wrap(s logstore.Store) (logstore.Store, error) {
 	l.sums.Store(&spans{})
 	err := catchPanic(o.logger, func() error { return o.prepare(l) })
 	if err == nil {
-		g := &guarded{inner: l, stop: o.stop, vote: voteKeeper{mu: newDiskMutex(), inner: s, plain: o.Mode == Off && !o.readOnly, highWater: l.highWater}}
+		g := &guarded{inner: l, stop: o.stop, vote: voteKeeper{mu: newDiskMutex(), inner: s, plain: o.Mode == Off && !o.readOnly, highWater: l.highWater, stop: o.stop}}
 		return optional.Forward(g, s), nil
 	}
 	if errors.As(err, new(*panicError)) {
