@@ -83,6 +83,9 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 	} else if err != nil {
 		return err
 	}
+	if err := rewrite(path + "-wal"); err != nil {
+		return err
+	}
 	// Otherwise we could read data that a killed process left only in the page cache.
 	if err := syncFiles(dir, path, path+"-wal"); err != nil {
 		return err
@@ -97,6 +100,20 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 	}
 	// SQLite has created the write-ahead log. It syncs the directory too, but ignores an error.
 	return syncFiles(dir)
+}
+
+// rewrite writes a file's contents back to it, if it exists. Pages that a sync failed to write stay
+// readable until a reboot, but the next sync would leave them out.
+func rewrite(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(f, 0), f)
+	return errors.Join(err, f.Close())
 }
 
 // connect returns a database with a single, permanent connection.

@@ -69,6 +69,9 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 	if err != nil || m.readOnly {
 		return state, err
 	}
+	if err := rewriteTail(m.vfs, dir, state); err != nil {
+		return state, err
+	}
 	settled, err := repairSeal(m.vfs, dir, state)
 	if err == nil && m.seal {
 		settled, err = sealTail(m.vfs, dir, settled)
