@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230164448-0e3b2b8b05c3
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261230121332-33b2c1d12f42
-	github.com/forkbikash/keyval/storage v0.0.0-20261230121332-33b2c1d12f42
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231053703-dbaba050ca91
+	github.com/forkbikash/keyval/storage v0.0.0-20261231053703-dbaba050ca91
 )
 
 require (
