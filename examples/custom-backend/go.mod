@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230164448-0e3b2b8b05c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231053704-3d8ad04dadd6
 	github.com/forkbikash/keyval/bench v0.0.0-20261230164449-24ac3c429123
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/gofrs/flock v0.13.2

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230164448-0e3b2b8b05c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231053704-3d8ad04dadd6
 )
 
 require (

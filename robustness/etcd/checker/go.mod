@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261230164448-0e3b2b8b05c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231053704-3d8ad04dadd6
 	github.com/forkbikash/keyval/robustness v0.0.0-20261230184756-081de626ec09
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
