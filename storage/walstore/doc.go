@@ -14,6 +14,10 @@
 //
 // [Store.Scrub] overwrites the deleted entries that share a segment with others.
 //
+// Opening and scrubbing write the newest segment again, in case its last sync failed. On a
+// copy-on-write file system, that needs free space for one segment. If ext4 has already
+// evicted the unwritten pages, the open may fail until the disk is mounted again.
+//
 // A read-only open changes nothing in the directory. After a crash, raft-wal would create
 // a missing segment and remove leftover ones; here it gets a file system that keeps the
 // new segment in memory and lists nothing to remove. A writer's lock is respected.

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -82,5 +83,44 @@ func TestAppendAfterFailedDelete(t *testing.T) {
 	disk.full = false
 	if err := s.StoreLog(&raft.Log{Index: 5}); !errors.Is(err, errFull) {
 		t.Errorf("append to a segment that is no longer listed: got %v, want %v", err, errFull)
+	}
+}
+
+// writeCountingFS counts the bytes that are written to existing files.
+type writeCountingFS struct {
+	types.VFS
+	written int
+}
+
+func (c *writeCountingFS) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := c.VFS.OpenWriter(dir, name)
+	return writeCountingFile{f, &c.written}, err
+}
+
+type writeCountingFile struct {
+	types.WritableFile
+	written *int
+}
+
+func (c writeCountingFile) WriteAt(b []byte, off int64) (int, error) {
+	*c.written += len(b)
+	return c.WritableFile.WriteAt(b, off)
+}
+
+// The zeros of an earlier Scrub may have failed to sync, so a retry writes them again.
+func TestScrubRewritesZeros(t *testing.T) {
+	disk, secret := &writeCountingFS{VFS: walfs.New()}, bytes.Repeat([]byte("x"), 20_000)
+	s, err := openOn(disk, t.TempDir(), logstore.Options{}, minSegment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	logs := []*raft.Log{{Index: 1, Data: secret}, {Index: 2}, {Index: 3, Data: secret}}
+	err = errors.Join(s.StoreLogs(logs), s.DeleteRange(1, 1), s.DeleteRange(3, 3), s.(*Store).Scrub())
+	disk.written = 0
+	if err := errors.Join(err, s.(*Store).Scrub(), s.GetLog(2, new(raft.Log)), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if want := 2 * len(secret); disk.written < want {
+		t.Errorf("the second Scrub wrote %d bytes, want at least %d", disk.written, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft-wal/segment"
@@ -101,6 +102,8 @@ func zeroFrom(vfs types.VFS, dir, name string, off int64) error {
 }
 
 // zeroSpan zeroes f from off up to end, or to the end of the file if that comes first.
+// Zeros that it reads may have failed to sync, so it skips them only if the span has no end, and is
+// therefore mostly preallocated space.
 func zeroSpan(f types.WritableFile, off, end int64) error {
 	buf := make([]byte, 64<<10)
 	for off < end {
@@ -108,15 +111,11 @@ func zeroSpan(f types.WritableFile, off, end int64) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		for _, b := range buf[:n] {
-			if b == 0 {
-				continue
-			}
+		if end != math.MaxInt64 || slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 }) {
 			clear(buf)
 			if _, err := f.WriteAt(buf[:n], off); err != nil {
 				return err
 			}
-			break
 		}
 		off += int64(n)
 		if errors.Is(err, io.EOF) {
