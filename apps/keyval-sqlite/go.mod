@@ -6,7 +6,7 @@ require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231053704-3d8ad04dadd6
 	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231053703-dbaba050ca91
-	github.com/forkbikash/keyval/storage v0.0.0-20261231053703-dbaba050ca91
+	github.com/forkbikash/keyval/storage v0.0.0-20261231054720-66e8844350d7
 )
 
 require (
