@@ -52,10 +52,12 @@ func (s *sink) Close() error {
 	}
 	s.ended = true
 	_ = s.release() // it was only read
+	s.store.unsynced.Store(s.ID(), nil)
 	if err := s.SnapshotSink.Close(); err != nil {
 		// The directory may already have its final name.
 		return errors.Join(err, s.remove(), os.RemoveAll(strings.TrimSuffix(s.dir, partial)))
 	}
+	s.store.unsynced.Delete(s.ID())
 	_ = s.state.File.Close() // nothing was written to it
 	s.store.logCleanupError(s.store.reap(retained))
 	s.store.logCleanupError(s.store.noteShared())

@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -305,5 +306,47 @@ func TestBlockLargerThanAPiece(t *testing.T) {
 		if index > 0 {
 			expectState(t, s, base, id, state.bytes())
 		}
+	}
+}
+
+// failedSync is a sink whose last step, the sync after the rename, fails after it has called during.
+type failedSync struct {
+	raft.SnapshotSink
+	during func()
+}
+
+func (s failedSync) Close() error {
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	s.during()
+	return errors.New("sync failed")
+}
+
+// A snapshot is removed if its last sync fails, so until then it must not replace the older ones.
+func TestUnsyncedSnapshotReplacesNone(t *testing.T) {
+	for name, cleanUp := range map[string]func(store) error{
+		"purge":     func(s store) error { _, err := s.Purge(10); return err },
+		"make room": store.makeRoom,
+	} {
+		t.Run(name, func(t *testing.T) {
+			base := t.TempDir()
+			s := mustOpenSnapshots(t, base).(store)
+			_, olderErr := writeState(s, 1, stateAt(1))
+			id, err := writeState(s, 2, stateAt(2))
+			if err := errors.Join(olderErr, err); err != nil {
+				t.Fatal(err)
+			}
+			next := begin(t, s).(*sink)
+			next.SnapshotSink = failedSync{next.SnapshotSink, func() {
+				if err := cleanUp(s); err != nil {
+					t.Error(err)
+				}
+			}}
+			if next.Close() == nil {
+				t.Fatal("Close succeeded, want an error")
+			}
+			expectState(t, s, base, id, stateAt(2).bytes())
+		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -36,7 +37,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 	if err := tidy(dir); err != nil {
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
-	return store{files, dir, log, note, new(atomic.Uint64), roomFrom, shareFrom}, nil
+	return store{files, dir, log, note, new(atomic.Uint64), new(sync.Map), roomFrom, shareFrom}, nil
 }
 
 // store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
@@ -48,6 +49,11 @@ type store struct {
 	log   *slog.Logger
 	note  func(shared bool) error // nil disables sharing
 	fence *atomic.Uint64          // files of snapshots before this index are not shared
+
+	// unsynced has the IDs of snapshots that may have their final names, but are not durable. They are
+	// removed if that fails, so nothing may rely on them. Failed ones stay here, because a concurrent
+	// List may have seen their files.
+	unsynced *sync.Map
 
 	roomFrom, shareFrom int64 // default to the constants of the same names
 }
@@ -81,7 +87,12 @@ func (s store) List() ([]*raft.SnapshotMeta, error) {
 	slices.SortStableFunc(metas, func(a, b *raft.SnapshotMeta) int {
 		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
-	return metas, nil
+	return slices.DeleteFunc(metas, s.isUnsynced), nil
+}
+
+func (s store) isUnsynced(m *raft.SnapshotMeta) bool {
+	_, ok := s.unsynced.Load(m.ID)
+	return ok
 }
 
 // Open opens a snapshot whose metadata agrees with its name.
@@ -257,16 +268,19 @@ func (s store) removeUnbegun() error {
 	return err
 }
 
-// reap removes snapshots that newer ones have replaced. A snapshot with unreadable metadata
-// replaces none.
+// reap removes snapshots that newer ones have replaced. A snapshot that is not durable yet, or has
+// unreadable metadata, replaces none.
 func (s store) reap(keep int) error {
 	good, err := s.FileSnapshotStore.List()
 	if err != nil || len(good) == 0 {
 		return err
 	}
 	kept := make(map[string]bool)
-	for _, m := range good[:min(keep, len(good))] {
-		kept[m.ID] = true
+	for _, m := range good {
+		kept[m.ID] = keep > 0
+		if !s.isUnsynced(m) {
+			keep--
+		}
 	}
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
