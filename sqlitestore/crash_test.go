@@ -15,7 +15,7 @@ func TestCrash(t *testing.T) {
 	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
 		t.Setenv(logstoretest.CrashCutsEnv, "40") // make certify has more time
 	}
-	logstoretest.Crash(t, sqlitestore.Open)
+	logstoretest.Crash(t, sqlitestore.Open, logstoretest.SafeRestart)
 }
 
 // scrubbing is a store that is scrubbed after each deletion.
@@ -25,7 +25,8 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 	if err := s.Store.DeleteRange(low, high); err != nil {
 		return err
 	}
-	return s.Scrub()
+	_ = s.Scrub() // a node continues after an error, and tries again later
+	return nil
 }
 
 func TestCrashInScrub(t *testing.T) {
@@ -38,5 +39,5 @@ func TestCrashInScrub(t *testing.T) {
 			return nil, err
 		}
 		return scrubbing{s.(*sqlitestore.Store)}, nil
-	})
+	}, logstoretest.SafeRestart)
 }

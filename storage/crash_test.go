@@ -23,14 +23,14 @@ func strictly(open logstore.Opener) logstore.Opener {
 func TestCrash(t *testing.T) {
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Run("unguarded", func(t *testing.T) { logstoretest.Crash(t, tc.open) })
+			t.Run("unguarded", func(t *testing.T) { logstoretest.Crash(t, tc.open, logstoretest.SafeRestart) })
 			t.Run("guarded", func(t *testing.T) {
-				logstoretest.Crash(t, guarded(tc.open), logstoretest.AtomicVote, logstoretest.FailStop)
+				logstoretest.Crash(t, guarded(tc.open), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 			})
 		})
 	}
 	t.Run("wal strictly guarded", func(t *testing.T) {
-		logstoretest.Crash(t, strictly(set(walstore.Open, "segment=64KiB")), logstoretest.AtomicVote, logstoretest.FailStop)
+		logstoretest.Crash(t, strictly(set(walstore.Open, "segment=64KiB")), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 	})
 }
 
@@ -55,7 +55,8 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 	if err := s.Store.DeleteRange(low, high); err != nil {
 		return err
 	}
-	return s.Store.(logstore.Scrubber).Scrub()
+	_ = s.Store.(logstore.Scrubber).Scrub() // a node continues after an error, and tries again later
+	return nil
 }
 
 func (scrubbing) IsMonotonic() bool { return true }
@@ -67,7 +68,7 @@ func TestCrashInScrub(t *testing.T) {
 	}
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
-			logstoretest.Crash(t, wrappedBy(tc.open, func(s logstore.Store) logstore.Store { return scrubbing{s} }))
+			logstoretest.Crash(t, wrappedBy(tc.open, func(s logstore.Store) logstore.Store { return scrubbing{s} }), logstoretest.SafeRestart)
 		})
 	}
 }

@@ -118,5 +118,5 @@ func TestCrashAroundVerifier(t *testing.T) {
 	open := wrappedBy(set(walstore.Open, "segment=64KiB"), func(s logstore.Store) logstore.Store {
 		return verified{verifier.NewLogStore(s, nil, nil, &metrics.NoOpCollector{}), s}
 	})
-	logstoretest.Crash(t, guarded(open), logstoretest.AtomicVote, logstoretest.FailStop)
+	logstoretest.Crash(t, guarded(open), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 }

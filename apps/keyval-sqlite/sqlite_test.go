@@ -38,7 +38,7 @@ func TestRules(t *testing.T) {
 
 func TestCrash(t *testing.T) {
 	atLength(t)
-	logstoretest.Crash(t, guarded(guard.On), logstoretest.AtomicVote, logstoretest.FailStop)
+	logstoretest.Crash(t, guarded(guard.On), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 }
 
 // A strict guard detects all damage.

@@ -41,6 +41,9 @@ type crashOrder struct {
 	// Damaged marks a check in which the store may report corruption.
 	Damaged bool
 
+	// Restart marks a check before which only the process has ended, and the power stayed on.
+	Restart bool
+
 	// Want is the expected state, for a check after a second crash.
 	Want string
 }
@@ -67,7 +70,7 @@ const (
 	crashFails    crashEvent = "fails"
 	crashAccepted crashEvent = "accepts after an error"
 	crashOpened   crashEvent = "has opened"
-	crashRecovers crashEvent = "has recovered and was written to"
+	crashRecovers crashEvent = "has a durable state"
 	crashDone     crashEvent = "done"
 )
 

@@ -27,6 +27,10 @@ const (
 
 	// FailStop guarantees that no write is accepted after one has failed.
 	FailStop
+
+	// SafeRestart guarantees that whatever the store finds when it opens is durable. After a
+	// kill or a failed sync, files show data that is not on the disk until the machine reboots.
+	SafeRestart
 )
 
 // Environment variables that configure Crash.
@@ -77,6 +81,7 @@ const (
 // be partial, as long as the log has no hole. The store must then accept writes, and
 // retain them across a reopen and another power cut. A store may respond to an I/O error
 // by returning an error or ending the process, or may tolerate it if nothing is lost.
+// With [SafeRestart], the store is also reopened before the power fails.
 //
 // Crash needs Linux, /dev/fuse, and root or fusermount. If any is missing, it skips the
 // test and says why.

@@ -17,7 +17,7 @@ const (
 )
 
 // crashCheck opens and checks the store that a crash left. It reports when the store has opened,
-// and its state after more writes.
+// and each state that must survive another power cut.
 func crashCheck(open logstore.Opener, o crashOrder, report func(crashReport)) error {
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
@@ -28,6 +28,10 @@ func crashCheck(open logstore.Opener, o crashOrder, report func(crashReport)) er
 	got, err := readCrashState(s)
 	if err == nil {
 		err = got.legal(before, after, o.Promises&AtomicVote != 0)
+	}
+	if err == nil && o.Restart {
+		// Raft acknowledges the entries that it finds without storing them again.
+		report(crashReport{Event: crashRecovers, Has: got.String()})
 	}
 	if err == nil {
 		err = got.writeOn(s, after.last+1)

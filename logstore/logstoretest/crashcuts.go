@@ -121,6 +121,12 @@ func (k *crashKit) cuts() (failures []error) {
 		var trials []crashTrial
 		for _, m := range moments {
 			trials = append(trials, m.trials(seed, rng)...)
+			if k.promises&SafeRestart != 0 && m.why == beforeSync {
+				trials = append(trials, crashTrial{
+					image: m.image, label: "killed before a sync, restarted",
+					order: crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun, Restart: true},
+				})
+			}
 		}
 		failures = append(failures, k.try(trials)...)
 	}

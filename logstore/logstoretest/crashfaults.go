@@ -207,7 +207,14 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]cras
 	if count.get(f.op) == f.nth {
 		early = nil // there was no next
 	}
-	return append(early, cut()), nil
+	trials := slices.Concat(early, []crashTrial{cut()})
+	if k.promises&SafeRestart != 0 {
+		restart := cut()
+		restart.order.Restart = true
+		restart.label += ", restarted"
+		trials = append(trials, restart)
+	}
+	return trials, nil
 }
 
 // arm makes disk fail, and returns the count of its operations.

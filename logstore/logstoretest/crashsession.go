@@ -151,23 +151,34 @@ func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Im
 	if c.scatter != 0 {
 		keep.Random = rand.New(rand.NewPCG(c.scatter, 5))
 	}
-	var second *crashfs.Image
-	var want string
-	err = c.check(s, keep, func(disk *crashfs.Disk, has string) { second, want = disk.Image(), has })
-	if err != nil || second == nil {
+	var cuts []crashTrial
+	err = c.check(s, keep, func(disk *crashfs.Disk, has string) {
+		cuts = append(cuts, crashTrial{image: disk.Image(), order: crashOrder{Want: has}})
+	})
+	if err != nil {
 		return c.image, err
 	}
-	c.image, c.order.Want = second, want
-	if err := c.check(s, spare, nil); err != nil {
-		return second, fmt.Errorf("after recovery, more writes and a second cut: %w", err)
+	when := "after recovery, more writes and a second cut"
+	if c.order.Restart {
+		when = "after the next power cut"
+	}
+	for _, cut := range cuts {
+		if err := cut.check(s, spare, nil); err != nil {
+			return cut.image, fmt.Errorf("%s: %w", when, err)
+		}
 	}
 	return nil, nil
 }
 
-// check makes a child verify the trial's image. If recovered is not nil, it receives the
-// store's state after the follow-up writes.
+// check makes a child verify the trial's image. If recovered is not nil, it receives each
+// state of the store that must be durable.
 func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*crashfs.Disk, string)) error {
-	disk := c.image.Disk(keep)
+	var disk *crashfs.Disk
+	if c.order.Restart {
+		disk = c.image.Running()
+	} else {
+		disk = c.image.Disk(keep)
+	}
 	opening := c.order.Want == "" // a comparison sends no report when the store has opened
 	report, err := s.order(disk, c.order, func(n crashReport) bool {
 		opening = false

@@ -21,7 +21,7 @@ import (
 
 // TestCrash is the control: the kit reports nothing for a correct store.
 func TestCrash(t *testing.T) {
-	Crash(t, openDiary(honest), AtomicVote, FailStop)
+	Crash(t, openDiary(honest), AtomicVote, FailStop, SafeRestart)
 }
 
 // TestCrashDamage is the control for damage: a store that rejects any damaged record.
@@ -47,6 +47,8 @@ func TestCrashCatches(t *testing.T) {
 		{ignoresErrors, (*crashKit).diskErrors, "is lost"},
 		{ignoresDirErrors, (*crashKit).diskErrors, "misses a directory sync"},
 		{triesAgain, (*crashKit).diskErrors, "is lost"},
+		{trustsCache, (*crashKit).cuts, "after the next power cut"},
+		{onlySyncsCache, (*crashKit).diskErrors, "after the next power cut"},
 		{goesOn, (*crashKit).diskErrors, "later accepted"},
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
 		// A correct diary mistakes damage for the end of the file.
@@ -54,7 +56,7 @@ func TestCrashCatches(t *testing.T) {
 	} {
 		t.Run(string(tc.mistake), func(t *testing.T) {
 			t.Parallel()
-			k := startCrash(t, openDiary(tc.mistake), AtomicVote, FailStop)
+			k := startCrash(t, openDiary(tc.mistake), AtomicVote, FailStop, SafeRestart)
 			k.cutCount = 60
 			k.seed = 1 // exposes every mistake; a diary is deterministic
 			failures := tc.part(k)
@@ -118,6 +120,8 @@ const (
 	ignoresErrors     crashMistake = "ignores that a sync failed"
 	ignoresDirErrors  crashMistake = "ignores that a directory sync failed"
 	triesAgain        crashMistake = "syncs again when a sync failed"
+	trustsCache       crashMistake = "does not sync what it finds"
+	onlySyncsCache    crashMistake = "syncs what it finds without writing it again"
 	goesOn            crashMistake = "writes on after an error"
 	recoversLoosely   crashMistake = "does not sync any more once it has found a torn record"
 	tearsVotes        crashMistake = "writes a vote in two records"
@@ -180,6 +184,9 @@ func (d *diary) readAll() error {
 	if err != nil {
 		return err
 	}
+	if err := d.rewrite(all); err != nil {
+		return err
+	}
 	for len(all) >= diaryHeader {
 		size := int(binary.LittleEndian.Uint32(all))
 		if size == 0 || size > len(all)-diaryHeader {
@@ -208,6 +215,19 @@ func (d *diary) readAll() error {
 		return nil
 	}
 	return errors.Join(d.file.Truncate(d.end), d.file.Sync())
+}
+
+// rewrite makes the contents of the file durable, even if its last sync failed.
+func (d *diary) rewrite(all []byte) error {
+	if d.mistake == trustsCache {
+		return nil
+	}
+	if d.mistake != onlySyncsCache {
+		if _, err := d.file.WriteAt(all, 0); err != nil {
+			return err
+		}
+	}
+	return d.sync()
 }
 
 func (d *diary) apply(r diaryRecord) {

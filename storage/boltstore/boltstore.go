@@ -165,12 +165,6 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		return nil, errors.Join(dirlock.InUse(dir), lock.Release())
 	}
-	if err == nil && !o.ReadOnly {
-		// An interrupted Scrub may have renamed its copy without syncing the directory.
-		if err = dirlock.SyncDir(dir); err != nil {
-			err = errors.Join(err, db.Close())
-		}
-	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open bolt log store in %s: %w", dir, err), lock.Release())
 	}
@@ -208,6 +202,9 @@ func openFile(dir string, bolt *bbolt.Options) (*raftboltdb.BoltStore, error) {
 	switch {
 	case err == nil:
 		err = boltfile.Check(path, "logs", "conf") // raft-boltdb panics without them
+		if err == nil && !bolt.ReadOnly {
+			err = dirlock.SyncDir(dir) // the last process may have stopped just after renaming the file
+		}
 	case errors.Is(err, fs.ErrNotExist) && !bolt.ReadOnly:
 		err = create(dir, bolt)
 	}

@@ -10,4 +10,4 @@ import (
 	"github.com/forkbikash/keyval/examples/custom-backend/filelog"
 )
 
-func TestCrash(t *testing.T) { logstoretest.Crash(t, filelog.Open) }
+func TestCrash(t *testing.T) { logstoretest.Crash(t, filelog.Open, logstoretest.SafeRestart) }

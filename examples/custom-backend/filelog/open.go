@@ -87,13 +87,17 @@ func (s *Store) load() error {
 	if err := s.replay(content); err != nil {
 		return err
 	}
-	if s.size == int64(len(content)) || s.readOnly {
+	if s.readOnly {
 		return nil
 	}
 	if err := s.file.Truncate(s.size); err != nil {
 		return err
 	}
-	return s.file.Sync()
+	// What a failed sync did not write stays readable until a reboot, so write it again.
+	if _, err := s.file.WriteAt(content[:s.size], 0); err != nil {
+		return err
+	}
+	return errors.Join(s.file.Sync(), syncDir(s.dir))
 }
 
 // replay applies the records of a file and sets size to the end of the last valid one.

@@ -72,7 +72,7 @@ func (d *Disk) Image() *Image {
 // ImageLocked is Image for use within the function passed to Watch.
 func (d *Disk) ImageLocked() *Image {
 	c := copier{made: make(map[*node]*node)}
-	return &Image{root: c.copy(d.root)}
+	return &Image{root: c.copy(d.root), seq: d.seq}
 }
 
 func (d *Disk) newNode(dir bool, perm uint32) *node {

@@ -12,7 +12,10 @@ import (
 const sectorSize = 512
 
 // Image is an immutable snapshot of a disk: its durable state and the changes since.
-type Image struct{ root *node }
+type Image struct {
+	root *node
+	seq  uint64
+}
 
 // Keep selects which unsynced changes survive. The zero value keeps none.
 type Keep struct {
@@ -34,7 +37,7 @@ type Keep struct {
 	Random *rand.Rand
 }
 
-// Everything keeps all, as when the process is killed and the power stays.
+// Everything keeps all, as when the system writes it just before the power fails.
 var Everything = Keep{Until: 1<<64 - 1}
 
 // Pending is one write that no sync has made durable.
@@ -58,19 +61,27 @@ func (i *Image) Pending() []Pending {
 	return all
 }
 
-// Disk returns the disk as it would be found after a power loss.
-func (i *Image) Disk(k Keep) *Disk {
-	d := &Disk{}
+// Running returns the disk as the next process would find it if the power stayed on.
+// Everything is readable, and nothing more is durable.
+func (i *Image) Running() *Disk {
+	d := &Disk{seq: i.seq}
 	c := copier{made: make(map[*node]*node), disk: d}
 	d.root = c.copy(i.root)
+	return d
+}
+
+// Disk returns the disk as it would be found after a power loss.
+func (i *Image) Disk(k Keep) *Disk {
+	d := i.Running()
+	d.seq = 0
 	if k.Random != nil {
 		if pending := i.Pending(); len(pending) > 0 {
 			k.Until = pending[k.Random.IntN(len(pending))].Seq
 		}
 	}
 	// Visit in a fixed order, so that the random choices are reproducible.
-	(&Image{d.root}).visit(func(n *node) { k.settle(n) })
-	(&Image{d.root}).visit(func(n *node) {
+	(&Image{root: d.root}).visit(func(n *node) { k.settle(n) })
+	(&Image{root: d.root}).visit(func(n *node) {
 		n.syncedAt = 0 // the new disk counts from 0
 		for _, child := range n.names {
 			child.links++
@@ -97,7 +108,7 @@ func (k Keep) settle(n *node) {
 			change.apply(n.keptNames)
 		}
 	}
-	n.namings = nil
+	n.namings, n.tied = nil, nil
 	n.links = 0
 	n.now = n.kept.clone()
 	if n.dir {

@@ -113,6 +113,9 @@ func (c *copier) copy(n *node) *node {
 		}
 		twin.namings = append(twin.namings, naming{change.seq, sets})
 	}
+	for other := range n.tied {
+		twin.tie(c.copy(other))
+	}
 	return twin
 }
 
