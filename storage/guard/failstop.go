@@ -26,7 +26,7 @@ func newFailStop(onFail func(error)) *failStop {
 }
 
 // write runs do unless an earlier write failed. A write that was in progress when another
-// failed is not acknowledged either. It may be lost, so do must not add it to the mark.
+// failed is not acknowledged either.
 func (f *failStop) write(what string, do func() error) error {
 	if err := f.checkWritable(what); err != nil {
 		return err

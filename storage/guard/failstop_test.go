@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -46,5 +47,23 @@ func TestWriteDuringFailureMayBeLost(t *testing.T) {
 			}
 			must(t, g.Close(), mustOpen(t, s.Store, d.restart(), Strict).Close())
 		})
+	}
+}
+
+// unscrubbable is a store whose Scrub fails.
+type unscrubbable struct{ logstore.Store }
+
+func (unscrubbable) Scrub() error { return errStopped }
+
+func TestFailedScrub(t *testing.T) {
+	var reported error
+	s := memstore.New()
+	g := Wrap(unscrubbable{s}, func(err error) { reported = err }).(logstore.Scrubber)
+	if err := g.Scrub(); !errors.Is(err, errStopped) || reported != nil {
+		t.Errorf("usable store: got error %v and report %v, want only the error", err, reported)
+	}
+	must(t, s.Close()) // like an engine that failed to open again
+	if err := g.Scrub(); !errors.Is(err, errStopped) || !errors.Is(reported, errStopped) {
+		t.Errorf("unusable store: got error %v and report %v, want both", err, reported)
 	}
 }

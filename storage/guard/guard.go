@@ -45,13 +45,37 @@ var _ logstore.Store = (*guarded)(nil)
 // onFail once, before the write returns; onFail may be nil. The returned store implements
 // the same optional hashicorp/raft interfaces as s, and owns s: closing it closes s.
 func Wrap(s logstore.Store, onFail func(error)) logstore.Store {
-	return optional.Forward(&guarded{inner: s, stop: newFailStop(onFail), vote: voteKeeper{mu: newDiskMutex(), inner: s}}, s)
+	return forward(&guarded{inner: s, stop: newFailStop(onFail), vote: voteKeeper{mu: newDiskMutex(), inner: s}}, s)
 }
 
 type guarded struct {
 	inner logstore.Store
 	stop  *failStop
 	vote  voteKeeper
+}
+
+// forward returns g with the optional interfaces of s, the store that it guards.
+func forward(g *guarded, s logstore.Store) logstore.Store {
+	if inner, ok := s.(logstore.Scrubber); ok {
+		return optional.ForwardWith(g, s, scrubber{g, inner})
+	}
+	return optional.Forward(g, s)
+}
+
+type scrubber struct {
+	store *guarded
+	inner logstore.Scrubber
+}
+
+// Scrub triggers the fail-stop only if its failure leaves the store unusable. Others may be retried.
+func (s scrubber) Scrub() error {
+	err := s.inner.Scrub()
+	if err != nil {
+		if _, unusable := s.store.LastIndex(); unusable != nil {
+			s.store.stop.fail(fmt.Errorf("erase deleted log entries: %w", err))
+		}
+	}
+	return err
 }
 
 func (g *guarded) FirstIndex() (uint64, error) { return g.inner.FirstIndex() }

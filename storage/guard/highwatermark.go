@@ -20,7 +20,9 @@ const (
 // before it returns.
 type highWaterMark struct {
 	strict bool
-	fail   func(error) // called if a background write of the mark fails
+
+	// failStop freezes the record after a failure, because a write that overlapped it may be lost.
+	failStop *failStop
 
 	writing diskMutex // serializes writes to the file; acquired before mu
 	mark    *mark
@@ -35,11 +37,11 @@ type highWaterMark struct {
 	done chan struct{}
 }
 
-func newHighWaterMark(m *mark, rec record, strict bool, fail func(error)) *highWaterMark {
+func newHighWaterMark(m *mark, rec record, strict bool, stop *failStop) *highWaterMark {
 	due := time.NewTimer(maxLag)
 	due.Stop()
 	return &highWaterMark{
-		strict: strict, fail: fail, mark: m, rec: rec,
+		strict: strict, failStop: stop, mark: m, rec: rec,
 		writing: newDiskMutex(),
 		due:     due, quit: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -51,7 +53,7 @@ func (w *highWaterMark) start() {
 		err := w.run()
 		close(w.done) // before fail, which may close the store and so wait for done
 		if err != nil {
-			w.fail(err)
+			w.failStop.fail(err)
 		}
 	}()
 }
@@ -64,6 +66,9 @@ func (w *highWaterMark) stop() {
 // raise records that the entries from first to last are about to be acknowledged. term is
 // the term of the last one.
 func (w *highWaterMark) raise(first, last, term uint64) error {
+	if err := w.failStop.checkNotFailed("raise the mark"); err != nil {
+		return err
+	}
 	w.mu.Lock()
 	if last <= w.rec.high {
 		w.mu.Unlock()
@@ -98,6 +103,9 @@ func (w *highWaterMark) record() record {
 
 // set changes the record and writes it durably before returning.
 func (w *highWaterMark) set(change func(*record)) error {
+	if err := w.failStop.checkNotFailed("change the mark"); err != nil {
+		return err
+	}
 	w.writing.Lock()
 	defer w.writing.Unlock()
 	w.mu.Lock()

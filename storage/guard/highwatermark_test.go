@@ -61,7 +61,7 @@ func inBubble(t *testing.T, f *clockedFile, strict bool, do func(*testing.T, *hi
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f.content, f.start = encodeMark(record{}), time.Now()
-		w := newHighWaterMark(&mark{file: f}, record{}, strict, func(err error) { t.Errorf("reported: %v", err) })
+		w := newHighWaterMark(&mark{file: f}, record{}, strict, newFailStop(func(err error) { t.Errorf("reported: %v", err) }))
 		w.start()
 		defer w.stop()
 		do(t, w)
@@ -190,10 +190,10 @@ func TestMarkThatCannotBeWrittenIsReported(t *testing.T) {
 		f := &clockedFile{content: encodeMark(record{}), err: broken}
 		var w *highWaterMark
 		var reported error
-		w = newHighWaterMark(&mark{file: f}, record{}, false, func(err error) {
+		w = newHighWaterMark(&mark{file: f}, record{}, false, newFailStop(func(err error) {
 			reported = err
 			w.stop() // as a shutdown handler would; it must not hang
-		})
+		}))
 		w.start()
 		raise(t, w, 1)
 		time.Sleep(time.Second)

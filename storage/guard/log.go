@@ -134,9 +134,6 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 	} else {
 		err = explainVerifier(store(seal(logs, l.trailer)))
 	}
-	if err == nil {
-		err = l.stop.checkNotFailed("raise the mark")
-	}
 	if err != nil {
 		return err
 	}

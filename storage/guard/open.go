@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
-	"github.com/forkbikash/keyval/storage/internal/optional"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
@@ -83,7 +82,7 @@ func Opener(open logstore.Opener, o Options) logstore.Opener {
 		}
 		if hasGuard(s, dir) { // two guards would overwrite each other's mark
 			op.logger.Warn("the log store is already guarded, so only the settings of its own guard apply", "dir", dir)
-			return optional.Forward(&guarded{inner: s, stop: op.stop, vote: voteKeeper{plain: true}}, s), nil
+			return forward(&guarded{inner: s, stop: op.stop, vote: voteKeeper{plain: true}}, s), nil
 		}
 		return op.wrap(s)
 	}
@@ -131,8 +130,8 @@ func (o *opening) wrap(s logstore.Store) (logstore.Store, error) {
 	l.sums.Store(&spans{})
 	err := catchPanic(o.logger, func() error { return o.prepare(l) })
 	if err == nil {
-		g := &guarded{inner: l, stop: o.stop, vote: voteKeeper{mu: newDiskMutex(), inner: s, plain: o.Mode == Off && !o.readOnly, highWater: l.highWater, stop: o.stop}}
-		return optional.Forward(g, s), nil
+		g := &guarded{inner: l, stop: o.stop, vote: voteKeeper{mu: newDiskMutex(), inner: s, plain: o.Mode == Off && !o.readOnly, highWater: l.highWater}}
+		return forward(g, s), nil
 	}
 	if errors.As(err, new(*panicError)) {
 		return nil, o.explain(err)
@@ -235,6 +234,11 @@ func (o *opening) enable(l *checkedLog, state guardState) error {
 			return err
 		}
 		o.mark.sums = l.detached
+		if was.detached && !was.clean {
+			if err := l.detached.rewrite(); err != nil {
+				return err
+			}
+		}
 	}
 	l.sums.Store(&next.sums)
 	if err := o.remove(tailCopyName); err != nil { // a crash may have left an unfinished one
@@ -247,7 +251,7 @@ func (o *opening) enable(l *checkedLog, state guardState) error {
 		return err
 	}
 	l.last, l.trailer = last, chooseTrailer(l.Store, last)
-	l.highWater = newHighWaterMark(o.mark, next, o.Mode == Strict, o.stop.fail)
+	l.highWater = newHighWaterMark(o.mark, next, o.Mode == Strict, o.stop)
 	l.highWater.start()
 	return nil
 }

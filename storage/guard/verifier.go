@@ -161,6 +161,14 @@ func (f *sumFile) write(logs []*raft.Log, fill func(slot []byte, e *raft.Log)) e
 	return nil
 }
 
+// rewrite makes all slots durable. After a failed sync, the disk may hold one that reads as cleared.
+func (f *sumFile) rewrite() error {
+	if _, err := f.file.WriteAt(f.slots, 0); err != nil {
+		return fmt.Errorf("write %s: %w", sumFileName, err)
+	}
+	return f.sync()
+}
+
 func (f *sumFile) sync() error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()

@@ -126,6 +126,38 @@ func TestCrashWhileReplacingBelowVerifier(t *testing.T) {
 	}
 }
 
+// clearedSums is a disk whose sum file reads as zeros that failed to sync.
+type clearedSums struct{ *fakeDisk }
+
+func (d clearedSums) ReadFile(path string) ([]byte, error) {
+	b, err := d.fakeDisk.ReadFile(path)
+	if filepath.Base(path) == sumFileName {
+		clear(b)
+	}
+	return b, err
+}
+
+func TestRestartAfterFailedSyncOfSums(t *testing.T) {
+	disk, d := memstore.New(), newFakeDisk()
+	replace := func(g logstore.Store) {
+		d.left, d.last = 0, "nothing"
+		if err := g.StoreLogs(logs(1, 1, 2)); err == nil {
+			t.Fatal("the sync did not fail")
+		}
+		must(t, g.Close())
+		d = d.restart()
+	}
+	g := mustOpen(t, verify(disk), d, Strict)
+	must(t, g.StoreLogs(logs(1, 1, 1)), g.DeleteRange(1, 1))
+	replace(g) // fails to clear the old checksum
+
+	same := func(string, logstore.Options) (logstore.Store, error) { return verify(disk), nil }
+	g, err := Opener(same, Options{Mode: Strict, Disk: clearedSums{d}})("dir", logstore.Options{})
+	must(t, err)
+	replace(g) // stores the entry, and loses the new checksum
+	checkEntries(t, mustOpen(t, verify(disk), d, On), logs(1, 1, 2))
+}
+
 // interrupted calls before once, just before it reads an entry.
 type interrupted struct {
 	logstore.Store

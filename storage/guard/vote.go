@@ -70,7 +70,6 @@ type voteKeeper struct {
 	inner     raft.StableStore
 	plain     bool           // use Raft's own keys, as an unguarded store does
 	highWater *highWaterMark // nil without a mark
-	stop      *failStop      // needed only with a mark
 
 	mu          diskMutex
 	pendingTerm *uint64 // a vote term waiting for its candidate
@@ -118,9 +117,6 @@ func (v *voteKeeper) save(at termKey, p pair) error {
 		return store()
 	}
 	steps := []func() error{store, func() error {
-		if err := v.stop.checkNotFailed("raise the mark"); err != nil {
-			return err
-		}
 		return v.highWater.set(func(r *record) { *at.markField(r) = p.term })
 	}}
 	if rec := v.highWater.record(); p.term < *at.markField(&rec) {
