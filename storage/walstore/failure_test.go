@@ -120,7 +120,8 @@ func TestScrubRewritesZeros(t *testing.T) {
 	if err := errors.Join(err, s.(*Store).Scrub(), s.GetLog(2, new(raft.Log)), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if want := 2 * len(secret); disk.written < want {
+	// Both segments are unused but for one small entry. Their ends may have held a torn write.
+	if want := 2*minSegment - 1024; disk.written < want {
 		t.Errorf("the second Scrub wrote %d bytes, want at least %d", disk.written, want)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft-wal/segment"
@@ -88,8 +87,7 @@ func listSealed(state types.PersistentState, last, indexStart uint64) types.Pers
 	}
 }
 
-// zeroFrom durably zeroes a file from off to its end. It skips blocks that are already
-// zero, as most of a segment is.
+// zeroFrom durably zeroes a file from off to its end.
 func zeroFrom(vfs types.VFS, dir, name string, off int64) error {
 	f, err := vfs.OpenWriter(dir, name)
 	if err != nil {
@@ -102,8 +100,7 @@ func zeroFrom(vfs types.VFS, dir, name string, off int64) error {
 }
 
 // zeroSpan zeroes f from off up to end, or to the end of the file if that comes first.
-// Zeros that it reads may have failed to sync, so it skips them only if the span has no end, and is
-// therefore mostly preallocated space.
+// It also writes what already reads as zeros, because those may have failed to sync.
 func zeroSpan(f types.WritableFile, off, end int64) error {
 	buf := make([]byte, 64<<10)
 	for off < end {
@@ -111,11 +108,9 @@ func zeroSpan(f types.WritableFile, off, end int64) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if end != math.MaxInt64 || slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 }) {
-			clear(buf)
-			if _, err := f.WriteAt(buf[:n], off); err != nil {
-				return err
-			}
+		clear(buf)
+		if _, err := f.WriteAt(buf[:n], off); err != nil {
+			return err
 		}
 		off += int64(n)
 		if errors.Is(err, io.EOF) {
