@@ -17,6 +17,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -67,12 +68,11 @@ func (f Folder) RootToken() string { return f.file(rootToken) }
 func (f Folder) file(name string) string { return filepath.Join(string(f), name) }
 
 func (f Folder) write(name string, b []byte) error {
-	if err := os.Mkdir(string(f), 0o700); err == nil {
-		err = datadir.SyncDir(filepath.Dir(string(f)))
-		if err != nil {
-			return err
-		}
-	} else if !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(string(f), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	// Even if the folder exists: an earlier call may have failed here.
+	if err := dirsync.Parent(string(f)); err != nil {
 		return err
 	}
 	return datadir.WriteFile(f.file(name), b)

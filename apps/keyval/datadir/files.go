@@ -75,8 +75,8 @@ func (w *SyncingWriter) Wrote(n int) error {
 	return w.File.Sync()
 }
 
-// Empty creates dir, or removes its contents. It keeps the directory itself, which may be a link or
-// a mount point.
+// Empty creates dir, or durably removes its contents. It keeps the directory itself, which may be a
+// link or a mount point.
 func Empty(dir string) error {
 	if err := os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrExist) {
 		return err
@@ -93,7 +93,7 @@ func Empty(dir string) error {
 			return fmt.Errorf("empty %s: %w", dir, err)
 		}
 	}
-	return nil
+	return SyncDir(dir)
 }
 
 // Size returns the total size of the files below dir. Hard links count once, and files that are

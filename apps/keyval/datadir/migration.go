@@ -168,10 +168,7 @@ func (d *Dir) RemoveShadow() error {
 	if err := d.checkUnused(dir); err != nil {
 		return err
 	}
-	if err := Empty(dir); err != nil {
-		return err
-	}
-	return SyncDir(dir)
+	return Empty(dir)
 }
 
 // checkUnused returns an error if the log or the snapshots are links into dir.

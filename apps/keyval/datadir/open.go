@@ -81,6 +81,9 @@ func (d *Dir) open(o Options) error {
 	if err := d.acquire(); err != nil {
 		return err
 	}
+	if err := d.syncDirs(); err != nil {
+		return err
+	}
 	if err := d.load(o); err != nil || !o.EtcdLayout || converts {
 		return err
 	}
@@ -92,9 +95,9 @@ func (d *Dir) create() error {
 	switch {
 	case err == nil && !info.IsDir():
 		return fmt.Errorf("%s is a file: name a directory", d.path)
-	case err == nil:
+	case exists(d.path, markerName):
 		return nil
-	case errors.Is(err, fs.ErrNotExist):
+	case err == nil, errors.Is(err, fs.ErrNotExist): // an existing directory may not be durable yet
 		d.made.dirs, err = dirsync.MkdirAll(d.path)
 	}
 	if err != nil {
@@ -121,6 +124,25 @@ func (d *Dir) acquire() error {
 	}
 	d.lock = lock
 	d.made.lock = errors.Is(missing, fs.ErrNotExist)
+	return nil
+}
+
+// syncDirs makes the names that this process finds durable. The previous one may have renamed or
+// removed a file, such as the marker, and then failed to sync or been killed. A log store syncs its
+// own directory.
+func (d *Dir) syncDirs() error {
+	dirs := []string{d.SnapshotsDir(), d.file(securityName), d.path}
+	for _, part := range []string{etcdWAL, etcdSnap} {
+		dirs = append(dirs, filepath.Join(d.keptDir(), part), filepath.Join(d.member(), part))
+	}
+	for _, dir := range dirs {
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+			continue
+		}
+		if err := SyncDir(dir); err != nil && !dirsync.Unavailable(err) {
+			return d.explain("cannot sync", err)
+		}
+	}
 	return nil
 }
 
@@ -281,7 +303,14 @@ func (d *Dir) makeDir(name string) error {
 // OpenExisting locks an existing data directory for this process. It fails, and changes nothing,
 // where Open would create something.
 func OpenExisting(dir string) (*Dir, error) {
-	return openExisting(dir, func(d *Dir) error { return d.acquire() })
+	d, err := openExisting(dir, func(d *Dir) error { return d.acquire() })
+	if err != nil {
+		return nil, err
+	}
+	if err := d.syncDirs(); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
 }
 
 // OpenForReading is a read-only OpenExisting. Other processes can read the directory at the same

@@ -48,9 +48,10 @@ func (s *server) purgeCopies(ctx context.Context) error {
 	}
 	if len(old) > 0 {
 		s.log.Info("removing the logs that a migration left, because they may hold purged values", "dirs", old)
-		if err := dir.Prune(); err != nil {
-			return err
-		}
+	}
+	// Even if there are none: an earlier attempt may have failed to sync their removal.
+	if err := dir.Prune(); err != nil {
+		return err
 	}
 	if err := s.purgeShadow(ctx, dir); err != nil {
 		return fmt.Errorf("shadow log store: %w", err)

@@ -236,16 +236,17 @@ func (s *sink) finish() error {
 			return err
 		}
 	}
-	if !s.scattered() {
-		if s.size < s.store.shareFrom {
-			return nil
-		}
-		return writeSynced(filepath.Join(s.dir, indexFile), s.encode())
+	var err error
+	switch {
+	case s.scattered():
+		err = writeSynced(filepath.Join(s.dir, listFile), s.encode())
+	case s.size >= s.store.shareFrom:
+		err = writeSynced(filepath.Join(s.dir, indexFile), s.encode())
 	}
-	if err := writeSynced(filepath.Join(s.dir, listFile), s.encode()); err != nil {
-		return err
+	if err == nil {
+		err = datadir.SyncDir(s.dir) // hashicorp/raft syncs only its parent
 	}
-	if err := datadir.SyncDir(s.dir); err != nil {
+	if err != nil || !s.scattered() {
 		return err
 	}
 	return s.store.note(true)

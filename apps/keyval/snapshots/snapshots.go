@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -34,7 +35,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
 	dir := filepath.Join(base, "snapshots")
-	if err := tidy(dir); err != nil {
+	if err := errors.Join(tidy(dir), datadir.SyncDir(base)); err != nil { // dir may be new
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
 	return store{files, dir, log, note, new(atomic.Uint64), new(sync.Map), roomFrom, shareFrom}, nil

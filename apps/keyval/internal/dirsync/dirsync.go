@@ -24,26 +24,38 @@ func Dir(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Parent syncs the directory of a file that the user named. That directory may be unreadable, or on
-// a file system that cannot sync directories, so neither is an error.
+// Unavailable reports whether [Dir] failed because the directory is unreadable, or on a file system
+// that cannot sync directories.
+func Unavailable(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) ||
+		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF)
+}
+
+// Parent syncs the directory of a file that the user named, unless that is [Unavailable].
 func Parent(file string) error {
 	dir, _ := filepath.Split(file) // not cleaned: it may have links
 	err := Dir(cmp.Or(dir, "."))
-	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) ||
-		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) {
+	if err == nil || Unavailable(err) {
 		return nil
 	}
 	return fmt.Errorf("%s might not survive a power loss: %w; check the disk, or choose another", file, err)
 }
 
 // MkdirAll is a durable os.MkdirAll. It returns the directories that it created, outermost
-// first, even if it fails.
+// first, even if it fails. It also syncs those that exist, which an interrupted call may have left.
 func MkdirAll(dir string) (made []string, err error) {
 	parent := filepath.Dir(dir)
-	if _, err := os.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
-		if made, err = MkdirAll(parent); err != nil {
+	if parent == dir {
+		return nil, nil
+	}
+	if made, err = MkdirAll(parent); err != nil {
+		return made, err
+	}
+	if _, err := os.Stat(dir); err == nil {
+		if err := Parent(filepath.Clean(dir)); !errors.Is(err, syscall.EROFS) { // dir may be a mount point
 			return made, err
 		}
+		return made, nil
 	}
 	err = os.Mkdir(dir, 0o700)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
