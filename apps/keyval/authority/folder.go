@@ -279,7 +279,10 @@ func (f Folder) Remove() error {
 			return err
 		}
 	}
-	return os.RemoveAll(string(f))
+	if err := os.RemoveAll(string(f)); err != nil {
+		return err
+	}
+	return dirsync.Parent(string(f))
 }
 
 // Trusts reports whether the node trusts the CA with the given fingerprint. An empty fingerprint

@@ -87,12 +87,12 @@ func TestPurgeSyncsDirectories(t *testing.T) {
 	check("")
 }
 
-// The folder exists if an earlier attempt created it and then failed to sync.
-func TestSecureSyncsExistingFolder(t *testing.T) {
+func TestSecureSyncsDataDirectory(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "wal", fast...).node()
 	trace := n.startTraced()
 	n.awaitReady()
+	// The folder exists if an earlier attempt created it and then failed to sync.
 	if err := os.Mkdir(n.security(), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -102,5 +102,12 @@ func TestSecureSyncsExistingFolder(t *testing.T) {
 	}
 	if got := trace()[from:]; !strings.Contains(got, n.dir+">") {
 		t.Errorf("the node did not sync %s:\n%s", n.dir, got)
+	}
+
+	if r := runIn(t, n.c.dir, "secure", "-off"); r.code != 0 {
+		t.Fatal(r.stderr)
+	}
+	if got := trace(); strings.LastIndex(got, n.dir+">") < strings.LastIndex(got, n.security()) {
+		t.Errorf("the node did not sync the removal of %s", n.security())
 	}
 }
