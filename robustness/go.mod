@@ -7,7 +7,7 @@ require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231054721-50d6b2a3d85b
 	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
 	github.com/forkbikash/keyval/core v0.0.0-20261230164447-eb8aaa8c807a
-	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
+	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231053703-dbaba050ca91
 	github.com/forkbikash/keyval/storage v0.0.0-20261231054720-66e8844350d7

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231054721-50d6b2a3d85b
 	github.com/forkbikash/keyval/bench v0.0.0-20261231054722-875c1a51a388
-	github.com/forkbikash/keyval/logstore v0.0.0-20261230121331-64e6f19eb34e
+	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 )
