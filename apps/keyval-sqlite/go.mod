@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231054721-50d6b2a3d85b
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231053703-dbaba050ca91
-	github.com/forkbikash/keyval/storage v0.0.0-20261231054720-66e8844350d7
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231074323-efb1d3bcfd5b
+	github.com/forkbikash/keyval/storage v0.0.0-20261231074323-efb1d3bcfd5b
 )
 
 require (
