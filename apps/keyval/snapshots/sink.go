@@ -54,8 +54,10 @@ func (s *sink) Close() error {
 	_ = s.release() // it was only read
 	s.store.unsynced.Store(s.ID(), nil)
 	if err := s.SnapshotSink.Close(); err != nil {
-		// The directory may already have its final name.
-		return errors.Join(err, s.remove(), os.RemoveAll(strings.TrimSuffix(s.dir, partial)))
+		// The directory may already have its final name, under which a kill must not leave half of it.
+		final := strings.TrimSuffix(s.dir, partial)
+		_ = os.Rename(final, s.dir)
+		return errors.Join(err, s.remove(), os.RemoveAll(final))
 	}
 	s.store.unsynced.Delete(s.ID())
 	_ = s.state.File.Close() // nothing was written to it
