@@ -185,6 +185,7 @@ func TestSecuredOverGRPC(t *testing.T) {
 	o := newOwnCluster(t, append([]string{"-transport=grpc", "-inmem"}, fast...)...)
 	first := o.node()
 	first.start("-secure")
+	await(t, "the login command", func() error { return printed(first.process, "log in as root") })
 	said := first.stdout.String()
 	_, file, _ := strings.Cut(said, "-token-file ")
 	file, _, _ = strings.Cut(file, " ")
