@@ -3,6 +3,7 @@
 package sqlitestore_test
 
 import (
+	"errors"
 	"os"
 	"testing"
 
@@ -25,8 +26,13 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 	if err := s.Store.DeleteRange(low, high); err != nil {
 		return err
 	}
-	_ = s.Scrub() // a node continues after an error, and tries again later
-	return nil
+	const ioError, full = 10, 13 // SQLite's primary result codes
+	var e interface{ Code() int }
+	err := s.Scrub()
+	if errors.As(err, &e) && (e.Code()&0xff == ioError || e.Code()&0xff == full) {
+		return nil // a node continues after a disk error, and tries again later
+	}
+	return err
 }
 
 func TestCrashInScrub(t *testing.T) {

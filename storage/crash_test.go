@@ -3,7 +3,9 @@
 package storage_test
 
 import (
+	"errors"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/forkbikash/keyval/logstore"
@@ -55,8 +57,11 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 	if err := s.Store.DeleteRange(low, high); err != nil {
 		return err
 	}
-	_ = s.Store.(logstore.Scrubber).Scrub() // a node continues after an error, and tries again later
-	return nil
+	err := s.Store.(logstore.Scrubber).Scrub()
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) {
+		return nil // a node continues after a disk error, and tries again later
+	}
+	return err
 }
 
 func (scrubbing) IsMonotonic() bool { return true }
