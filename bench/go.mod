@@ -8,7 +8,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20261230164447-eb8aaa8c807a
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
-	github.com/forkbikash/keyval/storage v0.0.0-20261231074323-efb1d3bcfd5b
+	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f
 	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01
 	github.com/hashicorp/raft v1.7.3
 )
