@@ -176,8 +176,8 @@ func TestTrace(t *testing.T) {
 	atFollower.expect(t, "p GET /key/{key}", node.ReadLinearizable, TraceEnd{Status: http.StatusNotFound, Code: codeKeyNotFound})
 	atLeader.expect(t)
 
-	leader.CloseClientConnections()
-	leader.Close()
+	// A handler that still had a connection to a closed leader might send on it, with an unknown outcome.
+	s = serve(t, follower, Options{Trace: atFollower.trace(), Dial: refuseConn})
 	ask(http.MethodPut, "/key/a", "p")
 	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: codeLeaderUnreachable})
 }

@@ -168,7 +168,6 @@ func TestDo(t *testing.T) {
 // An error says whether the operation may have taken effect.
 func TestNotServed(t *testing.T) {
 	gone := httptest.NewServer(nil)
-	gone.Close()
 	as := func(id string, status int, body string) string {
 		return serve(t, func(w http.ResponseWriter, _ *http.Request) {
 			if id != "" {
@@ -180,7 +179,7 @@ func TestNotServed(t *testing.T) {
 	}
 	long := put()
 	long.Target += strings.Repeat("a", 1<<16)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		addr string
 		o    *mux.Operation
 		want Reason
@@ -193,7 +192,9 @@ func TestNotServed(t *testing.T) {
 		"another cluster":  {as("n1", 503, `{"code":"not_leader","detail":"it belongs to c2"}`), put(), OtherCluster, "it belongs to c2"},
 		"one that refuses": {as("n1", 500, ""), put(), Unreachable, "500"},
 		"too long":         {as("n1", 200, ""), long, TooLong, "too long"},
-	} {
+	}
+	gone.Close() // last, so that no other server here gets its port
+	for name, c := range tests {
 		n := newFake(c.addr)
 		l := New(n, "c1", nil)
 		_, err := l.Do(t.Context(), n.peer, c.o)
