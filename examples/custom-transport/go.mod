@@ -42,7 +42,7 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261230164447-eb8aaa8c807a // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01 // indirect
