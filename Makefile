@@ -202,7 +202,7 @@ STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-ha
 bench-log-stores: ## compare single operations of the log stores, in a minute
 	@$(call go-bench,robustness/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
 
-bench-backup: ## measure writes during backups of a million keys, in four minutes
+bench-backup: ## measure writes during backups of a million keys, in six minutes
 	@$(call go-bench,bench,-bench Backup -benchtime 1x)
 
 PEERS_FLAGS ?=

@@ -51,6 +51,10 @@ func measureBackups(b *testing.B, program string, work load.Work) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
+	// Warm up. The tail latency is high right after the fill, which would hide the cost of a backup.
+	if _, err := load.Run(b.Context(), c.conns, c.work, nil); err != nil {
+		return err
+	}
 	quiet, err := load.Run(b.Context(), c.conns, c.work, nil)
 	if err != nil {
 		return err
