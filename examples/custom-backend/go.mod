@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261231133526-46b452d7e95b
-	github.com/forkbikash/keyval/bench v0.0.0-20261231133527-587f17bfe2bd
+	github.com/forkbikash/keyval/bench v0.0.0-20261231144259-585bb2102a91
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
