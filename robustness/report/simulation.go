@@ -17,6 +17,8 @@ type Simulation struct {
 	Faults  map[string]int `json:"faults"`
 	Commit  string         `json:"commit,omitempty"`
 	Broken  string         `json:"broken,omitempty"` // violations
+	// Undecided lists the keys whose linearizability check timed out.
+	Undecided []string `json:"undecided,omitempty"`
 }
 
 // AddSimulation appends s to a file. Several processes may call it concurrently.
@@ -39,6 +41,8 @@ func ReadSimulations(file string) ([]Simulation, error) { return readLines[Simul
 // Simulations holds the totals of many simulations.
 type Simulations struct {
 	Runs, Calls, AllFaults, Broken int
+	// Undecided counts the keys whose linearizability check timed out.
+	Undecided int
 
 	Virtual time.Duration
 	Took    time.Duration  // average real time per run
@@ -54,6 +58,7 @@ func SumSimulations(all []Simulation) Simulations {
 		minutes += s.Minutes
 		seconds += s.Seconds
 		sum.Calls += s.Calls
+		sum.Undecided += len(s.Undecided)
 		for name, n := range s.Faults {
 			sum.Faults[name] += n
 			sum.AllFaults += n
