@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
 	"github.com/forkbikash/keyval/logstore"
 )
 
@@ -117,7 +118,7 @@ const maxFiles = 10_000
 
 // judgeFiles checks file permissions and ownership. It reports one file per kind of problem.
 func judgeFiles(r *Report, dir string, info fs.FileInfo) {
-	l := fileChecker{r: r, owner: ownerOf(info), left: maxFiles, reported: make(map[string]bool)}
+	l := fileChecker{r: r, owner: fileowner.ID(info), left: maxFiles, reported: make(map[string]bool)}
 	if err := l.walk(dir, mayEnter(info)); err != nil {
 		r.missing("file permissions", err.Error()+": run this as the user that runs keyval")
 	}
@@ -147,7 +148,7 @@ func (c *fileChecker) walk(dir string, open bool) error {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		if owner := ownerOf(info); owner != c.owner {
+		if owner := fileowner.ID(info); owner != c.owner {
 			c.reportOnce("wrong-owner", "%s is owned by user %d, but the directory by user %d", path, owner, c.owner)
 		}
 		if info.IsDir() {

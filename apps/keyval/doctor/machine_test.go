@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -115,7 +116,7 @@ func TestFilesReadableByOtherUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ownerOf(info) < 0 {
+	if fileowner.ID(info) < 0 {
 		t.Skip("files have no owners on this system")
 	}
 	write := func(name string, mode os.FileMode) {
@@ -149,7 +150,7 @@ func TestFilesReadableByOtherUsers(t *testing.T) {
 	inspect("secrets-readable", "data-readable", "old-log")
 
 	r := NewReport()
-	l := fileChecker{r: r, owner: ownerOf(info) + 1, left: maxFiles, reported: map[string]bool{}}
+	l := fileChecker{r: r, owner: fileowner.ID(info) + 1, left: maxFiles, reported: map[string]bool{}}
 	if err := l.walk(dir, false); err != nil || !slices.Equal(codes(r), []string{"wrong-owner"}) || len(r.Findings) != 1 {
 		t.Errorf("got %+v, %v", r.Findings, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
 	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
@@ -54,7 +55,8 @@ Common flags:
 
 inspect, verify and backup do not change the directory. migrate copies the log, compares the
 copy entry by entry, and only then makes it the node's log. If it is interrupted, even by kill -9,
-the node is unchanged, and running the same command again resumes the migration.
+the node is unchanged, and running the same command again resumes the migration. Run it as the
+owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if it has one.
 
 backup saves the node's newest snapshot and its whole log, and says which revisions are not known
 to be committed. To read the keys and their history, start keyval -inmem and run
@@ -100,6 +102,27 @@ func (t target) use(open func(path string) (*datadir.Dir, error), do func(*datad
 	}
 	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
 	return do(dir)
+}
+
+// openForWriting opens a directory, and warns if its node will be unable to read new files. It does not
+// refuse, because a script may change their owner afterwards.
+func (p program) openForWriting(path string) (*datadir.Dir, error) {
+	dir, err := datadir.OpenExisting(path)
+	if err != nil {
+		return nil, err
+	}
+	// The log has the node's user, whereas the directory itself may be a volume of root.
+	if info, err := os.Stat(dir.LogDir()); err == nil && os.Geteuid() == 0 {
+		if owner := fileowner.ID(info); owner > 0 {
+			p.warn("%s belongs to user %d, who cannot read files that root writes: run chown -R %d on it before you start the node", dir.Path(), owner, owner)
+		}
+	}
+	return dir, nil
+}
+
+// warn writes to standard error, so that -o json does not hide the warning.
+func (p program) warn(format string, args ...any) {
+	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: "+format+"\n", args...) // the line is only informational
 }
 
 // dirCommand returns a command that takes a data directory, -log-store, -o and the given flags.

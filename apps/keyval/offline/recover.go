@@ -70,7 +70,7 @@ func (p program) recoverCommand() *cli.Command {
 		if err := askAsNode(peers, t.path); err != nil {
 			return err
 		}
-		open := datadir.OpenExisting
+		open := p.openForWriting
 		if c.Bool("dry-run") {
 			open = datadir.OpenForReading
 		}
@@ -120,7 +120,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	p.printRemains(m, remains, self, result.OtherMembers)
 	if result.DryRun {
 		if newCA {
-			p.warnOfCA("this node has no CA key, so recovery would create a new CA, which no client trusts yet: to keep the old one, first copy a voter's ca.key into %s",
+			p.warn("this node has no CA key, so recovery would create a new CA, which no client trusts yet: to keep the old one, first copy a voter's ca.key into %s",
 				datadir.SecurityDir(dir.Path()))
 		}
 		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
@@ -131,16 +131,11 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	}
 	if newCA {
 		f := authority.Folder(datadir.SecurityDir(dir.Path()))
-		p.warnOfCA("this node had no CA key, so the cluster has a new CA: clients need %s or new token files, and nodes a new token from keyval token join; "+
+		p.warn("this node had no CA key, so the cluster has a new CA: clients need %s or new token files, and nodes a new token from keyval token join; "+
 			"at its next start, the node requires authentication and replaces the token of root in %s", f.CA(), f.RootToken())
 	}
 	result.NewClusterID = dir.Marker().ClusterID
 	return p.printJSON(result)
-}
-
-// warnOfCA writes to standard error, so that -o json does not hide the warning.
-func (p program) warnOfCA(format string, args ...any) {
-	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: "+format+"\n", args...) // the line is only informational
 }
 
 // readRemains reads the node's snapshot and log without changing them.

@@ -1,0 +1,2 @@
+// Package fileowner reports who owns a file.
+package fileowner

@@ -1,0 +1,31 @@
+//go:build unix && long
+
+package process_test
+
+import (
+	"os"
+	"testing"
+)
+
+// A node cannot read the files that root writes in its directory, so the commands that write some warn.
+func TestRootInAnotherUsersDirectory(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can write in another user's directory")
+	}
+	t.Parallel()
+	n := newCluster(t, "wal", fast...).found()
+	n.term()
+	quiet := func(args ...string) {
+		t.Helper()
+		if got := run(t, args...); got.code != 0 || got.stderr != "" {
+			t.Errorf("keyval %v: got %+v, want no warning", args, got)
+		}
+	}
+	quiet("log", "migrate", "-to=bolt", n.dir)
+
+	for _, args := range [][]string{{"log", "migrate", "-to=pebble", n.dir}, {"recover", n.dir}} {
+		unprivileged(t, n.dir)
+		quiet("recover", "-dry-run", n.dir)
+		run(t, args...).expect(t, 0, "warning", n.dir, "chown -R 65534")
+	}
+}
