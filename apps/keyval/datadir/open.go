@@ -238,8 +238,8 @@ func (d *Dir) adopt(b []byte, o Options) error {
 		return fmt.Errorf("%s belongs to node %s: start it with -id=%s or without -id, or use an empty directory for %s",
 			d.path, m.NodeID, m.NodeID, want.NodeID)
 	default:
-		return fmt.Errorf("%s was created with -log-store=%s: start without -log-store, or move its log with keyval log migrate -to %s %s",
-			d.path, m.LogStore, want.LogStore, d.path)
+		return fmt.Errorf("%s uses -log-store=%s, not %s: start without -log-store and KEYVAL_LOG_STORE, or move its log with keyval log migrate -to %s %s",
+			d.path, m.LogStore, want.LogStore, want.LogStore, d.path)
 	}
 }
 

@@ -185,7 +185,7 @@ func TestRejectsDifferentLogStore(t *testing.T) {
 		write(t, d.LogDir(), "raft.db")
 		mustDo(t, d.Close())
 		_, err := datadir.Open(d.Path(), datadir.Options{LogStore: "wal"})
-		wantRefusal(t, err, d.Path(), "was created with -log-store=bolt", "start without -log-store", "keyval log migrate -to wal "+d.Path())
+		wantRefusal(t, err, d.Path(), "uses -log-store=bolt, not wal", "start without -log-store and KEYVAL_LOG_STORE", "keyval log migrate -to wal "+d.Path())
 		if got := listing(t, d.LogDir()); got != "raft.db" {
 			t.Errorf("after the refusal the log directory holds %q", got)
 		}
@@ -196,7 +196,7 @@ func TestRejectsDifferentLogStore(t *testing.T) {
 		mustDo(t, d.SetMember(true))
 		mustDo(t, d.Close())
 		_, err := datadir.Open(d.Path(), asWAL)
-		wantRefusal(t, err, "was created with -log-store=bolt")
+		wantRefusal(t, err, "uses -log-store=bolt")
 	})
 	t.Run("state that cannot be told", func(t *testing.T) {
 		d := mustOpen(t, t.TempDir(), node0)

@@ -58,7 +58,7 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 	stores := slices.Sorted(maps.Keys(p.LogStores))
 	f.logStore = &cmdline.Setting{
 		Name: "log-store", Arg: "NAME[:ARG]",
-		Usage: "storage backend for the Raft log: " + strings.Join(stores, ", ") + "; a directory keeps the one it was created with",
+		Usage: "storage backend for the Raft log: " + strings.Join(stores, ", ") + "; a directory keeps its store until keyval log migrate",
 		Shown: p.DefaultLogStore(), Words: stores,
 		Parse: p.ParseLogStore(&f.cfg.LogStore),
 	}
