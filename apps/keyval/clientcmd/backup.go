@@ -76,6 +76,9 @@ func backupCommands() []*command {
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.args[0], err)
 				}
+				if !from.decrypted && (from.passphrase != "" || from.identity != "") {
+					s.note("warning: %s is not encrypted", s.args[0])
+				}
 				return s.printBackup(d)
 			},
 		},
@@ -192,8 +195,9 @@ func backupTime(d fsm.Description) string {
 type ageOptions struct {
 	passphrase, recipient, identity string
 
-	asked  string          // the cached passphrase
-	opened []age.Recipient // encrypt to the identities that have decrypted a file
+	asked     string          // the cached passphrase
+	opened    []age.Recipient // encrypt to the identities that have decrypted a file
+	decrypted bool            // whether a file was encrypted
 }
 
 func (o *ageOptions) passphraseSetting(usage string) *cmdline.Setting {
@@ -286,7 +290,7 @@ func (o *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.R
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
 		return nil, errors.New("the backup is encrypted with a different passphrase or key")
 	}
-	o.opened = recipientsOf(identities)
+	o.opened, o.decrypted = recipientsOf(identities), true
 	return opened, err
 }
 

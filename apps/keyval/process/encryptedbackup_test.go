@@ -1,0 +1,55 @@
+//go:build long
+
+package process_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"filippo.io/age"
+)
+
+// An encrypted backup is restored only with its secret, and verify tells it from a plain one.
+func TestEncryptedBackup(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "wal", 1, fast...)
+	dir := t.TempDir()
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	passphrase, key, wrong := filepath.Join(dir, "passphrase"), filepath.Join(dir, "key"), filepath.Join(dir, "wrong")
+	for file, text := range map[string]string{passphrase: "correct horse\n", key: identity.String(), wrong: "battery staple\n"} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	plain := filepath.Join(dir, "plain.backup")
+	c.keyval("backup", plain)
+	if got := run(t, "backup", "verify", plain); got.code != 0 || got.stderr != "" {
+		t.Errorf("verify without a secret: got %+v, want no warning", got)
+	}
+
+	for _, tt := range []struct{ name, encrypt, decrypt string }{
+		{"passphrase", "-passphrase-file=" + passphrase, "-passphrase-file=" + passphrase},
+		{"key", "-recipient=" + identity.Recipient().String(), "-identity=" + key},
+	} {
+		file := filepath.Join(dir, tt.name+".backup")
+		c.keyval("put", "k", tt.name)
+		c.keyval("backup", tt.encrypt, file)
+		c.keyval("del", "k")
+
+		run(t, "backup", "verify", file).expect(t, 1, "is encrypted")
+		run(t, "backup", "verify", "-passphrase-file", wrong, file).expect(t, 1, "different passphrase or key")
+		run(t, "backup", "verify", tt.decrypt, plain).expect(t, 0, plain+" is not encrypted")
+		if got := run(t, "backup", "verify", tt.decrypt, file); got.code != 0 || got.stderr != "" {
+			t.Errorf("verify with the %s: got %+v, want no warning", tt.name, got)
+		}
+		c.keyval("restore", tt.decrypt, file)
+		if got := strings.TrimSpace(c.keyval("get", "k")); got != tt.name {
+			t.Errorf("restored value = %q, want %q", got, tt.name)
+		}
+	}
+}
