@@ -104,20 +104,34 @@ func (t target) use(open func(path string) (*datadir.Dir, error), do func(*datad
 	return do(dir)
 }
 
-// openForWriting opens a directory, and warns if its node will be unable to read new files. It does not
-// refuse, because a script may change their owner afterwards.
-func (p program) openForWriting(path string) (*datadir.Dir, error) {
-	dir, err := datadir.OpenExisting(path)
-	if err != nil {
-		return nil, err
-	}
-	// The log has the node's user, whereas the directory itself may be a volume of root.
-	if info, err := os.Stat(dir.LogDir()); err == nil && os.Geteuid() == 0 {
-		if owner := fileowner.ID(info); owner > 0 {
-			p.warn("%s belongs to user %d, who cannot read files that root writes: run chown -R %d on it before you start the node", dir.Path(), owner, owner)
+// change is like [target.use] for a command that writes. It warns if root has left files that the node
+// cannot read. It does not refuse root, because a script may change their owner afterwards.
+func (p program) change(t target, do func(*datadir.Dir) error) error {
+	return t.use(datadir.OpenExisting, func(dir *datadir.Dir) error {
+		user := ownerOf(dir.LogDir()) // the directory itself may be a volume of root
+		err := do(dir)
+		if os.Geteuid() == 0 && user > 0 && hasFilesOfRoot(dir.Path()) {
+			p.warn("%s now has files of root, which the node's user cannot read: run chown -R %d on it before you start the node", dir.Path(), user)
 		}
+		return err
+	})
+}
+
+// hasFilesOfRoot reports whether root owns an entry of dir, such as the marker or a new log.
+func hasFilesOfRoot(dir string) bool {
+	entries, _ := os.ReadDir(dir) // only a warning depends on it
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() != "lost+found" && ownerOf(filepath.Join(dir, e.Name())) == 0
+	})
+}
+
+// ownerOf returns the user ID of the named file's owner, or -1 if it is unknown.
+func ownerOf(name string) int {
+	info, err := os.Stat(name)
+	if err != nil {
+		return -1
 	}
-	return dir, nil
+	return fileowner.ID(info)
 }
 
 // warn writes to standard error, so that -o json does not hide the warning.

@@ -27,7 +27,7 @@ func (p program) migrateCommand(c *cli.Context, t target) error {
 	if to.Name == "" && !prune {
 		return cmdline.Usagef("no target log store: use keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
 	}
-	return t.use(p.openForWriting, func(dir *datadir.Dir) error {
+	return p.change(t, func(dir *datadir.Dir) error {
 		from := dir.Marker().LogStore
 		if to.Name != "" {
 			m := &migration{program: p, dir: dir, to: to, given: t.store}

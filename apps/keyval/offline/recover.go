@@ -70,11 +70,11 @@ func (p program) recoverCommand() *cli.Command {
 		if err := askAsNode(peers, t.path); err != nil {
 			return err
 		}
-		open := p.openForWriting
+		do := func(dir *datadir.Dir) error { return p.recoverNode(c, dir, t.store, peers) }
 		if c.Bool("dry-run") {
-			open = datadir.OpenForReading
+			return t.use(datadir.OpenForReading, do)
 		}
-		return t.use(open, func(dir *datadir.Dir) error { return p.recoverNode(c, dir, t.store, peers) })
+		return p.change(t, do)
 	}, flags...)
 	cmd.Usage, cmd.HideHelp = "restore service from one node after losing the quorum", true
 	cmd.OnUsageError = p.ExplainUsage("keyval recover -h", recoverHelp)

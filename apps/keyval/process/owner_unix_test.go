@@ -26,6 +26,7 @@ func TestRootInAnotherUsersDirectory(t *testing.T) {
 	for _, args := range [][]string{{"log", "migrate", "-to=pebble", n.dir}, {"recover", n.dir}} {
 		unprivileged(t, n.dir)
 		quiet("recover", "-dry-run", n.dir)
+		quiet("log", "migrate", "-prune", n.dir)
 		run(t, args...).expect(t, 0, "warning", n.dir, "chown -R 65534")
 	}
 }
