@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101010046-d45dc8707af6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101010746-d74352577550
 	github.com/forkbikash/keyval/bench v0.0.0-20270101010109-592922cfca9e
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2
