@@ -12,6 +12,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
 	"github.com/forkbikash/keyval/client"
 )
 
@@ -75,7 +76,8 @@ func Refresh(path string, l client.Login) error {
 		return err
 	}
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || !isOwn(info) {
+	// On Windows both IDs are -1, and a replaced file gets the ACL of its directory.
+	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || fileowner.ID(info) != os.Geteuid() {
 		return err
 	}
 	return change(path, func(all []client.Login) []client.Login {

@@ -3,7 +3,6 @@
 package process_test
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -21,16 +20,12 @@ func TestEncryptedBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	passphrase, key, wrong := filepath.Join(dir, "passphrase"), filepath.Join(dir, "key"), filepath.Join(dir, "wrong")
-	for file, text := range map[string]string{passphrase: "correct horse\n", key: identity.String(), wrong: "battery staple\n"} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	write(t, passphrase, "correct horse\n")
+	write(t, key, identity.String())
+	write(t, wrong, "battery staple\n")
 	plain := filepath.Join(dir, "plain.backup")
 	c.keyval("backup", plain)
-	if got := run(t, "backup", "verify", plain); got.code != 0 || got.stderr != "" {
-		t.Errorf("verify without a secret: got %+v, want no warning", got)
-	}
+	runQuietly(t, "backup", "verify", plain)
 
 	for _, tt := range []struct{ name, encrypt, decrypt string }{
 		{"passphrase", "-passphrase-file=" + passphrase, "-passphrase-file=" + passphrase},
@@ -44,12 +39,18 @@ func TestEncryptedBackup(t *testing.T) {
 		run(t, "backup", "verify", file).expect(t, 1, "is encrypted")
 		run(t, "backup", "verify", "-passphrase-file", wrong, file).expect(t, 1, "different passphrase or key")
 		run(t, "backup", "verify", tt.decrypt, plain).expect(t, 0, plain+" is not encrypted")
-		if got := run(t, "backup", "verify", tt.decrypt, file); got.code != 0 || got.stderr != "" {
-			t.Errorf("verify with the %s: got %+v, want no warning", tt.name, got)
-		}
+		runQuietly(t, "backup", "verify", tt.decrypt, file)
 		c.keyval("restore", tt.decrypt, file)
 		if got := strings.TrimSpace(c.keyval("get", "k")); got != tt.name {
 			t.Errorf("restored value = %q, want %q", got, tt.name)
 		}
+	}
+}
+
+// runQuietly runs keyval, which must succeed without a warning.
+func runQuietly(t *testing.T, args ...string) {
+	t.Helper()
+	if got := run(t, args...); got.code != 0 || got.stderr != "" {
+		t.Errorf("keyval %v: got %+v, want success and no warning", args, got)
 	}
 }

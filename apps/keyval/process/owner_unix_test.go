@@ -15,18 +15,12 @@ func TestRootInAnotherUsersDirectory(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "wal", fast...).found()
 	n.term()
-	quiet := func(args ...string) {
-		t.Helper()
-		if got := run(t, args...); got.code != 0 || got.stderr != "" {
-			t.Errorf("keyval %v: got %+v, want no warning", args, got)
-		}
-	}
-	quiet("log", "migrate", "-to=bolt", n.dir)
+	runQuietly(t, "log", "migrate", "-to=bolt", n.dir)
 
 	for _, args := range [][]string{{"log", "migrate", "-to=pebble", n.dir}, {"recover", n.dir}} {
 		unprivileged(t, n.dir)
-		quiet("recover", "-dry-run", n.dir)
-		quiet("log", "migrate", "-prune", n.dir)
+		runQuietly(t, "recover", "-dry-run", n.dir)
+		runQuietly(t, "log", "migrate", "-prune", n.dir)
 		run(t, args...).expect(t, 0, "warning", n.dir, "chown -R 65534")
 	}
 }
