@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101010746-d74352577550
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101015234-8b4616b73771
 	github.com/forkbikash/keyval/bench v0.0.0-20270101010747-7c79902234e0
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2

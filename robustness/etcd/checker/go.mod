@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101010746-d74352577550
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101015234-8b4616b73771
 	github.com/forkbikash/keyval/robustness v0.0.0-20270101010747-7c79902234e0
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
