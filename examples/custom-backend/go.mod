@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101015234-8b4616b73771
-	github.com/forkbikash/keyval/bench v0.0.0-20270101010747-7c79902234e0
+	github.com/forkbikash/keyval/bench v0.0.0-20270101015235-b8e3848ba289
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
