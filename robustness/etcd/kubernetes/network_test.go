@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,7 +46,11 @@ func startRelayed(t *testing.T) (*fleet.Cluster, *network) {
 			i, n.record(i), program, n.listen(t, i, "-haddr"), n.listen(t, i, "-raddr"))
 	}
 	wrapper := filepath.Join(n.dir, "keyval")
-	if err := os.WriteFile(wrapper, []byte(script), 0o700); err != nil {
+	// A process forked by a parallel test would hold the file open for writing, and exec would fail.
+	syscall.ForkLock.RLock()
+	err := os.WriteFile(wrapper, []byte(script), 0o700)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		t.Fatal(err)
 	}
 	c, err := fleet.StartCluster(t.Context(), fleet.Options{Program: wrapper, Nodes: nodes, Dir: n.dir})
