@@ -255,14 +255,16 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		} else if err == nil {
 			err = to.add(ctx, client.OpPut(kv.Key, kv.Value))
 		}
-		if err != nil {
-			return err
+		if errors.Is(err, etcdsource.ErrCompacted) || errors.Is(err, client.ErrUnauthorized) {
+			return err // the callers start over, or explain how to log in
+		} else if err != nil {
+			return to.incomplete(ctx, err)
 		}
 		done++
 		show.Update(done)
 	}
 	if err := to.store(ctx); err != nil {
-		return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(to.stored))
+		return to.incomplete(ctx, err)
 	}
 	show.End()
 	return i.imported(to.stored, leased, false)
@@ -330,6 +332,8 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 			return err
 		}
 		switch {
+		case i.merge && kv.Lease != 0:
+			// A merge skips it. If the cluster has this key, it counts among the others.
 		case !more || here.Key != kv.Key:
 			added++
 		default:

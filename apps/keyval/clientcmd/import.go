@@ -117,7 +117,7 @@ func (i *importer) run(ctx context.Context) error {
 		err = i.batch.store(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(i.batch.stored))
+		return i.batch.incomplete(ctx, err)
 	}
 	return i.imported(i.batch.stored, i.leased, false)
 }
@@ -309,6 +309,11 @@ func (b *batch) store(ctx context.Context) error {
 	}
 	b.puts, b.bytes = nil, 0
 	return nil
+}
+
+// incomplete returns the error for an import that err has ended, with the number of keys it stored.
+func (b *batch) incomplete(ctx context.Context, err error) error {
+	return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(b.stored))
 }
 
 func (b *batch) commit(ctx context.Context, puts []api.Operation) (err error) {

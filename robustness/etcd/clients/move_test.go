@@ -4,6 +4,7 @@ package clients
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,13 +20,20 @@ import (
 // keyval runs a keyval command against the given cluster.
 func (c *cluster) keyval(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, "keyval"), args...)
-	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "KEYVAL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
-	out, err := cmd.CombinedOutput()
+	out, err := c.tryKeyval(t, args...)
 	if err != nil {
 		t.Fatalf("keyval %v: %v\n%s", args, err, out)
 	}
-	return string(out)
+	return out
+}
+
+// tryKeyval is like keyval, for a command that may fail.
+func (c *cluster) tryKeyval(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, "keyval"), args...)
+	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "KEYVAL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }
 
 // contents returns all keys at one revision.
@@ -103,5 +111,91 @@ func TestMigrationFromEtcd(t *testing.T) {
 	// A client that watched etcd is told to list again, instead of silently missing changes.
 	if w, ok := <-c.Watch(ctx, "key", clientv3.WithPrefix(), clientv3.WithRev(before+1)); !ok || w.CompactRevision == 0 {
 		t.Errorf("a watch goes on with %+v", w)
+	}
+}
+
+// A merge overwrites the keys that etcd has too, keeps the others, and skips keys with a lease.
+func TestMergeFromEtcd(t *testing.T) {
+	t.Parallel()
+	etcd, c := startEtcd(t), start(t, 1)
+	lease, err := etcd.Grant(t.Context(), 3600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	etcd.put(t, "leased", "etcd", clientv3.WithLease(lease.ID))
+	etcd.put(t, "kept", "etcd", clientv3.WithLease(lease.ID))
+	etcd.put(t, "added", "etcd")
+	etcd.put(t, "changed", "etcd")
+	c.put(t, "changed", "keyval")
+	c.put(t, "kept", "keyval")
+	c.put(t, "own", "keyval")
+
+	from := "-from-etcd=http://" + etcd.nodes[0].client
+	const want = "would add 1 key, change 1 and keep 2;"
+	if got := c.keyval(t, "import", "-merge", "-dry-run", from); !strings.Contains(got, want) {
+		t.Errorf("dry run printed %q, want %q", got, want)
+	}
+	c.checkValues(t, "changed=keyval", "kept=keyval", "own=keyval")
+	c.keyval(t, "import", "-merge", from)
+	c.checkValues(t, "added=etcd", "changed=etcd", "kept=keyval", "own=keyval")
+}
+
+// A merge is not atomic, so one that fails midway reports how many keys it has stored.
+func TestMergeFromEtcdFails(t *testing.T) {
+	t.Parallel()
+	etcd, c := startEtcd(t), start(t, 1)
+	for i := range 400 { // several batches
+		etcd.put(t, fmt.Sprintf("key/%03d", i), "value")
+	}
+	etcd.put(t, "key/200", strings.Repeat("v", 2000))
+	c.keyval(t, "settings", "max_value_bytes=1024")
+
+	got, err := c.tryKeyval(t, "import", "-merge", "-from-etcd=http://"+etcd.nodes[0].client)
+	stored, _ := c.contents(t)
+	if want := fmt.Sprintf("; %d keys stored so far", len(stored)); err == nil || len(stored) == 0 || !strings.Contains(got, want) {
+		t.Errorf("import = %q, %v; want a failure after some keys, with %q", got, err, want)
+	}
+}
+
+// An import reads from an etcd that requires a client certificate and a password.
+func TestMigrationFromSecuredEtcd(t *testing.T) {
+	t.Parallel()
+	files := newCertificates(t)
+	etcd := startProgram(t, cmp.Or(os.Getenv(etcdEnv), keyval()), 1, files)
+	etcd.put(t, "key", "value")
+	etcd.mustEtcdctl(t, "--cacert", files.ca, "user", "add", "root:secret")
+	etcd.mustEtcdctl(t, "--cacert", files.ca, "user", "grant-role", "root", "root")
+	etcd.mustEtcdctl(t, "--cacert", files.ca, "auth", "enable")
+	// Require certificates only now, since the clients above have none.
+	m := etcd.nodes[0]
+	m.Kill()
+	m.args = append(m.args, "--client-cert-auth", "--trusted-ca-file", files.ca)
+	m.run(t)
+	await(t, "etcd has restarted", func(ctx context.Context) error {
+		return etcd.etcdctl(ctx, "--command-timeout=1m", "--dial-timeout=1m", "--user=root:secret",
+			"--cacert", files.ca, "--cert", files.cert, "--key", files.key, "get", "key").Run()
+	})
+
+	password := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("secret\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := start(t, 1)
+	c.keyval(t, "import", "-from-etcd=https://"+m.client,
+		"-from-ca", files.ca, "-from-cert", files.cert, "-from-key", files.key,
+		"-from-user", "root", "-from-password-file", password)
+	c.checkValues(t, "key=value")
+}
+
+// checkValues compares the cluster's contents with want, a sorted list of key=value pairs.
+func (c *cluster) checkValues(t *testing.T, want ...string) {
+	t.Helper()
+	kvs, _ := c.contents(t)
+	var got []string
+	for _, kv := range kvs {
+		got = append(got, fmt.Sprintf("%s=%s", kv.Key, kv.Value))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("cluster has %q, want %q", got, want)
 	}
 }
