@@ -124,6 +124,8 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 		return fmt.Errorf("the data imported at revision %d differs from etcd: %s with checksum %016x there, %s with %016x here, and %s missing",
 			revision, keyCount(was.keys), was.sum.Sum64(), keyCount(is.keys), is.sum.Sum64(), counted(missing, "lease"))
 	}
+	quotas, _ := i.Quotas(ctx) // an older release has none, and the import has succeeded
+	i.noteExceededPrefixes("import", quotas)
 	return i.result(fields{"stored": was.keys, "leases": len(was.leases), "revision": revision}, fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: equal, checksum %016x",
 		keyCount(was.keys), counted(len(was.leases), "lease"), revision, was.sum.Sum64()))
 }
@@ -163,6 +165,10 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	}
 	if show.End(); uint64(longest) > settings.GetMaxValueBytes() {
 		i.note("the longest value has %d bytes, but new values are limited to %d: run keyval settings max_value_bytes=%d to allow rewriting it", longest, settings.GetMaxValueBytes(), longest)
+	}
+	// The cluster compares only the compressed upload with its quota.
+	if quota := settings.GetQuotaBytes(); quota != 0 && c.Size() > quota {
+		i.note("warning: the data has %d bytes, but quota_bytes is %d: raise it with keyval settings, or new keys will be refused", c.Size(), quota)
 	}
 	if err := i.checkSettings(ctx, current); err != nil {
 		return nil, err
@@ -337,7 +343,8 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 		case !more || here.Key != kv.Key:
 			added++
 		default:
-			if bytes.Equal(here.Value, kv.Value) {
+			losesLease := i.merge && here.Lease != ""
+			if bytes.Equal(here.Value, kv.Value) && !losesLease {
 				unchanged++
 			} else {
 				change++
@@ -356,6 +363,9 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 	if show.End(); i.merge {
 		c := keyChanges{added, change, 0, unchanged + others}
 		return i.result(c.fields(), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(added), change, c.same))
+	}
+	if existing := change + unchanged + others; existing > 0 && !i.replace {
+		i.note("the cluster has %s, so this import needs -replace", keyCount(existing))
 	}
 	return i.printDryRun(keyChanges{added, change, others, unchanged})
 }

@@ -26,7 +26,8 @@ fit, import asks for -format. The input may be compressed with gzip or zstd, and
   redis     the output of redis-cli --csv HGETALL
 
 Existing keys are overwritten. Keys with a lease are skipped, since they would become permanent. A
-file is validated in full before anything is stored; standard input is stored as it arrives. If an
+file's syntax is checked in full before anything is stored; standard input is stored as it arrives.
+The cluster's size limits and quotas can stop an import midway, and -dry-run does not check them. If an
 import fails or is interrupted, run the same command again to finish it.
 
 With -from-etcd, an empty cluster receives all of etcd's data in one step: keys with their revisions
@@ -61,7 +62,7 @@ func importCommand() *command {
 			format, encoding,
 			{
 				Name: "dry-run", NoEnv: true,
-				Usage: "store nothing; show the first keys and the total, or with -from-etcd what would change", Parse: cmdline.Bool(&dry),
+				Usage: "store nothing; show the first keys and the total, or with -from-etcd how many keys would change", Parse: cmdline.Bool(&dry),
 			},
 			size,
 		}, etcd.settings()...),
@@ -313,7 +314,13 @@ func (b *batch) store(ctx context.Context) error {
 
 // incomplete returns the error for an import that err has ended, with the number of keys it stored.
 func (b *batch) incomplete(ctx context.Context, err error) error {
-	return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", failure(ctx, err), keyCount(b.stored))
+	err = failure(ctx, err)
+	if exit, ok := errors.AsType[cmdline.ExitError](err); ok {
+		// The cluster's assurance holds only for the last batch.
+		exit.Err = errors.New(strings.Replace(err.Error(), "; nothing was changed", "", 1))
+		err = exit
+	}
+	return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", err, keyCount(b.stored))
 }
 
 func (b *batch) commit(ctx context.Context, puts []api.Operation) (err error) {

@@ -24,7 +24,7 @@ import (
 
 const restoreAbout = `Atomically replaces the cluster's keys, history, leases and settings with those of the backup; until
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
-The backup must fit the cluster's quota, which the backup's quota then replaces. To create a new
+The file must fit the cluster's quota, which the backup's quota then replaces. To create a new
 cluster from a backup, start a node with an empty directory and restore into it.
 
 At a terminal, it shows what would change and asks. It then saves the current state to a new file in

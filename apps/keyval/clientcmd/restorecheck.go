@@ -95,7 +95,7 @@ func (r *restorer) noteExceeded(backup *fsm.State) {
 	then := r.limits.after(r.backup)
 	r.noteIfFull(then.settings["quota_bytes"], backup.Size())
 	for _, q := range then.quotas {
-		r.noteIfExceeded(q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
+		r.noteIfExceeded("backup", q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
 	}
 }
 
@@ -107,8 +107,13 @@ func (r *restorer) noteExceededNow(ctx context.Context, revision uint64) {
 	if i := slices.IndexFunc(answers, func(a api.Status) bool { return a.Usage != nil && a.Revision >= revision }); i >= 0 {
 		r.noteIfFull(answers[i].Usage.QuotaBytes, answers[i].Usage.StateBytes)
 	}
+	r.noteExceededPrefixes("backup", quotas)
+}
+
+// noteExceededPrefixes warns of the prefixes that source, a backup or an import, has left over quota.
+func (s *session) noteExceededPrefixes(source string, quotas []api.Quota) {
 	for _, q := range quotas {
-		r.noteIfExceeded(fsm.Quota{Prefix: q.Prefix, MaxBytes: int64(q.MaxBytes), MaxKeys: int64(q.MaxKeys)}, fsm.Usage{Keys: q.Keys, Bytes: q.Bytes})
+		s.noteIfExceeded(source, fsm.Quota{Prefix: q.Prefix, MaxBytes: int64(q.MaxBytes), MaxKeys: int64(q.MaxKeys)}, fsm.Usage{Keys: q.Keys, Bytes: q.Bytes})
 	}
 }
 
@@ -118,9 +123,9 @@ func (r *restorer) noteIfFull(quota, used uint64) {
 	}
 }
 
-func (r *restorer) noteIfExceeded(q fsm.Quota, used fsm.Usage) {
+func (s *session) noteIfExceeded(source string, q fsm.Quota, used fsm.Usage) {
 	if q.MaxBytes > 0 && used.Bytes > q.MaxBytes || q.MaxKeys > 0 && used.Keys > q.MaxKeys {
-		r.note("warning: the backup's keys with the prefix %q exceed its quota of %s: they stay, but new ones are refused", q.Prefix, quotaText(q))
+		s.note("warning: the %s's keys with the prefix %q exceed its quota of %s: they stay, but new ones are refused", source, q.Prefix, quotaText(q))
 	}
 }
 

@@ -78,7 +78,8 @@ func TestMigrationFromEtcd(t *testing.T) {
 	}
 	// Writes in the meantime are picked up by the next import.
 	etcd.put(t, "late", "x")
-	if said := c.keyval(t, "import", "-dry-run", from); !strings.HasPrefix(said, "would add 1 key, change 0, delete 0 and keep 1001") {
+	if said := c.keyval(t, "import", "-dry-run", from); !strings.Contains(said, "would add 1 key, change 0, delete 0 and keep 1001") ||
+		!strings.Contains(said, "has 1001 keys, so this import needs -replace") {
 		t.Errorf("what is new is said to be %s", said)
 	}
 	// The import continues when its cluster loses the leader.
@@ -129,31 +130,46 @@ func TestMergeFromEtcd(t *testing.T) {
 	c.put(t, "changed", "keyval")
 	c.put(t, "kept", "keyval")
 	c.put(t, "own", "keyval")
+	if lease, err = c.Grant(t.Context(), 3600); err != nil {
+		t.Fatal(err)
+	}
+	etcd.put(t, "unleased", "same")
+	c.put(t, "unleased", "same", clientv3.WithLease(lease.ID)) // losing the lease is a change
 
 	from := "-from-etcd=http://" + etcd.nodes[0].client
-	const want = "would add 1 key, change 1 and keep 2;"
+	const want = "would add 1 key, change 2 and keep 2;"
 	if got := c.keyval(t, "import", "-merge", "-dry-run", from); !strings.Contains(got, want) {
 		t.Errorf("dry run printed %q, want %q", got, want)
 	}
-	c.checkValues(t, "changed=keyval", "kept=keyval", "own=keyval")
+	c.checkValues(t, "changed=keyval", "kept=keyval", "own=keyval", "unleased=same")
 	c.keyval(t, "import", "-merge", from)
-	c.checkValues(t, "added=etcd", "changed=etcd", "kept=keyval", "own=keyval")
+	c.checkValues(t, "added=etcd", "changed=etcd", "kept=keyval", "own=keyval", "unleased=same")
 }
 
-// A merge is not atomic, so one that fails midway reports how many keys it has stored.
-func TestMergeFromEtcdFails(t *testing.T) {
+// At a quota, a merge stops and reports how many keys it has stored. An atomic import whose compressed
+// upload fits succeeds, with warnings.
+func TestMigrationOverQuota(t *testing.T) {
 	t.Parallel()
 	etcd, c := startEtcd(t), start(t, 1)
 	for i := range 400 { // several batches
-		etcd.put(t, fmt.Sprintf("key/%03d", i), "value")
+		etcd.put(t, fmt.Sprintf("key/%03d", i), strings.Repeat("v", 1000))
 	}
-	etcd.put(t, "key/200", strings.Repeat("v", 2000))
-	c.keyval(t, "settings", "max_value_bytes=1024")
+	c.keyval(t, "settings", "quota_bytes=350000")
+	c.keyval(t, "quota", "set", "-keys", "200", "key/", "1MiB")
 
-	got, err := c.tryKeyval(t, "import", "-merge", "-from-etcd=http://"+etcd.nodes[0].client)
+	from := "-from-etcd=http://" + etcd.nodes[0].client
+	got, err := c.tryKeyval(t, "import", "-merge", from)
 	stored, _ := c.contents(t)
-	if want := fmt.Sprintf("; %d keys stored so far", len(stored)); err == nil || len(stored) == 0 || !strings.Contains(got, want) {
-		t.Errorf("import = %q, %v; want a failure after some keys, with %q", got, err, want)
+	want := fmt.Sprintf("; %d keys stored so far", len(stored))
+	if err == nil || len(stored) == 0 || !strings.Contains(got, want) || strings.Contains(got, "nothing was changed") {
+		t.Errorf("merge = %q, %v; want a failure after some keys, with %q", got, err, want)
+	}
+
+	got = c.keyval(t, "import", "-replace", from)
+	for _, want := range []string{"imported 400 keys", "but quota_bytes is 350000", `prefix "key/" exceed its quota`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("import printed %q, want %q", got, want)
+		}
 	}
 }
 
