@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101035653-05e81c92b3c4
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101035653-05e81c92b3c4
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
 	go.etcd.io/etcd/api/v3 v3.7.4

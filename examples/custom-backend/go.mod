@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101035653-05e81c92b3c4
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/bench v0.0.0-20270101035654-a54560698b11
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2

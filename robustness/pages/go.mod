@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101035653-05e81c92b3c4
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 )
 
 require (
