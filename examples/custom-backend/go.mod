@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
-	github.com/forkbikash/keyval/bench v0.0.0-20270101035654-a54560698b11
+	github.com/forkbikash/keyval/bench v0.0.0-20270101053242-b1a9a238b1c0
 	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
