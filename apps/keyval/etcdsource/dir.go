@@ -57,7 +57,7 @@ const restartEtcd = "start etcd on all members once more, write any key, and sto
 
 // These errors have remedies of their own.
 var (
-	errRemoved = errors.New("is not in its cluster, so its data may be outdated: add it again, with an empty directory")
+	errRemoved = errors.New("is not in its cluster, so its data may be outdated: once the others run keyval, add it again, and run keyval rejoin DIR")
 	errCorrupt = errors.New("etcd has raised the alarm CORRUPT, so its members differ: with etcd, replace the member that etcdctl alarm list names, and disarm the alarm")
 	errDamaged = errors.New("etcd might start, but drop what follows: continue from another member with --force-new-cluster, or restore a snapshot with etcdutl")
 )

@@ -93,7 +93,7 @@ func TestEmptiedFirstMember(t *testing.T) {
 	first.start()
 	c.startAll(rest...)
 	for range 2 {
-		if code := first.code(t); code != 1 || !strings.Contains(first.stderr.String(), "empty the data directory") {
+		if code := first.code(t); code != 1 || !strings.Contains(first.stderr.String(), "run keyval rejoin ") {
 			t.Fatalf("got the exit code %d, want 1 and a remedy:\n%s", code, first.tail())
 		}
 		c.begin(first)

@@ -52,7 +52,7 @@ func conversionAdvice(why string) string {
 	switch {
 	case strings.HasPrefix(why, "waiting for the node at "):
 		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + again +
-			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and add the others with empty directories"
+			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, then add the others again, and run keyval rejoin DIR on each"
 	case strings.Contains(why, "-bootstrap-expect"):
 		return "the members' data name different members, because one has missed a change: " + again
 	}

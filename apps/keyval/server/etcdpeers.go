@@ -76,7 +76,7 @@ const etcdStopGrace = 10 * time.Second
 // refuseBesideEtcd fails if another member still runs etcd, which may acknowledge further writes.
 func (s *server) refuseBesideEtcd(ctx context.Context) error {
 	if s.conversion != nil && s.security.Invited() {
-		return fmt.Errorf("%s holds etcd's data, which joining another cluster would discard: omit the join token, or use an empty directory", s.cfg.Dir)
+		return fmt.Errorf("%s holds etcd's data, which joining another cluster would discard: omit the join token, or set that data aside with keyval rejoin %[1]s", s.cfg.Dir)
 	}
 	running := s.etcdPeers
 	for end := time.Now().Add(etcdStopGrace); ; {
@@ -181,7 +181,7 @@ func (s *server) recoverAlone(ctx context.Context) error {
 		s.log.Warn("this node had no CA key, so the cluster has a new CA: clients need it or new token files, and nodes a new join token", "ca", s.cfg.securityFolder().CA())
 	}
 	s.id.clusterID = id
-	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join with empty directories", "cluster", id)
+	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join after keyval rejoin DIR", "cluster", id)
 	if err := s.id.dir.Recover(id); err != nil {
 		return err
 	}
