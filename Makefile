@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -145,6 +145,14 @@ SEED ?= 1
 simulate: HOURS = 10
 simulate: ## run clusters under faults in virtual time: HOURS=10 SEED=1 RESULTS=file
 	@sh scripts/simulate.sh '$(GO)' $(HOURS) $(SEED) $(RESULTS)
+
+TIMES ?= 3
+ONLY  ?=
+
+# Each round runs every procedure TIMES times. HOURS=0 runs one round.
+operator: ## run an operator's procedures and mistakes on real clusters: HOURS=1 SEED=1 TIMES=3 ONLY=restore
+	cd robustness/operator && $(GO) test -tags long -count=1 -timeout 0 -v -run '^TestOperator$$' . \
+		-seed $(SEED) -hours $(HOURS) -times $(TIMES) -only '$(ONLY)'
 
 controls: ## break each rule in turn, and check that the simulation or the history's model detects it
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim

@@ -1,0 +1,220 @@
+//go:build linux && long
+
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// memoryLimit is that of each node, in MiB.
+const memoryLimit = 96
+
+// cluster is a set of machines, and the model of what they hold. It outlives the loss of its data.
+type cluster struct {
+	*round
+	model
+	name   string
+	nodes  []*node
+	writer *writer // nil while the clients are paused
+}
+
+// node is a machine. It always starts with the same flags, as under a service manager.
+type node struct {
+	id, http, raft, data, log string
+
+	process *fleet.Process // nil if the operator has stopped it
+	printed int            // the length of the log at its last start
+}
+
+func (r *round) newCluster(name string, size int) *cluster {
+	c := &cluster{round: r, name: name, model: newModel()}
+	addrs, err := fleet.FreeAddrs(2 * size)
+	r.must(err)
+	for i := range size {
+		id := fmt.Sprint(name, i)
+		data := filepath.Join(r.dir, id)
+		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log"})
+	}
+	return c
+}
+
+func (c *cluster) close() {
+	c.pause()
+	c.kill(c.nodes...)
+}
+
+// other returns the round's other cluster.
+func (c *cluster) other() *cluster { return c.clusters[1-slices.Index(c.clusters[:], c)] }
+
+// split returns a random node, and the others.
+func (c *cluster) split() (one *node, rest []*node) {
+	i := c.rand.IntN(len(c.nodes))
+	return c.nodes[i], slices.Delete(slices.Clone(c.nodes), i, i+1)
+}
+
+func (c *cluster) endpoints() (all []string) {
+	for _, n := range c.nodes {
+		all = append(all, n.http)
+	}
+	return all
+}
+
+// connect returns a new client, which knows nothing of the cluster's past. The caller closes it.
+func (c *cluster) connect() *client.Client {
+	kv, err := client.New(c.endpoints(), client.Options{Timeout: time.Minute})
+	c.must(err)
+	return kv
+}
+
+// start starts those of the nodes that the operator has stopped.
+func (c *cluster) start(nodes ...*node) {
+	for _, n := range nodes {
+		if n.process == nil {
+			c.launch(n, c)
+		}
+	}
+}
+
+// launch starts a node whose -join names the nodes of a cluster.
+func (c *cluster) launch(n *node, join *cluster) {
+	c.record("%s starts", n.id)
+	n.printed += len(n.output())
+	var err error
+	n.process, err = fleet.Start(n.log, "env", slices.Concat(c.env, []string{
+		fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), c.program,
+		"-id", n.id, "-haddr", n.http, "-raddr", n.raft,
+		"-join", strings.Join(join.endpoints(), ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
+		// Short intervals, so that elections are quick, and nodes also start from snapshots.
+		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
+		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",
+		"-stall-timeout=" + patience.String(), // a stall only means a busy machine
+		n.data,
+	})...)
+	c.must(err)
+}
+
+// output returns what the node has printed since its last start.
+func (n *node) output() string {
+	text, _ := os.ReadFile(n.log) // it does not exist before the first start
+	return string(text[n.printed:])
+}
+
+func (n *node) exited() bool {
+	select {
+	case <-n.process.Exited():
+		return true
+	default:
+		return false
+	}
+}
+
+// lastWords waits for the node to exit by itself, and returns its last line.
+func (c *cluster) lastWords(n *node) string {
+	c.await(n.id+" to exit", func() error {
+		if !n.exited() {
+			return errors.New("it runs")
+		}
+		return nil
+	})
+	n.process = nil
+	line := find(`(.+)\n`, n.output())
+	c.record("%s has exited: %s", n.id, line)
+	return line
+}
+
+func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*fleet.Process).Kill, nodes) }
+
+func (c *cluster) stop(nodes ...*node) {
+	c.end("is stopped", func(p *fleet.Process) { p.Stop(patience) }, nodes)
+}
+
+func (c *cluster) end(how string, end func(*fleet.Process), nodes []*node) {
+	var ending sync.WaitGroup
+	for _, n := range nodes {
+		if p := n.process; p != nil {
+			c.record("%s %s", n.id, how)
+			ending.Go(func() { end(p) })
+		}
+		n.process = nil
+	}
+	ending.Wait()
+}
+
+// wipe destroys the nodes' disks.
+func (c *cluster) wipe(nodes ...*node) {
+	c.kill(nodes...)
+	for _, n := range nodes {
+		c.record("%s loses its disk", n.id)
+		c.must(os.RemoveAll(n.data))
+	}
+}
+
+// bringUp starts the nodes, and waits until they are voters of one cluster and have caught up. If a
+// node exits, the operator does what it says, and starts it again.
+func (c *cluster) bringUp(nodes ...*node) {
+	c.start(nodes...)
+	advised := map[*node]bool{}
+	c.await("the nodes to serve", func() error {
+		for _, n := range nodes {
+			if !n.exited() {
+				continue
+			}
+			words := c.lastWords(n)
+			if advised[n] {
+				c.fail("%s exited again after the operator followed its advice: %s", n.id, words)
+			}
+			advised[n] = true
+			c.follow(n, words)
+			c.start(n)
+		}
+		return c.serving(nodes)
+	})
+}
+
+// follow does what a node recommended when it exited.
+func (c *cluster) follow(n *node, words string) {
+	c.fail("%s exited without a command that brings it back: %s", n.id, words)
+}
+
+// serving returns an error unless the nodes are voters of one cluster, and have caught up.
+func (c *cluster) serving(nodes []*node) error {
+	for _, n := range nodes {
+		status, members, err := c.ask(n)
+		if err != nil {
+			return err
+		}
+		if !status.CaughtUp || status.Leader == nil {
+			return fmt.Errorf("%s has not caught up", n.id)
+		}
+		for _, want := range nodes {
+			if !slices.ContainsFunc(members.Members, func(m api.Member) bool {
+				return m.ID == want.id && !m.Joining && (m.Role == "voter" || m.Role == "leader")
+			}) {
+				return fmt.Errorf("%s does not know %s as a voter", n.id, want.id)
+			}
+		}
+	}
+	return nil
+}
+
+// ask returns a node's own view of itself and its cluster.
+func (c *cluster) ask(n *node) (status api.Status, members api.Cluster, err error) {
+	kv, err := client.New([]string{n.http}, client.Options{Timeout: time.Second})
+	c.must(err)
+	defer kv.Close()
+	if status, err = kv.Status(c.t.Context(), n.http); err == nil {
+		members, err = kv.Members(c.t.Context())
+	}
+	return status, members, err
+}

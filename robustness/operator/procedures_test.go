@@ -1,0 +1,27 @@
+//go:build linux && long
+
+package operator
+
+// procedure is something that an operator does to a cluster, rightly or by mistake. It begins with
+// all nodes serving and the clients writing. Afterwards the round starts the nodes that are down,
+// follows their advice, resumes the clients, and checks both clusters.
+type procedure struct {
+	name string
+	run  func(*cluster)
+}
+
+var procedures = []procedure{
+	{"change the settings, a quota and the leases", (*cluster).configure},
+	{"back up", func(c *cluster) { c.backUp() }},
+	{"restore a backup", restoreOwn},
+	{"restore a file that is no whole backup", restoreDamaged},
+	{"kill a restore, and repeat it", restoreInterrupted},
+	{"undo an earlier restore or import", undoEarlier},
+	{"restart a node", restartOne},
+	{"restart every node at once", restartAll},
+	{"replace a node's disk", wipeOne},
+	{"start a node with the other cluster's addresses", joinOther},
+	{"recover after losing two disks", recoverSurvivor},
+	{"recover a node of a working cluster", recoverNeedlessly},
+	{"lose every disk, and restore a backup", rebuildFromBackup},
+}
