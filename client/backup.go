@@ -93,6 +93,9 @@ type RestoreOptions struct {
 	// Access also restores the users, roles and tokens of the backup. The caller must have the
 	// root role in the backup as well.
 	Access bool
+	// Exact keeps none of the cluster's settings and quotas, even if the backup lacks them, and lets the
+	// backup exceed the cluster's quota. Use it to undo a restore. All members must support it.
+	Exact bool
 	// Sent is called with the number of bytes uploaded so far. It may be nil.
 	Sent func(bytes uint64)
 }
@@ -102,22 +105,24 @@ type RestoreOptions struct {
 // keeps its nodes, its ID and, unless o.Access is set, its users. Revisions continue above all
 // earlier ones, and watches learn that they missed changes: see [ErrCompacted].
 //
+// The cluster refuses a backup that does not fit in a member's memory, with the code backup_too_large.
+//
 // Options.Timeout limits only how long the cluster may be without a leader, not the whole
 // restore. If that limit is reached or ctx ends after the whole backup was uploaded, Restore
 // returns [ErrUnknownOutcome]; restore the backup again in that case.
 func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) (revision uint64, err error) {
-	path := "/restore/" + strconv.FormatUint(1+rand.Uint64N(1<<63), 10) //nolint:gosec // to tell restorations apart
+	path := newRestorePath()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		defer cancel()
 		c.awaitNoLeader(ctx)
 	}()
-	size, err := c.stage(ctx, path, backup, o.Sent)
+	size, err := c.stage(ctx, path, backup, o)
 	if err != nil {
 		return 0, c.abortRestore(ctx, path, err)
 	}
-	body, err := json.Marshal(api.RestoreRequest{Size: size, Access: o.Access})
+	body, err := json.Marshal(api.RestoreRequest{Size: size, Access: o.Access, Exact: o.Exact})
 	if err != nil {
 		return 0, err
 	}
@@ -131,18 +136,45 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions
 	return a.revision, nil
 }
 
+// CheckRestore returns an error if a backup does not fit in the cluster's quota or in a member's memory,
+// without uploading it. It takes the two sizes that keyval backup verify prints. The warnings name the
+// members that could not be checked.
+func (c *Client) CheckRestore(ctx context.Context, size, expandedSize uint64, o RestoreOptions) (warnings []string, err error) {
+	body, err := json.Marshal(api.RestoreRequest{Size: size, ExpandedSize: expandedSize, Exact: o.Exact, DryRun: true})
+	if err != nil {
+		return nil, err
+	}
+	a, err := c.do(ctx, &call{method: http.MethodPost, path: newRestorePath(), body: body, idempotent: true, dryRun: true})
+	if refused, ok := errors.AsType[*Error](err); ok && refused.Code == "unknown_field" {
+		return []string{"the restore may not fit in the members' memory: a member runs an older release, which cannot check that"}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var checked api.RestoreResponse
+	err = json.Unmarshal(a.body, &checked)
+	return checked.Warnings, err
+}
+
+func newRestorePath() string {
+	return "/restore/" + strconv.FormatUint(1+rand.Uint64N(1<<63), 10) //nolint:gosec // to tell restores apart
+}
+
 // stage uploads a backup to the cluster and returns its size.
-func (c *Client) stage(ctx context.Context, path string, backup io.Reader, sent func(bytes uint64)) (size uint64, err error) {
+func (c *Client) stage(ctx context.Context, path string, backup io.Reader, o RestoreOptions) (size uint64, err error) {
+	if path += "?"; o.Exact {
+		path += "exact=true&"
+	}
 	part := make([]byte, restorePart)
 	for {
 		n, err := io.ReadFull(backup, part)
 		if n > 0 {
-			put := &call{method: http.MethodPut, path: fmt.Sprintf("%s?offset=%d", path, size), body: bytes.Clone(part[:n]), idempotent: true, bound: true, extraTime: longestRestoration}
+			put := &call{method: http.MethodPut, path: fmt.Sprintf("%soffset=%d", path, size), body: bytes.Clone(part[:n]), idempotent: true, bound: true, extraTime: longestRestoration}
 			if _, err := c.do(ctx, put); err != nil {
 				return 0, notBegun{err}
 			}
-			if size += uint64(n); sent != nil {
-				sent(size)
+			if size += uint64(n); o.Sent != nil {
+				o.Sent(size)
 			}
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -182,8 +214,7 @@ func (e notBegun) Is(target error) bool {
 // As implements the matching of [errors.As].
 func (e notBegun) As(target any) bool { return errors.As(e.error, target) }
 
-// abortRestore discards the uploaded parts and returns why. If discarding fails, the next
-// restore does it.
+// abortRestore discards the uploaded parts and returns why. If discarding fails, they expire.
 func (c *Client) abortRestore(ctx context.Context, path string, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptTimeout)
 	defer cancel()

@@ -86,10 +86,28 @@ type EncryptedMember struct {
 }
 
 // RestoreRequest is the body of POST /restore/{id}, sent after uploading all parts of the
-// backup in order with PUT /restore/{id}?offset=N. The response is a [WriteResponse].
+// backup in order with PUT /restore/{id}?offset=N. The response is a [RestoreResponse].
 type RestoreRequest struct {
 	// Size is the size of the whole backup, in bytes.
 	Size uint64 `json:"size"`
 	// Access also restores the users, roles and tokens of the backup.
 	Access bool `json:"access,omitempty"`
+	// Exact keeps none of the cluster's settings and quotas, even if the backup lacks them. Parts that
+	// are uploaded with exact=true can exceed the cluster's quota. It needs [ExactRestoreVersion].
+	Exact bool `json:"exact,omitempty"`
+	// DryRun only checks whether a backup of Size bytes, which takes ExpandedSize bytes in memory, fits
+	// in the cluster's quota and its members' memory. It needs no upload.
+	DryRun       bool   `json:"dry_run,omitempty"`
+	ExpandedSize uint64 `json:"expanded_size,omitempty"`
+}
+
+// ExactRestoreVersion is the [Status.MinVersion] from which a restore can be exact.
+const ExactRestoreVersion = 10
+
+// RestoreResponse is the response to POST /restore/{id}.
+type RestoreResponse struct {
+	// Revision is that of the restore, or the newest one in a dry run.
+	Revision uint64 `json:"revision"`
+	// Warnings name members whose memory could not be checked, and an exceeded quota.
+	Warnings []string `json:"warnings,omitempty"`
 }

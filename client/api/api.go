@@ -99,6 +99,9 @@ type Usage struct {
 	HistoryHeld           bool   `json:"history_held,omitempty"`
 	// JournalBytes is the size of the changes that are kept beyond the history.
 	JournalBytes uint64 `json:"journal_bytes"`
+	// MemoryLimitBytes is the memory that the node may use, including a limit from GOMEMLIMIT. It is
+	// absent if unknown.
+	MemoryLimitBytes uint64 `json:"memory_limit_bytes,omitempty"`
 	// LogBytes and SnapshotBytes are disk usage, measured every five seconds. FreeBytes is the
 	// free disk space, or nil if unknown.
 	LogBytes      uint64  `json:"log_bytes"`

@@ -74,6 +74,9 @@ type Restore struct {
 	Moment
 	Author string `json:"author,omitempty"`
 	Backup Moment `json:"backup"`
+	// Foreign means that the backup was another cluster's, and that its history has replaced this
+	// cluster's own. The changes before the restore are that cluster's.
+	Foreign bool `json:"foreign,omitempty"`
 }
 
 // History is the response to GET /history: a page of changes, newest first.

@@ -10,7 +10,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads every version from 1 on.
 // Package fsm documents what each version changes.
-const Version = 9
+const Version = 10
 
 // firstVersion is what every release reads.
 const firstVersion = 1
@@ -20,6 +20,8 @@ const firstVersion = 1
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
+	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact():
+		return 10
 	case c.GetRevert().GetLastRevision() != 0, c.GetSetQuota() != nil, s != nil && s.ReservePercent != nil:
 		return 9
 	case c.GetAnnounceMember() != nil, c.GetWithdrawMember() != nil,

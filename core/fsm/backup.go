@@ -10,6 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // staged holds the uploaded parts of a backup to restore, which together form a snapshot. Parts are
@@ -40,13 +41,18 @@ func (s *State) stage(c *pb.StageBackup) error {
 			return nil
 		}
 	}
+	if s.since(version10) && c.GetOffset() == 0 && len(c.GetPart()) == 0 && c.GetId() != st.id {
+		return nil // the upload to abort is gone, and another may have begun
+	}
 	if c.GetOffset() == 0 {
 		*st = staged{id: c.GetId()}
 	}
 	if c.GetId() != st.id || c.GetOffset() != st.size {
 		return ErrStaged
 	}
-	if quota := s.cluster.limits.quota; quota != 0 && st.size+uint64(len(c.GetPart())) > quota {
+	// An exact restore may undo one that has lowered the quota.
+	exact := c.GetExact() && s.since(version10)
+	if quota := s.cluster.limits.quota; quota != 0 && !exact && st.size+uint64(len(c.GetPart())) > quota {
 		return ErrFull
 	}
 	st.add(bytes.Clone(c.GetPart()))
@@ -78,6 +84,41 @@ func (st *staged) version() uint32 {
 		return 0
 	}
 	return uint32(head[len(snapshotMagic)])
+}
+
+// Upload is a backup, or the beginning of one, that is staged for a restore.
+type Upload struct {
+	ID, Size uint64 // both are 0 if nothing is staged
+	Checksum uint64
+	// Restored is the id of the last upload that was restored, or 0.
+	Restored uint64
+
+	staged staged
+}
+
+// Upload returns the parts that are staged now.
+func (s *State) Upload() Upload {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.staged.size == 0 {
+		return Upload{Restored: s.restored}
+	}
+	return Upload{s.staged.id, s.staged.size, s.staged.sum, s.restored, s.staged}
+}
+
+// RestoredBy reports whether c names this upload. c may be nil.
+func (u Upload) RestoredBy(c *pb.RestoreBackup) bool {
+	return u.Size > 0 && c.GetId() == u.ID && c.GetSize() == u.Size
+}
+
+// ExpandedSize returns the backup's [Description.ExpandedBytes]. The error wraps [ErrBackup], and
+// comes with the size up to the damage.
+func (u Upload) ExpandedSize() (uint64, error) {
+	var d Description
+	if err := d.read(u.staged.reader()); err != nil {
+		return d.ExpandedBytes, fmt.Errorf("%w: %w", ErrBackup, err)
+	}
+	return d.ExpandedBytes, nil
 }
 
 // Successor returns the state that has replaced this one, or nil. Applying an entry that restores a
@@ -160,7 +201,8 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	if err != nil {
 		return s, err
 	}
-	cluster, err := s.cluster.withSettingsOf(n.cluster)
+	exact := c.GetRestoreBackup().GetExact() && s.since(version10) && !rule.Off(rule.ExactUndo)
+	cluster, err := s.cluster.withSettingsOf(n.cluster, exact)
 	if err != nil {
 		return s, err
 	}
@@ -172,6 +214,9 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	}
 	n.index, n.term, n.version, n.sweeps, n.kept.maxBytes = s.index, s.term, s.version, s.sweeps, s.kept.maxBytes
 	n.restored = c.GetRestoreBackup().GetId()
+	if s.since(version10) {
+		n.staged = staged{} // backups of earlier releases can contain an upload
+	}
 	// The hold is for the running cluster's clients, and its revision means nothing in the backup.
 	n.hold = hold{active: s.hold.active, maxBytes: s.hold.maxBytes}
 	n.forgetRequests(s.dedup.answered)
@@ -179,7 +224,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.reassignLeases(then, s)
 	n.purged = s.purged
 	limits := n.quotas.allLimits()
-	if len(limits) == 0 { // as in older backups and imports
+	if len(limits) == 0 && !exact { // as in older backups and imports
 		limits = s.quotas.allLimits()
 	}
 	n.setQuotas(newQuotas(limits, nil))
@@ -223,10 +268,14 @@ func (s *State) forgetRequests(answered uint64) {
 func (s *State) beginAfter(before *State, origin string, n *note) {
 	revision, now := max(s.revision, before.revision)+1, before.clock.wall(before.clock.now)
 	s.lastID = max(s.lastID, before.lastID)
+	var discarded []period
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
 		revision, s.lastID = counterAbove(revision, now), counterAbove(s.lastID, now)
+		if s.since(version10) {
+			discarded = before.discardedBy(s)
+		}
 	}
-	s.continueAt(revision, now, n)
+	s.continueAt(revision, now, n, discarded)
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -279,5 +280,88 @@ func TestComposeRefuses(t *testing.T) {
 	}
 	if _, err := Compose(io.Discard, 9, &pb.Settings{MaxOperations: new(uint64(0))}); !errors.Is(err, ErrSetting) {
 		t.Errorf("settings that cannot be gave %v", err)
+	}
+}
+
+// An exact restore keeps nothing of the limits that it replaces, and they do not hinder it.
+func TestExactRestore(t *testing.T) {
+	s := follow(t, New(), command.InitCluster("own"), command.Configure(&pb.Settings{MaxOperations: new(uint64(7))}), put("a", "1"), put("a", "2"))
+	saved, before, history := snapshotOf(t, s), s.cluster, s.JournalSize()
+	wrong := follow(t, New(), command.InitCluster("other"), command.SetQuota([]byte("a"), 0, 1), command.Configure(&pb.Settings{
+		QuotaBytes: new(uint64(10)), MaxRequestsPerSecond: new(uint64(1)), JournalBytes: new(uint64(0)), HistoryBytes: new(uint64(64 << 20)),
+	}))
+	s = follow(t, s, restoration(1, snapshotOf(t, wrong), 1<<20, false)...)
+	undo := restoration(2, saved, 1<<20, false)
+	if err := applyNewest(s, undo[0]).Err; !errors.Is(err, ErrFull) {
+		t.Errorf("an ordinary upload: got %v, want %v", err, ErrFull)
+	}
+	undo[0].GetStageBackup().Exact, undo[1].GetRestoreBackup().Exact = true, true
+	s = follow(t, s, append(undo, command.Noop())...)
+	if s.cluster.hash != before.hash || len(s.quotas.allLimits()) > 0 || s.JournalSize() != history {
+		t.Errorf("got the settings %v, the quotas %v and a journal of %d bytes, want %v, none and %d",
+			s.cluster.settings, s.quotas.allLimits(), s.JournalSize(), before.settings, history)
+	}
+}
+
+// Replicas share an upload, but it never gets into a backup or out of one, and only its id aborts it.
+func TestUploadStaysOutOfBackups(t *testing.T) {
+	s := follow(t, New(), put("a", "1"), command.StageBackup(7, 0, []byte("part")), command.StageBackup(8, 0, nil))
+	if got := restored(t, s).Upload(); got.ID != 7 || got.Size != 4 {
+		t.Errorf("a replica has the upload %+v, want 4 bytes with id 7", got)
+	}
+	var backup bytes.Buffer
+	pinned := s.Backup()
+	defer pinned.Release()
+	if _, err := pinned.WriteTo(&backup); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Restore(&backup); err != nil || got.Upload().Size != 0 || got.Keys() != 1 {
+		t.Errorf("the backup has an upload, lacks the key, or is invalid: %v", err)
+	}
+	if got := follow(t, New(), restoration(1, snapshotOf(t, s), 1<<20, false)...).Upload(); got.Size != 0 || got.Restored != 1 {
+		t.Errorf("after the restore of an older release's backup: got %+v, want no upload", got)
+	}
+	if got := follow(t, s, command.StageBackup(7, 0, nil)).Upload(); got.Size != 0 {
+		t.Errorf("after it was aborted: got %+v, want no upload", got)
+	}
+}
+
+// The expanded size is close to the heap that the restored state takes, whatever it consists of.
+func TestExpandedSize(t *testing.T) {
+	for _, test := range []struct {
+		name                string
+		keys, writes, bytes int
+	}{
+		{"small keys", 100_000, 100_000, 1},
+		{"large values", 30, 30, 500_000},
+		{"history", 10, 10_000, 1000},
+	} {
+		s, value := New(), strings.Repeat("v", test.bytes)
+		for i := range test.writes {
+			applyNewest(s, put(fmt.Sprint("key/", i%test.keys), value))
+		}
+		backup := snapshotOf(t, s)
+		d, err := Describe(bytes.NewReader(backup))
+		if err != nil {
+			t.Fatal(err)
+		}
+		heap := func() uint64 {
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.GC() // empties the pools
+			runtime.ReadMemStats(&m)
+			return m.HeapAlloc
+		}
+		loaded, err := Restore(bytes.NewReader(backup))
+		if err != nil {
+			t.Fatal(err)
+		}
+		with := heap()
+		runtime.KeepAlive(loaded)
+		used := with - heap()
+		runtime.KeepAlive(backup)
+		if t.Logf("%s: estimated %d, used %d", test.name, d.ExpandedBytes, used); d.ExpandedBytes < used/5*4 || d.ExpandedBytes > 2*used {
+			t.Errorf("%s: got %d bytes, but the state takes %d", test.name, d.ExpandedBytes, used)
+		}
 	}
 }

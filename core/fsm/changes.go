@@ -69,6 +69,9 @@ type Restoration struct {
 	Author string
 	// Backup has no time if the backup has none.
 	Backup Moment
+	// Foreign means that the backup was another cluster's, and that its history has replaced this
+	// cluster's own. The revisions and times that this cluster had itself are unknown.
+	Foreign bool
 }
 
 // changeReader collects a page of changes from views of the state.

@@ -223,6 +223,9 @@ func (c *clock) checksum() uint64 {
 	sum := c.sum
 	for i := range c.restores {
 		sum += mix(c.restores[i].hash(), c.restores[i].backup.revision)
+		for _, p := range c.restores[i].discarded { // since version 10
+			sum += p.hash()
+		}
 	}
 	return sum
 }

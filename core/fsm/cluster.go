@@ -296,8 +296,12 @@ func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, su
 	defer s.mu.Unlock()
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
 	s.index, s.term = index, term
+	if !s.since(version9) { // earlier versions cannot record the gap, and no older member is left
+		s.upgradeTo(version9)
+		s.setCluster(s.cluster.changed(func(n *cluster) { n.minVersion = max(n.minVersion, version9) }))
+	}
 	nowMs := max(0, now.UnixMilli()) //nolint:forbidigo // the history shows wall-clock times
-	s.continueAt(counterAfterRecovery(s.revision, nowMs), nowMs, nil)
+	s.continueAt(counterAfterRecovery(s.revision, nowMs), nowMs, nil, nil)
 	s.lastID = counterAfterRecovery(s.lastID, nowMs)
 	s.staged = staged{}
 }

@@ -40,6 +40,22 @@ func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rule
 	return composeBackup(w, s, version9, revision, settings)
 }
 
+// ComposeRebuild is like [ComposeWithAccess] for data that a keyval cluster once had, which may have
+// gone on to later revisions. The backup has o's quotas. A cluster that restores it skips revisions and
+// ids as for any backup of another cluster, so o.ClusterID must not be empty, or that cluster's id.
+// It ignores o.Index and o.Term.
+func ComposeRebuild(w io.Writer, o Origin) (*Composer, error) {
+	s := New()
+	if err := s.loadOrigin(o); err != nil {
+		return nil, err
+	}
+	version := uint32(version4)
+	if len(o.Quotas)+len(o.Access.Users)+len(o.Access.Roles) > 0 {
+		version = version9
+	}
+	return composeBackup(w, s, version, o.Revision, o.Settings)
+}
+
 func composeBackup(w io.Writer, s *State, version uint32, revision uint64, settings *pb.Settings) (*Composer, error) {
 	c, err := s.cluster.withSettings(settings)
 	if err != nil {
@@ -70,24 +86,34 @@ func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules, err := access.Load(o.Access, o.LastID)
-	if err != nil {
+	s.setCluster(c.changed(func(n *cluster) { n.minVersion = newest }))
+	if err := s.loadOrigin(o); err != nil {
 		return nil, err
 	}
-	quotas, err := loadQuotas(o.Quotas, nil)
-	if err != nil {
-		return nil, err
-	}
-	s.setQuotas(quotas)
-	s.setCluster(c.changed(func(n *cluster) { n.id, n.minVersion = o.ClusterID, newest }))
-	s.access.Store(rules)
-	s.index, s.term, s.lastID = o.Index, o.Term, o.LastID
+	s.index, s.term = o.Index, o.Term
 	s.revision, s.history.oldest = o.Revision, o.Revision
 	s.upgradeTo(newest)
 	for i := range s.journal.lost { // any key may have been deleted before
 		s.journal.lost[i] = o.Revision
 	}
 	return compose(w, s)
+}
+
+// loadOrigin gives a new state the cluster id, access rules and quotas of o.
+func (s *State) loadOrigin(o Origin) error {
+	rules, err := access.Load(o.Access, o.LastID)
+	if err != nil {
+		return err
+	}
+	quotas, err := loadQuotas(o.Quotas, nil)
+	if err != nil {
+		return err
+	}
+	s.setQuotas(quotas)
+	s.setCluster(s.cluster.changed(func(n *cluster) { n.id = o.ClusterID }))
+	s.access.Store(rules)
+	s.lastID = o.LastID
+	return nil
 }
 
 func compose(w io.Writer, s *State) (*Composer, error) {

@@ -164,10 +164,14 @@ func (e *BeforeHistoryError) Error() string {
 	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision) //nolint:forbidigo // only printed
 }
 
-// RestoredError means that a time lies between a backup and its restore, or may.
+// RestoredError means that a time lies between a backup and its restore, or may, or that the history
+// has only another cluster's values for it.
 type RestoredError struct{ Restoration }
 
 func (e *RestoredError) Error() string {
+	if e.Foreign {
+		return fmt.Sprintf("the restore of another cluster's backup at revision %d discarded this cluster's history", e.Revision)
+	}
 	return fmt.Sprintf("the restore or recovery at revision %d discarded the history after revision %d", e.Revision, e.Backup.Revision)
 }
 

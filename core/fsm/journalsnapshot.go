@@ -100,8 +100,12 @@ func (w *journalWriter) writeGaps(c *clock, j *journal) {
 		w.m.Eras = append(w.m.Eras, &snapshotpb.Era{Revision: e.revision, StartMs: e.start, PreviousMs: e.previous, OffsetMs: e.offset})
 	}
 	for _, r := range c.restores {
-		w.reserve(2*stampBytes + r.note.bytes())
-		w.m.Restores = append(w.m.Restores, &snapshotpb.Restore{Backup: r.backup.message(), Stamp: r.message()})
+		w.reserve(2*stampBytes*uint64(1+len(r.discarded)) + r.note.bytes())
+		m := &snapshotpb.Restore{Backup: r.backup.message(), Stamp: r.message()}
+		for _, p := range r.discarded {
+			m.Discarded = append(m.Discarded, p.message())
+		}
+		w.m.Restores = append(w.m.Restores, m)
 	}
 	for _, e := range j.leaseEnds {
 		w.reserve(stampBytes + uint64(len(e.From)+len(e.To)))
@@ -183,7 +187,14 @@ func (rs *restorer) gaps(m *snapshotpb.Journal) error {
 		c.eras = append(c.eras, era{e.GetRevision(), e.GetStartMs(), e.GetPreviousMs(), e.GetOffsetMs()})
 	}
 	for _, r := range m.GetRestores() {
-		c.restores = append(c.restores, restoreGap{markOf(r.GetBackup()), rs.stamp(r.GetStamp())})
+		if len(r.GetDiscarded()) > 0 && !rs.since(version10) {
+			return errJournal
+		}
+		gap := restoreGap{backup: markOf(r.GetBackup()), stamp: rs.stamp(r.GetStamp())}
+		for _, p := range r.GetDiscarded() {
+			gap.discarded = append(gap.discarded, periodOf(p))
+		}
+		c.restores = append(c.restores, gap)
 	}
 	for _, e := range m.GetLeaseEnds() {
 		r := Range{string(e.GetFrom()), string(e.GetTo())}

@@ -118,7 +118,7 @@ func TestErasAndRestoresAreBounded(t *testing.T) {
 	}
 	first := s.revision
 	for range maxRestores + 10 {
-		s.continueAt(s.revision+2, s.now.UnixMilli(), nil)
+		s.continueAt(s.revision+2, s.now.UnixMilli(), nil, nil)
 	}
 	if len(s.clock.eras) != maxEras || len(s.clock.restores) != maxRestores || s.clock.check(Span{first + 1, first + 1}) == nil {
 		t.Errorf("got %d eras and %d restores, want the limits and the first gap", len(s.clock.eras), len(s.clock.restores))

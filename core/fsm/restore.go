@@ -6,13 +6,11 @@ import (
 	"io"
 	"math"
 	"runtime"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
-	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
@@ -273,87 +271,6 @@ func unmarshalKnown(raw []byte, m proto.Message) error {
 	}
 	if command.HasUnknown(m) {
 		return errField
-	}
-	return nil
-}
-
-// Description holds a snapshot's metadata.
-type Description struct {
-	Version   uint32
-	ClusterID string
-	Index     uint64 // of the newest log entry in it
-	Revision  uint64
-	Keys      uint64
-	Members   []string // ids
-	Users     int
-	Bytes     int64
-	Time      time.Time // of the newest log entry in it; zero before version 8
-	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
-	Settings *pb.Settings
-	Quotas   []Quota // of prefixes
-}
-
-// Verify reads a whole snapshot and checks each block, without building the state in memory. Its
-// errors are those of [Restore], which also checks that the blocks form a valid state.
-func Verify(r io.Reader) error {
-	_, err := Describe(r)
-	return err
-}
-
-// Describe is like Verify, but also returns the snapshot's metadata.
-func Describe(r io.Reader) (Description, error) {
-	b := &blockReader{r: r}
-	defer b.close()
-	version, err := b.magic()
-	if err != nil {
-		return Description{}, err
-	}
-	d := Description{Version: version}
-	for {
-		kind, raw, err := b.block()
-		if err == nil {
-			err = d.take(b, kind, raw)
-		}
-		if err != nil {
-			return Description{}, err
-		}
-		if kind == blockTrailer {
-			d.Bytes = b.next
-			return d, b.end()
-		}
-	}
-}
-
-// take adds a block's metadata to d. It decodes only the small kinds of block.
-func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
-	var h snapshotpb.Header
-	var o snapshotpb.Others
-	var t snapshotpb.Trailer
-	m, known := map[byte]proto.Message{blockSnapshotHeader: &h, blockOthers: &o, blockTrailer: &t}[kind]
-	if !known {
-		return nil
-	}
-	if err := unmarshalKnown(raw, m); err != nil {
-		return b.damaged("%w", err)
-	}
-	switch kind {
-	case blockSnapshotHeader:
-		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
-		d.Time = timeOf(h.GetTimeMs())
-		d.Settings = proto.CloneOf(newCluster().settings)
-		proto.Merge(d.Settings, h.GetSettings())
-		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())
-		if err != nil {
-			return b.damaged("%w", err)
-		}
-		d.Quotas = quotas.allLimits()
-		for _, m := range h.GetMembers() {
-			d.Members = append(d.Members, m.GetId())
-		}
-	case blockOthers:
-		d.Users += len(o.GetUsers())
-	case blockTrailer:
-		d.Keys = t.GetKeys()
 	}
 	return nil
 }

@@ -124,8 +124,11 @@ func (c *cluster) withDefaults(defaults *pb.Settings) (*cluster, error) {
 
 // withSettingsOf adopts the settings of a backup. A setting is explicit if it was explicit in the
 // backup, or if it is explicit here and keeps its value, because older backups and imports do not
-// record which were.
-func (c *cluster) withSettingsOf(backup *cluster) (*cluster, error) {
+// record which were. With exact, nothing of c's settings is left.
+func (c *cluster) withSettingsOf(backup *cluster, exact bool) (*cluster, error) {
+	if exact {
+		return c.changed(func(n *cluster) { n.settings, n.explicit = backup.settings, backup.explicit }), nil
+	}
 	n := *c
 	eachSetting(backup.settings, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
 		if present && value != c.value(f) {

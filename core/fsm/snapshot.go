@@ -29,11 +29,19 @@ type Snapshot struct {
 }
 
 // Snapshot pins the current state.
-func (s *State) Snapshot() *Snapshot {
+func (s *State) Snapshot() *Snapshot { return s.snapshot(true) }
+
+// Backup is like [State.Snapshot], but leaves out the [Upload], which only replicas need.
+func (s *State) Backup() *Snapshot { return s.snapshot(false) }
+
+func (s *State) snapshot(withUpload bool) *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.pin()
-	return &Snapshot{state: s, pin: p, cluster: s.cluster, quotas: s.quotas, version: s.version, others: s.copyOthers(), summary: sync.OnceValue(s.summaryLater(p))}
+	p, others, sums := s.pin(), s.copyOthers(), s.sums()
+	if !withUpload {
+		others.staged, sums.staged = staged{}, 0
+	}
+	return &Snapshot{state: s, pin: p, cluster: s.cluster, quotas: s.quotas, version: s.version, others: others, summary: sync.OnceValue(s.summaryLater(p, sums))}
 }
 
 // Summary returns the summary of the pinned state.

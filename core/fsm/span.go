@@ -71,11 +71,12 @@ func (s *State) endOf(i int) (wall int64, revision uint64) {
 type restoreGap struct {
 	backup mark
 	stamp
+	discarded []period // see [State.discardedBy]
 }
 
 // continueAt makes this state, which is that of a backup, continue at a later revision and time. The
 // recent history restarts there, so that watchers are told of the gap.
-func (s *State) continueAt(revision uint64, now int64, n *note) {
+func (s *State) continueAt(revision uint64, now int64, n *note, discarded []period) {
 	c := &s.clock
 	backup := mark{s.revision, c.now}
 	if s.since(version9) && len(c.marks) > 0 {
@@ -89,10 +90,11 @@ func (s *State) continueAt(revision uint64, now int64, n *note) {
 	if !s.since(version9) {
 		return
 	}
-	c.restores = append(c.restores, restoreGap{backup, stamp{s.revision, c.now, n}})
+	c.restores = append(c.restores, restoreGap{backup, stamp{s.revision, c.now, n}, discarded})
 	if len(c.restores) > maxRestores { // the two oldest gaps become one
 		merged := slices.Clone(c.restores[1:])
 		merged[0].backup = c.restores[0].backup
+		merged[0].discarded = mergePeriods(slices.Concat(c.restores[0].discarded, merged[0].discarded))
 		c.restores = merged
 	}
 }
@@ -100,7 +102,7 @@ func (s *State) continueAt(revision uint64, now int64, n *note) {
 func (c *clock) describe(r *restoreGap) Restoration {
 	return Restoration{
 		Moment: Moment{r.revision, c.timeOf(r.time)}, Author: r.note.value().author,
-		Backup: Moment{r.backup.revision, c.timeOf(r.backup.time)},
+		Backup: Moment{r.backup.revision, c.timeOf(r.backup.time)}, Foreign: len(r.discarded) > 0,
 	}
 }
 
@@ -120,7 +122,7 @@ func (c *clock) acrossRestore(revision uint64) uint64 {
 // check returns an error unless the journal can describe a span.
 func (c *clock) check(span Span) error {
 	for i := range c.restores {
-		if r := &c.restores[i]; span.First < r.revision && span.Last > r.backup.revision && !rule.Off(rule.RestoreGap) {
+		if r := &c.restores[i]; r.hides(span) && !rule.Off(rule.RestoreGap) {
 			return &RestoredError{c.describe(r)}
 		}
 	}
@@ -137,6 +139,9 @@ func (s *State) SpanAt(t time.Time) (Span, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	c, ms := &s.clock, t.UnixMilli()
+	if r := c.discardedAt(ms); r != nil {
+		return Span{r.backup.revision, r.revision}, nil
+	}
 	var shown, skipped []Span // by the eras whose clocks showed the time, or jumped over it
 	for i, e := range c.eras {
 		switch end, last := s.endOf(i); {

@@ -38,11 +38,11 @@ func (s *State) SummaryNow() (sum Summary, complete bool) {
 	return sum, complete
 }
 
-// summaryLater returns a function that computes the summary as of now. p must have been pinned at
-// the same moment.
-func (s *State) summaryLater(p *pin) func() Summary {
+// summaryLater returns a function that computes the summary as of now. p and sums must be from the
+// same moment.
+func (s *State) summaryLater(p *pin, sums sums) func() Summary {
 	sum := Summary{Index: s.index, Term: s.term, Revision: s.revision, Keys: s.keys}
-	sums, unsettled := s.sums(), slices.Clone(s.unsettled)
+	unsettled := slices.Clone(s.unsettled)
 	return func() Summary {
 		for {
 			s.mu.RLock()

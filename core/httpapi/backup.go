@@ -6,10 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 
-	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -83,48 +80,4 @@ func (s sinkWriter) Write(b []byte) (n int, err error) {
 		n += len(piece)
 	}
 	return n, nil
-}
-
-// parseRestoreID parses the random id that a client chose for a restore.
-func parseRestoreID(_ *http.Request, arg string) (uint64, error) {
-	id, err := strconv.ParseUint(arg, 10, 64)
-	if err != nil || id == 0 {
-		return 0, badRequest(codeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
-	}
-	return id, nil
-}
-
-// restorePart is the parsed path and query of a part of a backup.
-type restorePart struct{ id, offset uint64 }
-
-func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
-	if p.id, err = parseRestoreID(r, arg); err != nil {
-		return p, err
-	}
-	if p.offset, err = strconv.ParseUint(r.URL.Query().Get("offset"), 10, 64); err != nil {
-		return p, badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
-	}
-	return p, nil
-}
-
-// putRestorePart stages a part of a backup in the log.
-func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
-	if len(body) == 0 {
-		return proposal{}, badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
-	}
-	return proposal{command: command.StageBackup(p.id, p.offset, body), reply: h.sendWritten}, nil
-}
-
-// postRestore replaces the whole state with the staged backup.
-func (h *Handler) postRestore(_ *response, _ *http.Request, id uint64, body []byte) (proposal, error) {
-	var req api.RestoreRequest
-	if err := decodeObject(body, &req, `{"size":1048576}`); err != nil {
-		return proposal{}, err
-	}
-	return proposal{command: command.RestoreBackup(id, req.Size, req.Access), reply: h.sendWritten}, nil
-}
-
-// deleteRestore discards the staged parts.
-func (h *Handler) deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal, error) {
-	return proposal{command: command.StageBackup(id, 0, nil), reply: h.sendWritten}, nil
 }

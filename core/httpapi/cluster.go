@@ -206,7 +206,7 @@ func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) 
 
 // deleteMember removes a member.
 func (h *Handler) deleteMember(w *response, r *http.Request, id string, _ []byte) (proposal, error) {
-	force, err := parseForce(r.URL.RawQuery)
+	force, err := parseSwitch(r.URL.RawQuery, "force")
 	if err != nil {
 		return proposal{}, err
 	}
@@ -220,17 +220,17 @@ func (h *Handler) deleteMember(w *response, r *http.Request, id string, _ []byte
 	}, nil
 }
 
-// parseForce parses a query that is known to be well-formed and to have no other parameters.
-func parseForce(query string) (force bool, err error) {
+// parseSwitch parses a boolean parameter of a query that is known to be well-formed.
+func parseSwitch(query, name string) (on bool, err error) {
 	values, _ := url.ParseQuery(query)
-	for i, v := range values["force"] {
+	for i, v := range values[name] {
 		parsed, err := strconv.ParseBool(v)
 		if err != nil || i > 0 {
-			return false, badRequest(codeInvalidParameter, "force must be true or false, and given only once")
+			return false, badRequest(codeInvalidParameter, "%s must be true or false, and given only once", name)
 		}
-		force = parsed
+		on = parsed
 	}
-	return force, nil
+	return on, nil
 }
 
 // decodeJoin decodes the body of POST /join. It refuses unknown fields, because the joining node

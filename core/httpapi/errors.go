@@ -91,6 +91,7 @@ const (
 	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster's quota is reached; deletes still work
 
 	codeRestorationLost = "restoration_lost" // 409: the parts of the backup are not those that were sent
+	codeBackupTooLarge  = "backup_too_large" // 422: the restore does not fit in a member's memory
 	codeUnusableBackup  = "unusable_backup"  // 422: damaged, newer than the cluster, or not a backup
 
 	// 307 and 421 name the leader. 503: a request was forwarded to a node that is not the leader;

@@ -103,6 +103,10 @@ type Options struct {
 	// Usage does the same for the usage field.
 	Usage func() *api.Usage
 
+	// MemoryOf returns the [node.Config.MemoryBytes] of another member, or 0 if it does not answer
+	// promptly. A restore that would exceed it is refused. If it is nil, only this node's limit counts.
+	MemoryOf func(ctx context.Context, member node.Peer) uint64
+
 	// Metrics serves GET /metrics. Nil disables the endpoint.
 	Metrics http.Handler
 
@@ -222,6 +226,7 @@ type Handler struct {
 	nodeID   []string // as a header value, shared by all responses
 
 	forwards forwardCounts
+	restores restoreCache
 
 	streamFailures atomic.Uint64             // see Activity
 	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full

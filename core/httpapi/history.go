@@ -570,6 +570,6 @@ func appendMoment(b []byte, m fsm.Moment) []byte {
 }
 
 func appendRestore(b []byte, r *fsm.Restoration) []byte {
-	text, _ := json.Marshal(api.Restore{Moment: wireMoment(r.Moment), Author: r.Author, Backup: wireMoment(r.Backup)}) // likewise
+	text, _ := json.Marshal(api.Restore{Moment: wireMoment(r.Moment), Author: r.Author, Backup: wireMoment(r.Backup), Foreign: r.Foreign}) // likewise
 	return append(b, text...)
 }

@@ -27,6 +27,7 @@ type optional struct {
 		Encryption() fsm.Encryption
 		EncryptionChanges() map[string]uint64
 	}
+	uploads interface{ Upload() fsm.Upload } // nil for a node that reports no memory either
 
 	// Without these, the requests that need them are refused.
 	newest interface {
@@ -72,7 +73,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	}
 	switch {
 	case source != nil:
-		o.rules, o.freshness, o.encryption, o.times = source, source, source, source
+		o.rules, o.freshness, o.encryption, o.times, o.uploads = source, source, source, source, source
 	case !hasRules && checker != nil && checker.Rules != nil:
 		rules := &checkerRules{node: n, checker: checker}
 		o.rules, o.freshness = rules, rules
@@ -80,6 +81,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.rules, n)
 	setIfImplemented(&o.freshness, n)
 	setIfImplemented(&o.encryption, n)
+	setIfImplemented(&o.uploads, n)
 	setIfImplemented(&o.newest, n)
 	setIfImplemented(&o.snapshots, n)
 	setIfImplemented(&o.history, n)

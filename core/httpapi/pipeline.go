@@ -94,8 +94,8 @@ type decodeFunc[A any] func(w *response, r *http.Request, args A, body []byte) (
 // replyFunc sends the response for a command that was applied.
 type replyFunc func(w *response, result fsm.Result) error
 
-// proposal is a decoded request that only the leader can serve. It has exactly one of command, build
-// and run. Only a command obeys Options.Forward. The others are always proxied, because a redirect
+// proposal is a decoded request that only the leader can serve. It has exactly one of command, build,
+// run and local. Only a command obeys Options.Forward. The others are always proxied, because a redirect
 // would send a password twice, and a joining node knows only one address.
 type proposal struct {
 	// command changes data.
@@ -105,11 +105,15 @@ type proposal struct {
 	build func(ctx context.Context) (*commandpb.Command, error)
 	// run changes the membership, and responds.
 	run func(ctx context.Context) error
+	// local serves a dry run on any node, and responds.
+	local func() error
 
 	// look evaluates command on any node, if it changes nothing.
 	look func(c *commandpb.Command) fsm.Result
 	// check refuses command on the leader, if it would be expensive to refuse when it is applied.
 	check func(c *commandpb.Command) error
+	// admit refuses command on the leader, for reasons that the state machine cannot know.
+	admit func(ctx context.Context) error
 
 	reply   replyFunc         // for command and build
 	as      *access.User      // the acting user; nil means the sender
@@ -159,6 +163,10 @@ func change(h *Handler, readBody bodyFunc, decode decodeFunc[string]) handlerFun
 
 // commit proposes p at most once, here or by forwarding the request to the leader.
 func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) error {
+	if p.local != nil {
+		w.readOnly = true
+		return p.local()
+	}
 	r = cmp.Or(p.request, r)
 	c := leaderCall{
 		body: body, command: p.command, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
@@ -186,6 +194,11 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 func (h *Handler) propose(ctx context.Context, w *response, p proposal) error {
 	if p.run != nil {
 		return p.run(ctx)
+	}
+	if p.admit != nil {
+		if err := p.admit(ctx); err != nil {
+			return err
+		}
 	}
 	result, err := w.caller.Propose(ctx, h.node, service.Proposal{Command: p.command, Build: p.build, Check: p.check, As: p.as})
 	if err != nil {

@@ -146,6 +146,8 @@ func pastFailure(err error) *failure {
 			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
 			detail: err.Error() + ": choose a later time",
 		}
+	case errors.As(err, &restored) && restored.Foreign:
+		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a later time, or restore a backup of this cluster"}
 	case errors.As(err, &restored):
 		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a time outside that gap"}
 	case errors.As(err, &changed):

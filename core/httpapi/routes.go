@@ -230,7 +230,7 @@ func (h *Handler) adminRoutes() map[string]*resource {
 			put:    write(h, parseRestorePart, h.readBody, h.putRestorePart),
 			post:   write(h, parseRestoreID, h.readJSON, h.postRestore),
 			delete: write(h, parseRestoreID, noBody, h.deleteRestore),
-			allow:  "PUT, POST, DELETE", writeParams: []string{"offset"},
+			allow:  "PUT, POST, DELETE", writeParams: []string{"offset", "exact"},
 		},
 	}
 }

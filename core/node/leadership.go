@@ -87,9 +87,10 @@ func (n *Node) lead(ctx context.Context) {
 	now := time.Now()
 	n.ledSince.Store(&now)
 	n.established.Store(term)
-	hold := holdKeeper{node: n}
+	hold, upload := holdKeeper{node: n}, uploadKeeper{node: n}
 	for tick.Wait(ctx, reconcileInterval) {
 		hold.check(ctx)
+		upload.check(ctx)
 		n.reconcile(ctx)
 	}
 }

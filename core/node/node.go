@@ -102,7 +102,7 @@ func Open(cfg Config) (*Node, error) {
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
 	n.close = sync.OnceValue(n.shutdown)
 
-	n.replica.closing, n.replica.onChange = n.ctx, cfg.OnChange
+	n.replica.closing, n.replica.onChange, n.replica.beforeApply = n.ctx, cfg.OnChange, n.warnOfLargeRestore
 	n.replica.version.Store(versionIn(cfg.Store))
 	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
 	if err := n.loadJoined(); err != nil {

@@ -533,8 +533,8 @@ func (n *Node) Newest(q fsm.Query, before uint64) (fsm.Page, error) {
 	return n.state().Newest(q, before)
 }
 
-// Snapshot pins this node's current state. The caller must release it.
-func (n *Node) Snapshot() *fsm.Snapshot { return n.state().Snapshot() }
+// Snapshot pins this node's current state, as [fsm.State.Backup] does. The caller must release it.
+func (n *Node) Snapshot() *fsm.Snapshot { return n.state().Backup() }
 
 // View pins this node's current state, as [fsm.State.View] does. The caller must release it.
 func (n *Node) View() *fsm.View { return n.state().View() }

@@ -24,7 +24,11 @@ type StoredState struct {
 	// SnapshotRevision is the revision of the snapshot, which is committed, or 0 without one.
 	SnapshotRevision uint64
 
-	state *fsm.State
+	// Restores are the indexes of the log entries after the snapshot that restored a backup.
+	Restores []uint64
+
+	state  *fsm.State
+	memory uint64 // the limit for restores; 0 for none
 }
 
 // Remains is the former name of [StoredState].
@@ -35,7 +39,13 @@ type Remains = StoredState
 // ReadStoredState reads the snapshot state, which meta describes, and applies the later entries of
 // logs. A nil meta means no snapshot. It does not modify the stores.
 func ReadStoredState(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*StoredState, error) {
-	r := &StoredState{state: fsm.New()}
+	return ReadStoredStateWithin(0, meta, state, logs)
+}
+
+// ReadStoredStateWithin is like [ReadStoredState] for a process with a memory limit, in bytes. If the
+// log restores a backup that exceeds it, the error wraps a *[RestoreTooLargeError]. 0 is no limit.
+func ReadStoredStateWithin(memory uint64, meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*StoredState, error) {
+	r := &StoredState{state: fsm.New(), memory: memory}
 	var members raft.Configuration
 	if meta != nil {
 		var err error
@@ -80,9 +90,12 @@ func (st *StoredState) add(l *raft.Log, members *raft.Configuration) (err error)
 		if err != nil {
 			return err
 		}
+		if err := checkRestoreFits(st.state, l.Index, commands, st.memory); err != nil {
+			return err
+		}
 		st.state.ApplyEntry(fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: entries.Time(), Commands: commands}, nil)
 		if next := st.state.Successor(); next != nil {
-			st.state = next
+			st.state, st.Restores = next, append(st.Restores, l.Index)
 		}
 		for st.state.NeedsSweep() && st.state.Sweep() {
 		}
@@ -120,7 +133,7 @@ func (st *StoredState) Encryption() fsm.Encryption { return st.state.Encryption(
 
 // WriteTo writes the state as a backup.
 func (st *StoredState) WriteTo(w io.Writer) (int64, error) {
-	s := st.state.Snapshot()
+	s := st.state.Backup()
 	defer s.Release()
 	return s.WriteTo(w)
 }

@@ -141,7 +141,7 @@ func (n *Node) replay(ctx context.Context) (*fsm.State, error) {
 		_, err := base.WriteTo(cancelableWriter{ctx, write})
 		_ = write.CloseWithError(err) // always returns nil
 	})
-	stored, err := ReadStoredState(&raft.SnapshotMeta{ID: "of the state", Index: from.Index, Term: from.Term}, read, log)
+	stored, err := ReadStoredStateWithin(n.cfg.MemoryBytes, &raft.SnapshotMeta{ID: "of the state", Index: from.Index, Term: from.Term}, read, log)
 	_ = read.Close() // likewise
 	writing.Wait()
 	switch {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/throttle"
@@ -30,6 +31,9 @@ type replica struct {
 	closing   context.Context // ends when the node closes
 	lags      func() bool     // whether a snapshot has fallen behind the log; may be nil
 	failed    atomic.Pointer[error]
+
+	// beforeApply is called with each entry's commands and the state that they will change. It may be nil.
+	beforeApply func(state *fsm.State, index uint64, commands []*pb.Command)
 
 	entries command.Decoder
 	awaited atomic.Int32 // entries that proposers are waiting for
@@ -112,6 +116,9 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	}
 	if r.onChange != nil && slices.ContainsFunc(commands, changesSetup) {
 		defer r.reportChange(l, commands, state, setupOf(state))
+	}
+	if r.beforeApply != nil {
+		r.beforeApply(state, l.Index, commands)
 	}
 	var results []fsm.Result
 	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: r.entries.Time(), Commands: commands}

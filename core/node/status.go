@@ -39,6 +39,7 @@ type Status struct {
 	QuotaBytes   uint64 // 0 means no limit
 	HistoryBytes uint64 // bytes of superseded versions
 	JournalBytes uint64 // bytes of the changes that are kept beyond the history
+	MemoryBytes  uint64 // see [Config.MemoryBytes]
 	ClusterID    string
 
 	HistoryLimits fsm.HistoryLimits // in effect
@@ -204,6 +205,7 @@ func (n *Node) Status() Status {
 		QuotaBytes:     state.Settings().GetQuotaBytes(),
 		HistoryBytes:   state.HistorySize(),
 		JournalBytes:   state.JournalSize(),
+		MemoryBytes:    n.cfg.MemoryBytes,
 		HistoryLimits:  state.HistoryLimits(),
 		HistoryTime:    state.Time(),
 		ClusterID:      n.cfg.ClusterID,

@@ -1,11 +1,14 @@
 package app
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
 // A dry run gives the verdict and the warnings of the restore itself.
@@ -86,4 +89,62 @@ func TestWatchContinuesAfterRestore(t *testing.T) {
 			t.Fatalf("keyval %s: got %q, want %q", step.line, got, step.want)
 		}
 	}
+}
+
+// step is a command line, and a pattern for its output.
+type step struct{ line, want string }
+
+// play runs steps against a node, and returns the output of the last one.
+func play(t *testing.T, node server.Config, steps ...step) (output string) {
+	t.Helper()
+	for _, s := range steps {
+		output = replay(t, node, s.line)
+		if !regexp.MustCompile(s.want).MatchString(output) || strings.Contains(output, "exit code") != strings.Contains(s.want, "exit code") {
+			t.Fatalf("keyval %s: got %q, want %q", s.line, output, s.want)
+		}
+	}
+	return output
+}
+
+// The command that a restore or an import prints brings back the saved state, and nothing of the wrong one.
+func TestUndoIsExact(t *testing.T) {
+	staging, dir := serveInMemory(t), t.TempDir()
+	wrong := "'" + filepath.Join(dir, "wrong") + "'"
+	play(t, staging, step{"put app/a staging", ""}, step{"quota set -keys 1 app/", ""}, step{"role add tester", ""},
+		step{"settings max_requests_per_second=5000 journal_bytes=0 quota_bytes=200", ""}, step{"backup " + wrong, ""})
+	for name, mistake := range map[string]string{"restore": "restore -access " + wrong, "import": "import -replace -from-etcd http://" + staging.HTTPAddr} {
+		node := serveInMemory(t)
+		play(t, node, step{"put app/a 1", ""}, step{"put app/a 2", ""}, step{"lease grant 1000", ""})
+		state := func() (all string) {
+			for _, line := range []string{"settings", "quota list", "role list", "list", "get -at r1 app/a"} {
+				all += replay(t, node, line)
+			}
+			return all + fmt.Sprint(strings.Count(replay(t, node, "lease list"), "\n"))
+		}
+		before := state()
+		output := play(t, node,
+			step{mistake + " -save '" + filepath.Join(dir, name) + "'", "discards the cluster's present 1 key and 1 lease, and its whole history"})
+		play(t, node, step{"get -at r1 app/a", "(?s)(discarded this cluster's history|history begins later).*exit code 1"},
+			step{regexp.MustCompile(`(?m)^ +keyval (restore -exact -access .*)`).FindStringSubmatch(output)[1], "restored 1 key"})
+		if after := state(); after != before {
+			t.Errorf("after the undo of the %s: got\n%s\nwant\n%s", name, after, before)
+		}
+	}
+}
+
+// An import deletes nothing unless it is told to, and has keys to put in its place.
+func TestImportRefusesToDiscard(t *testing.T) {
+	source := serveInMemory(t)
+	play(t, source, step{"put app/color blue", ""})
+	from := "import -from-etcd http://" + source.HTTPAddr
+	play(t, serveInMemory(t), step{"lease grant 1000", ""},
+		step{from + " -dry-run", "has 1 lease, so this import needs -replace"},
+		step{from, "(?s)has 1 lease, which would be deleted.*exit code 2"})
+	play(t, serveInMemory(t), step{"put invoice paid", ""},
+		step{from + " -replace -prefix ap/", `(?s)no key in etcd begins with "ap/".*exit code 2`},
+		step{from + " -replace -prefix ap/ -dry-run", `(?s)no key in etcd begins with "ap/".*exit code 2`},
+		step{"del invoice", ""},
+		step{from, "(?s)has the earlier versions of deleted keys.*exit code 2"},
+		step{"get -at r1 invoice", "paid"},
+		step{from + " -replace -prefix app/", "imported 1 key"})
 }

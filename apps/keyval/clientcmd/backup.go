@@ -3,11 +3,13 @@ package clientcmd
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"filippo.io/age"
@@ -113,26 +115,26 @@ func (s *session) encryptedBackup(ctx context.Context, to io.Writer, e *ageOptio
 // backup writes a backup and parses it as it streams by, so that a corrupt backup is noticed now
 // rather than at restore time.
 func (s *session) backup(ctx context.Context, to io.Writer, options []client.ReadOption) (fsm.Description, error) {
-	type description struct {
-		fsm.Description
-		err error
-	}
-	described := make(chan description, 1)
-	read, write := io.Pipe()
-	go func() {
-		d, err := fsm.Describe(read)
-		_ = read.CloseWithError(err) // always returns nil
-		described <- description{d, err}
-	}()
 	show := cmdline.NewCounter(s.stderr, "written")
 	defer show.End()
-	_, err := s.Backup(ctx, io.MultiWriter(to, write, show), options...)
-	_ = write.CloseWithError(err) // likewise
-	d := <-described
-	if err != nil {
-		return d.Description, err
-	}
-	return d.Description, d.err
+	return describeWritten(func(parser io.Writer) error {
+		_, err := s.Backup(ctx, io.MultiWriter(to, parser, show), options...)
+		return err
+	})
+}
+
+// describeWritten returns the summary of the backup that write writes.
+func describeWritten(write func(io.Writer) error) (d fsm.Description, err error) {
+	from, to := io.Pipe()
+	var parsing sync.WaitGroup
+	parsing.Go(func() {
+		d, err = fsm.Describe(from)
+		_ = from.CloseWithError(err) // always returns nil
+	})
+	failed := write(to)
+	_ = to.CloseWithError(failed) // likewise
+	parsing.Wait()
+	return d, cmp.Or(failed, err)
 }
 
 // describe reads a whole backup and returns its summary.
@@ -173,13 +175,14 @@ func (s *session) printBackup(d fsm.Description) error {
 			Members   []string  `json:"members"`
 			Bytes     int64     `json:"bytes"`
 			Time      time.Time `json:"time,omitzero"`
-		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes, d.Time.UTC()})
+			Expanded  uint64    `json:"expanded_bytes"`
+		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes, d.Time.UTC(), d.ExpandedBytes})
 	}
 	return s.table(
 		[]string{"cluster", d.ClusterID}, []string{"members", strings.Join(d.Members, ", ")},
 		[]string{"revision", fmt.Sprint(d.Revision)}, []string{"keys", fmt.Sprint(d.Keys)},
 		[]string{"users", fmt.Sprint(d.Users)}, []string{"size", bytesize.Format(d.Bytes)},
-		[]string{"time", backupTime(d)},
+		[]string{"expanded", bytesize.Format(int64(d.ExpandedBytes)) + " in memory"}, []string{"time", backupTime(d)}, //nolint:gosec // a size
 	)
 }
 

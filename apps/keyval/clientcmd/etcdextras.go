@@ -19,6 +19,8 @@ type ownExtras struct {
 	*etcdsnap.Extras // nil for any other source
 	// settings is nil unless the import replaces the cluster's data with all of the snapshot.
 	settings *pb.Settings
+	// quotas are empty if settings is nil.
+	quotas []*pb.Quota
 	// rules replace those of a cluster that has no users or roles. That alone preserves tokens.
 	rules *access.Rules
 }
@@ -35,7 +37,7 @@ func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 	if e.Extras, err = source.Extras(); e.Extras == nil || i.merge || i.prefix != "" {
 		return err
 	}
-	e.settings = e.Settings
+	e.settings, e.quotas = e.Settings, e.Quotas
 	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 {
 		return nil
 	}
@@ -58,10 +60,16 @@ func (e *ownExtras) over(cluster *pb.Settings) *pb.Settings {
 
 // compose starts the backup that the import restores.
 func (e *ownExtras) compose(to io.Writer, revision uint64, settings *pb.Settings) (*fsm.Composer, error) {
-	if e.rules == nil {
+	if e.Extras == nil {
 		return fsm.Compose(to, revision, settings)
 	}
-	return fsm.ComposeWithAccess(to, revision, settings, e.rules, e.LastID)
+	// The cluster that wrote the snapshot has handed out later revisions as fencing tokens. Its id is
+	// unknown, but any other than this cluster's makes the restore skip them.
+	o := fsm.Origin{ClusterID: "etcd-snapshot", Revision: revision, Settings: settings, Quotas: e.quotas, LastID: e.LastID}
+	if e.rules != nil {
+		o.Access = e.rules.Records()
+	}
+	return fsm.ComposeRebuild(to, o)
 }
 
 // setOwners gives leases their owners, if the users keep their ids.

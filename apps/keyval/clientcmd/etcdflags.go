@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
@@ -20,6 +21,7 @@ type etcdFlags struct {
 	files              certs.Files
 	replace, merge     bool
 
+	gate   gate
 	source *cmdline.Setting
 	others []*cmdline.Setting // valid only together with source
 }
@@ -32,7 +34,7 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 	}
 	f.others = []*cmdline.Setting{
 		{Name: "prefix", Arg: "PREFIX", NoEnv: true, Usage: "with -from-etcd, import only keys with this prefix", Parse: cmdline.Text(&f.prefix, cmdline.AnyText)},
-		{Name: "replace", NoEnv: true, Usage: "with -from-etcd, replace the cluster's existing keys", Parse: cmdline.Bool(&f.replace)},
+		{Name: "replace", NoEnv: true, Usage: "with -from-etcd, replace all of the cluster's keys, leases and history, also outside -prefix", Parse: cmdline.Bool(&f.replace)},
 		{Name: "merge", NoEnv: true, Usage: "with -from-etcd, add to the existing keys, at new revisions and without leases", Parse: cmdline.Bool(&f.merge)},
 		{Name: "from-user", Arg: "NAME", NoEnv: true, Usage: "etcd user name; prompts for the password", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
 		{Name: "from-password-file", Arg: "FILE", NoEnv: true, Usage: "file that contains only the etcd password", Parse: cmdline.Text(&f.passwordFile, cmdline.CheckFile)},
@@ -40,7 +42,10 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 		{Name: "from-cert", Arg: "FILE", NoEnv: true, Usage: "client certificate for etcd", Parse: cmdline.Text(&f.files.Cert, cmdline.CheckFile)},
 		{Name: "from-key", Arg: "FILE", NoEnv: true, Usage: "private key for -from-cert", Parse: cmdline.Text(&f.files.Key, cmdline.CheckFile)},
 	}
-	return append([]*cmdline.Setting{f.source}, f.others...)
+	f.others = append(f.others, f.gate.settings()...)
+	// It is not among the others, because the environment may set it for backups.
+	passphrase := f.gate.age.passphraseSetting("with -from-etcd, encrypt the saved state with the passphrase in this file")
+	return slices.Concat([]*cmdline.Setting{f.source}, f.others, []*cmdline.Setting{passphrase})
 }
 
 // check rejects invalid combinations of flags and arguments.
@@ -63,6 +68,8 @@ func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {
 		return cmdline.Usagef("specify either %s or -from-etcd, not both", args[0])
 	case f.replace && f.merge:
 		return cmdline.Usagef("-replace and -merge are mutually exclusive")
+	case f.merge && f.gate.saveTo != "":
+		return cmdline.Usagef("-save does not apply to -merge, which keeps the history: use keyval backup, or keyval revert afterwards")
 	case strings.Contains(f.user, ":") && f.passwordFile == "":
 		return cmdline.Usagef("do not put a password after the name, where other users could read it: enter it at the prompt, or use -from-password-file")
 	case f.passwordFile != "" && f.user == "":

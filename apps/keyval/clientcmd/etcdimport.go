@@ -10,8 +10,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +22,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -35,6 +32,10 @@ type etcdImport struct {
 	*etcdFlags
 	source etcdsource.Source
 	extras ownExtras
+
+	replacement replacement
+	admitted    bool // it has passed the gate, so an attempt that starts over does not ask again
+	noted       bool // the warnings about limits were printed
 }
 
 // maxAttempts limits how often the import starts over because etcd compacted the revision being
@@ -42,6 +43,9 @@ type etcdImport struct {
 const maxAttempts = 5
 
 func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err error) {
+	if err := f.gate.open(s, dry); err != nil {
+		return err
+	}
 	source, err := f.open(ctx, s)
 	if err != nil {
 		return err
@@ -51,6 +55,7 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 	if err := i.readExtras(ctx); err != nil {
 		return err
 	}
+	i.replacement.options.Access = i.extras.rules != nil
 	apply := i.restore
 	switch {
 	case dry:
@@ -64,6 +69,9 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 	}
 	for attempt := 1; ; attempt++ {
 		contents, err := source.Newest(ctx, f.prefix)
+		if err == nil && f.replace && f.prefix != "" && contents.Keys() == 0 {
+			return cmdline.Usagef("no key in etcd begins with %q, so -replace would only delete all of the cluster's keys: correct -prefix; nothing was changed", f.prefix)
+		}
 		if err == nil {
 			err = apply(ctx, contents)
 		}
@@ -78,21 +86,70 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 	}
 }
 
-// checkEmpty returns an error if the cluster has keys, unless -replace was given.
+// checkEmpty returns an error if the cluster has anything to lose, unless -replace was given.
 func (i *etcdImport) checkEmpty(ctx context.Context) error {
-	if i.replace {
-		return nil
-	}
-	count, _, err := i.Count(ctx, client.Prefix(""), client.Linearizable())
-	if err == nil && count > 0 {
-		err = cmdline.Usagef("the cluster has %s, which would be deleted: use -replace to confirm, or -merge to keep them; nothing was changed", keyCount(count))
+	has, err := i.obstacle(ctx)
+	if has != "" {
+		return cmdline.Usagef("the cluster has %s, which would be deleted: use -replace to confirm, or -merge to keep them; nothing was changed", has)
 	}
 	return err
+}
+
+// obstacle names what the cluster has that makes the import need -replace, or returns "".
+func (i *etcdImport) obstacle(ctx context.Context) (string, error) {
+	if i.replace {
+		return "", nil
+	}
+	h, err := i.holdings(ctx)
+	switch {
+	case err != nil:
+		return "", err
+	case h.keys > 0:
+		return keyCount(h.keys), nil
+	}
+	var has []string
+	if h.leases > 0 {
+		has = append(has, counted(h.leases, "lease"))
+	}
+	if h.revision > 0 { // otherwise there is no need to ask a release that may keep no history
+		for page, err := range i.History(ctx, client.Prefix(""), client.Linearizable(), client.PageSize(1)) {
+			if err != nil && !hasCode(err, "not_found") {
+				return "", err
+			}
+			if err != nil || len(page.Changes) > 0 {
+				has = append(has, "the earlier versions of deleted keys")
+				break
+			}
+		}
+	}
+	return strings.Join(has, " and "), nil
+}
+
+// pass takes the import through the gate.
+func (i *etcdImport) pass(ctx context.Context, from etcdsource.Contents) error {
+	r := &i.replacement
+	if i.gate.inspects() { // otherwise etcd is read only once, which keeps the outage short
+		change, err := i.inspect(ctx, from)
+		if err != nil {
+			return err
+		}
+		r.users = i.changesUsers(ctx)
+		r.summary = func(context.Context) (string, error) {
+			return fmt.Sprintf("etcd has     %s and %s at revision %d\nchange       %v\n", keyCount(r.backup.Keys), counted(r.backup.Leases, "lease"), r.backup.Revision, change), nil
+		}
+	}
+	return i.gate.admit(ctx, r)
 }
 
 // restore replaces the cluster's state with etcd's by streaming it as a backup. This preserves
 // revisions, versions and leases, and makes the import atomic.
 func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) error {
+	if !i.admitted {
+		if err := i.pass(ctx, from); err != nil {
+			return err
+		}
+		i.admitted = true
+	}
 	read, write := io.Pipe()
 	type composed struct {
 		*digest
@@ -101,16 +158,19 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 	done := make(chan composed, 1)
 	go func() {
 		d := newDigest()
-		leases, err := i.compose(ctx, write, from, d)
+		leases, err := i.compose(ctx, write, from, "importing", func(kv fsm.KeyValue) error { d.add(kv); return nil })
+		if err == nil {
+			err = i.checkEmpty(ctx) // a client may have started writing meanwhile
+		}
 		_ = write.CloseWithError(err) // always returns nil
 		done <- composed{d, leases}
 	}()
-	revision, err := i.Restore(ctx, read, client.RestoreOptions{Access: i.extras.rules != nil})
+	revision, err := i.gate.replace(ctx, &i.replacement, read, "import again with -replace")
 	_ = read.CloseWithError(cmp.Or(err, io.ErrClosedPipe)) // likewise
 	was := <-done
 	restored := time.Now()
 	if err != nil {
-		return explainUnknownOutcome(err, "import again with -replace")
+		return err
 	}
 	is, err := i.readBack(ctx, revision, was.keys)
 	if err != nil {
@@ -130,8 +190,8 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 		keyCount(was.keys), counted(len(was.leases), "lease"), revision, was.sum.Sum64()))
 }
 
-// compose writes the backup.
-func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.Contents, d *digest) ([]fsm.Lease, error) {
+// compose writes the backup, and calls visit for each key.
+func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.Contents, doing string, visit func(fsm.KeyValue) error) ([]fsm.Lease, error) {
 	current, err := i.currentSettings(ctx)
 	if err != nil {
 		return nil, err
@@ -141,19 +201,18 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	if err != nil {
 		return nil, err
 	}
-	show := cmdline.NewProgress(i.stderr, "importing", from.Keys(), "keys")
+	show := cmdline.NewProgress(i.stderr, doing, from.Keys(), "keys")
 	defer show.End()
-	longest := 0
+	longest, keys := 0, uint64(0)
 	for kv, err := range from.All(ctx) {
 		if err == nil {
-			err = c.Add(kv)
+			err = cmp.Or(c.Add(kv), visit(kv))
 		}
 		if err != nil {
 			return nil, err
 		}
-		d.add(kv)
-		longest = max(longest, len(kv.Value))
-		show.Update(d.keys)
+		longest, keys = max(longest, len(kv.Value)), keys+1
+		show.Update(keys)
 	}
 	leases, err := from.Leases(ctx)
 	if err != nil {
@@ -163,17 +222,22 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	if err := c.End(leases); err != nil {
 		return nil, err
 	}
-	if show.End(); uint64(longest) > settings.GetMaxValueBytes() {
+	if show.End(); !i.noted {
+		i.noteLimits(settings, uint64(longest), c.Size())
+		i.noted = true
+	}
+	return leases, i.checkSettings(ctx, current)
+}
+
+// noteLimits warns if the longest value or the size of the data exceeds the settings.
+func (i *etcdImport) noteLimits(settings *pb.Settings, longest, size uint64) {
+	if longest > settings.GetMaxValueBytes() {
 		i.note("the longest value has %d bytes, but new values are limited to %d: run keyval settings max_value_bytes=%d to allow rewriting it", longest, settings.GetMaxValueBytes(), longest)
 	}
 	// The cluster compares only the compressed upload with its quota.
-	if quota := settings.GetQuotaBytes(); quota != 0 && c.Size() > quota {
-		i.note("warning: the data has %d bytes, but quota_bytes is %d: raise it with keyval settings, or new keys will be refused", c.Size(), quota)
+	if quota := settings.GetQuotaBytes(); quota != 0 && size > quota {
+		i.note("warning: the data has %d bytes, but quota_bytes is %d: raise it with keyval settings, or new keys will be refused", size, quota)
 	}
-	if err := i.checkSettings(ctx, current); err != nil {
-		return nil, err
-	}
-	return leases, i.checkEmpty(ctx) // a client may have started writing meanwhile
 }
 
 // checkSettings returns an error if the settings changed after they were written to the backup,
@@ -317,57 +381,94 @@ func stored(kv api.KeyValue) fsm.KeyValue {
 	}
 }
 
-// preview prints how the cluster would change. Both sides list their keys in the same order, so it
-// needs no buffer.
+// preview is the dry run.
 func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) error {
-	show := cmdline.NewProgress(i.stderr, "comparing", from.Keys(), "keys")
-	defer show.End()
-	next, stop := iter.Pull2(i.listed(ctx))
-	defer stop()
-	here, err, more := next()
-	var read, added, change, unchanged, others uint64
-	for kv, failed := range from.All(ctx) {
-		if failed != nil {
-			return failed
-		}
-		for more && err == nil && here.Key < kv.Key {
-			others++
-			here, err, more = next()
-		}
-		if err != nil {
-			return err
-		}
-		switch {
-		case i.merge && kv.Lease != 0:
-			// A merge skips it. If the cluster has this key, it counts among the others.
-		case !more || here.Key != kv.Key:
-			added++
-		default:
-			losesLease := i.merge && here.Lease != ""
-			if bytes.Equal(here.Value, kv.Value) && !losesLease {
-				unchanged++
-			} else {
-				change++
-			}
-			here, err, more = next()
-		}
-		read++
-		show.Update(read)
+	if i.merge {
+		return i.previewMerge(ctx, from)
 	}
-	for ; more && err == nil; here, err, more = next() {
-		others++
-	}
+	change, err := i.inspect(ctx, from)
 	if err != nil {
 		return err
 	}
-	if show.End(); i.merge {
-		c := keyChanges{added, change, 0, unchanged + others}
-		return i.result(c.fields(), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(added), change, c.same))
+	if err := i.gate.check(ctx, &i.replacement); err != nil {
+		return err
 	}
-	if existing := change + unchanged + others; existing > 0 && !i.replace {
-		i.note("the cluster has %s, so this import needs -replace", keyCount(existing))
+	has, err := i.obstacle(ctx)
+	if err != nil {
+		return err
 	}
-	return i.printDryRun(keyChanges{added, change, others, unchanged})
+	if has != "" {
+		i.note("the cluster has %s, so this import needs -replace", has)
+	}
+	return i.printDryRun(change)
+}
+
+// inspect describes the backup that the import would restore, and compares its keys with the cluster's.
+func (i *etcdImport) inspect(ctx context.Context, from etcdsource.Contents) (keyChanges, error) {
+	return i.compare(ctx, func(visit func(fsm.KeyValue) error) (err error) {
+		i.replacement.backup, err = describeWritten(func(to io.Writer) error {
+			_, err := i.compose(ctx, to, from, "comparing", visit)
+			return err
+		})
+		return err
+	})
+}
+
+func (i *etcdImport) previewMerge(ctx context.Context, from etcdsource.Contents) error {
+	c, err := i.compare(ctx, func(visit func(fsm.KeyValue) error) error {
+		show := cmdline.NewProgress(i.stderr, "comparing", from.Keys(), "keys")
+		defer show.End()
+		read := uint64(0)
+		for kv, err := range from.All(ctx) {
+			if err == nil && kv.Lease == 0 { // a merge skips the others
+				err = visit(kv)
+			}
+			if err != nil {
+				return err
+			}
+			read++
+			show.Update(read)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	c.same, c.deleted = c.same+c.deleted, 0
+	return i.result(c.fields(), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(c.added), c.changed, c.same))
+}
+
+// compare compares the cluster's keys with those that read visits. Both come in the same order, so it
+// needs no buffer.
+func (i *etcdImport) compare(ctx context.Context, read func(visit func(fsm.KeyValue) error) error) (c keyChanges, _ error) {
+	next, stop := iter.Pull2(i.listed(ctx))
+	defer stop()
+	here, err, more := next()
+	failed := read(func(kv fsm.KeyValue) error {
+		for ; more && err == nil && here.Key < kv.Key; here, err, more = next() {
+			c.deleted++
+		}
+		switch losesLease := i.merge && here.Lease != ""; {
+		case err != nil:
+			return err
+		case !more || here.Key != kv.Key:
+			c.added++
+			return nil
+		case bytes.Equal(here.Value, kv.Value) && !losesLease:
+			c.same++
+		default:
+			c.changed++
+		}
+		here, err, more = next()
+		return nil
+	})
+	if failed != nil {
+		return c, failed
+	}
+	for ; more && err == nil; here, err, more = next() {
+		c.deleted++
+	}
+	return c, err
 }
 
 // listed iterates over the cluster's keys.
@@ -385,155 +486,4 @@ func (i *etcdImport) listed(ctx context.Context) iter.Seq2[api.KeyValue, error] 
 			}
 		}
 	}
-}
-
-// importAccess adds etcd's users and roles to the cluster. It leaves existing ones unchanged, since
-// an administrator may have given them different permissions.
-func (i *etcdImport) importAccess(ctx context.Context) error {
-	there, err := i.source.Access(ctx)
-	if errors.Is(err, etcdsource.ErrDenied) {
-		i.note("skipped etcd's users and roles: only its root user can read them")
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("the keys were imported, but etcd's users could not be read: %w", err)
-	}
-	if len(there.Users)+len(there.Roles) == 0 {
-		return nil
-	}
-	i.completeAccess(&there)
-	roles, users, err := i.present(ctx)
-	if rules := i.extras.rules; err == nil && rules != nil { // they came with the keys
-		err = i.line(fmt.Sprintf("imported %s, %s and %s", counted(len(there.Users), "user"), counted(len(there.Roles), "role"), counted(len(rules.Tokens()), "token")))
-	} else if err == nil {
-		err = i.addAccess(ctx, there, roles, users)
-	}
-	if err != nil {
-		return fmt.Errorf("the keys were imported, but not all of etcd's users: %w", err)
-	}
-	if here, err := i.Access(ctx); there.Enforced && err == nil && !here.Enforced {
-		i.note("etcd requires authentication, but this cluster does not: any client can do anything until you run keyval access enable")
-	}
-	return nil
-}
-
-// present returns the cluster's roles and users by name.
-func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, users map[string]api.User, err error) {
-	roles, users = map[string]api.Role{}, map[string]api.User{}
-	allRoles, err := i.Roles(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, r := range allRoles {
-		roles[r.Name] = r
-	}
-	allUsers, err := i.Users(ctx)
-	for _, u := range allUsers {
-		users[u.Name] = u
-	}
-	return roles, users, err
-}
-
-// accessReport is the outcome of importing etcd's users and roles.
-type accessReport struct {
-	roles, users, passwords int      // how many were added
-	other, without, invalid []string // differ from etcd, have no password, or have invalid names
-	refusal                 string   // why the last invalid name was rejected
-}
-
-// refused records err and returns true if err rejects a name. The cluster has the last word: it
-// rejects colons while a member runs an older release.
-func (r *accessReport) refused(what, name string, err error) bool {
-	var problem *client.Error
-	switch {
-	case errors.Is(err, access.ErrName):
-		r.refusal = access.ErrName.Error()
-	case errors.As(err, &problem) && problem.Code == "invalid_name":
-		r.refusal = strings.TrimSuffix(problem.Detail, "; nothing was changed")
-	default:
-		return false
-	}
-	r.invalid = append(r.invalid, fmt.Sprintf("%s %q", what, name))
-	return true
-}
-
-func (i *etcdImport) addAccess(ctx context.Context, there etcdsource.Access, roles map[string]api.Role, users map[string]api.User) error {
-	var report accessReport
-	left := map[string]bool{} // roles that were not imported
-	for _, r := range there.Roles {
-		err := i.addRole(ctx, r, roles, &report)
-		if left[r.Name] = report.refused("role", r.Name, err); err != nil && !left[r.Name] {
-			return fmt.Errorf("role %s: %w", r.Name, err)
-		}
-	}
-	for _, u := range there.Users {
-		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return left[name] })
-		if err := i.addUser(ctx, u, users, &report); err != nil && !report.refused("user", u.Name, err) {
-			return fmt.Errorf("user %s: %w", u.Name, err)
-		}
-	}
-	return i.reportAccess(&report)
-}
-
-func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string]api.Role, report *accessReport) error {
-	slices.SortFunc(r.Permissions, func(a, b api.Permission) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-	if here, found := present[r.Name]; found {
-		if !reflect.DeepEqual(here.Permissions, r.Permissions) {
-			report.other = append(report.other, "role "+r.Name)
-		}
-		return nil
-	}
-	if err := access.CheckName(r.Name); err != nil {
-		return err
-	}
-	if err := i.AddRole(ctx, r); err != nil {
-		return err
-	}
-	report.roles++
-	return nil
-}
-
-func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map[string]api.User, report *accessReport) error {
-	slices.Sort(u.Roles)
-	if here, found := present[u.Name]; found {
-		if !slices.Equal(here.Roles, u.Roles) {
-			report.other = append(report.other, "user "+u.Name)
-		}
-		if here.HasPassword || u.Hash == "" {
-			return nil
-		}
-		report.passwords++ // the user was imported earlier from a running etcd
-		return i.SetPassword(ctx, u.Name, api.Password{PasswordHash: u.Hash})
-	}
-	if err := access.CheckName(u.Name); err != nil {
-		return err
-	}
-	if err := i.AddUser(ctx, api.NewUser{Name: u.Name, Roles: u.Roles, PasswordHash: u.Hash}); err != nil {
-		return err
-	}
-	report.users++
-	if u.Hash == "" && !u.NoPassword {
-		report.without = append(report.without, u.Name)
-	}
-	return nil
-}
-
-func (i *etcdImport) reportAccess(r *accessReport) error {
-	if len(r.other) > 0 {
-		i.note("kept these existing users and roles, whose permissions differ from those in etcd: %s", strings.Join(r.other, ", "))
-	}
-	if len(r.without) > 0 {
-		i.note("these users have no password, since only a snapshot file contains passwords: %s. Set one with keyval user passwd NAME", strings.Join(r.without, ", "))
-	}
-	if len(r.invalid) > 0 {
-		i.note("skipped %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
-	}
-	if r.users+r.roles+r.passwords == 0 {
-		return nil
-	}
-	text := fmt.Sprintf("imported %s and %s", counted(r.users, "user"), counted(r.roles, "role"))
-	if r.passwords > 0 {
-		text += fmt.Sprintf(", and %s for users who had none", counted(r.passwords, "password"))
-	}
-	return i.line(text)
 }

@@ -93,7 +93,7 @@ func TestImportKeepsChangedSettings(t *testing.T) {
 		i, _ := importInto(t, func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = fmt.Fprintf(w, `{"max_value_bytes":%d}`, limit.Add(change))
 		})
-		_, err := i.compose(t.Context(), io.Discard, emptyEtcd{}, newDigest())
+		_, err := i.compose(t.Context(), io.Discard, emptyEtcd{}, "importing", nil)
 		if refused := err != nil && strings.Contains(err.Error(), "settings were changed"); refused != (change > 0) || !refused && err != nil {
 			t.Errorf("a setting changes by %d: got %v", change, err)
 		}

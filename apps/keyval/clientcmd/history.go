@@ -260,6 +260,9 @@ func (s *session) printChangesAsJSON(changes []api.Change, restores []api.Restor
 
 // describeRestore suits a recovery too, which the history records in the same way.
 func describeRestore(r *api.Restore) string {
+	if r.Foreign {
+		return "a restore discarded this cluster's history; the earlier changes are another cluster's, up to " + describeMoment(r.Backup)
+	}
 	return "a restore or recovery continued from " + describeMoment(r.Backup) + "; any changes in between are lost"
 }
 

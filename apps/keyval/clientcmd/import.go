@@ -32,6 +32,9 @@ import fails or is interrupted, run the same command again to finish it.
 
 With -from-etcd, an empty cluster receives all of etcd's data in one step: keys with their revisions
 and leases, users and roles. The result is then compared with etcd. See docs/etcd.md for how to migrate.
+Without -merge, this replaces the cluster's state, and takes the same steps as keyval restore: it checks
+that the data fits, and at a terminal asks and saves the current state. A cluster with keys, leases or a
+history needs -replace.
 `
 
 // importCommand is keyval import.
@@ -84,6 +87,7 @@ func importCommand() *command {
 			return i.run(ctx)
 		},
 	})
+	etcd.gate.cmd = cmd
 	return cmd
 }
 

@@ -38,21 +38,39 @@ func (r *restorer) readLimits(ctx context.Context) (clusterLimits, error) {
 }
 
 // after returns the limits that apply once the backup is restored.
-func (l clusterLimits) after(backup fsm.Description) clusterLimits {
+func (l clusterLimits) after(backup fsm.Description, exact bool) clusterLimits {
 	l.settings = maps.Clone(l.settings)
-	backup.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	take := func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		l.settings[string(f.Name())] = v.Uint()
 		return true
-	})
-	if len(backup.Quotas) > 0 {
+	}
+	if exact {
+		fsm.New().Settings().ProtoReflect().Range(take) // the defaults
+	}
+	backup.Settings.ProtoReflect().Range(take)
+	if exact || len(backup.Quotas) > 0 {
 		l.quotas = backup.Quotas
 	}
 	return l
 }
 
+// noteInexact names what an exact restore would reset, and an ordinary one keeps.
+func (r *restorer) noteInexact() {
+	exact, ordinary := r.limits.after(r.backup, true), r.limits.after(r.backup, false)
+	const why = "warning: -exact has no effect while a member runs an older release"
+	for _, name := range settingNames() {
+		if kept, known := ordinary.settings[name]; known && kept != exact.settings[name] {
+			r.note("%s, so the setting %s stays %s: reset it with keyval settings %[2]s=%[4]d", why, name, shownSetting(name, kept), exact.settings[name])
+		}
+	}
+	if len(exact.quotas) < len(ordinary.quotas) {
+		r.note("%s, so the quotas of prefixes stay: see keyval quota list", why)
+	}
+}
+
 // noteLimitChanges names the settings and quotas that the backup replaces with other values.
 func (r *restorer) noteLimitChanges() {
-	then := r.limits.after(r.backup)
+	then := r.limits.after(r.backup, r.options.Exact)
 	for _, name := range settingNames() {
 		if now, known := r.limits.settings[name]; known && now != then.settings[name] {
 			r.note("warning: the backup changes the setting %s from %s to %s", name, shownSetting(name, now), shownSetting(name, then.settings[name]))
@@ -92,7 +110,7 @@ func quotaText(q fsm.Quota) string {
 
 // noteExceeded warns of each quota that the backup's keys exceed. They are restored nevertheless.
 func (r *restorer) noteExceeded(backup *fsm.State) {
-	then := r.limits.after(r.backup)
+	then := r.limits.after(r.backup, r.options.Exact)
 	r.noteIfFull(then.settings["quota_bytes"], backup.Size())
 	for _, q := range then.quotas {
 		r.noteIfExceeded("backup", q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
@@ -129,24 +147,24 @@ func (s *session) noteIfExceeded(source string, q fsm.Quota, used fsm.Usage) {
 	}
 }
 
-// errTooLarge explains that the upload does not fit the cluster's current quota.
-func (r *restorer) errTooLarge() error {
+// errExceedsQuota explains that an upload does not fit the cluster's current quota.
+func errExceedsQuota(size int64) error {
 	const mebibyte = 1 << 20
 	return fmt.Errorf("the backup has %d bytes, which exceeds the cluster's quota; nothing was changed: raise it first, as with keyval settings quota_bytes=%s",
-		r.backup.Bytes, bytesize.Exact((r.backup.Bytes+mebibyte-1)/mebibyte*mebibyte))
+		size, bytesize.Exact((size+mebibyte-1)/mebibyte*mebibyte))
 }
 
 // checkAccepted returns the reason for which the cluster would reject the backup, or nil. It repeats
-// the cluster's own checks, because there is no request that only evaluates a restore.
+// the cluster's own checks, because its dry run knows only the sizes, and older releases have none.
 func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
 	switch quota := r.limits.settings["quota_bytes"]; {
-	case self.Enforced && !root && r.access:
+	case self.Enforced && !root && r.options.Access:
 		return errors.New("restore -access requires the role root; nothing was changed")
 	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
 		return errors.New("a restore requires the backup permission; nothing was changed")
-	case quota != 0 && uint64(r.backup.Bytes) > quota:
-		return r.errTooLarge()
+	case quota != 0 && !r.options.Exact && uint64(r.backup.Bytes) > quota:
+		return errExceedsQuota(r.backup.Bytes)
 	}
 	return r.requireVersion(ctx, r.backup.Version)
 }
@@ -155,7 +173,7 @@ var errNotRootInBackup = errors.New("your user is not root in the backup; nothin
 
 // checkStaysRoot rejects a backup whose users would lock out the user who restores them.
 func (r *restorer) checkStaysRoot(self api.Self, backup *fsm.State) error {
-	if !r.access || !self.Enforced || self.Name == "" {
+	if !r.options.Access || !self.Enforced || self.Name == "" {
 		return nil
 	}
 	if u, found := backup.Access().User(self.Name); !found || !u.IsRoot() {

@@ -3,6 +3,7 @@ package offline
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -27,17 +28,39 @@ func (p program) backupCommand(c *cli.Context, t target) error {
 	if file == "" || file == "-" {
 		return cmdline.Usagef("log backup needs the name of a new file: use keyval log backup -file FILE DIR")
 	}
-	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.backUp(dir, t.store, file) })
+	until := uint64(wholeLog)
+	if c.IsSet("until") {
+		if err := cmdline.Count(&until, 1, wholeLog)(c.String("until")); err != nil {
+			return cmdline.Usagef("-until %s: %w: keyval log inspect -entries lists the entries", c.String("until"), err)
+		}
+	}
+	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.backUp(dir, t.store, file, until) })
 }
 
-func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string) error {
+// readForBackup reads a node's state up to an entry. It stops before a restore that does not fit in
+// memory if the node has not applied it either, because that leaves its earlier data out of reach.
+func (p program) readForBackup(dir *datadir.Dir, given plugs.Choice, until uint64) (*node.StoredState, error) {
+	stored, err := p.readRemains(dir, given, until)
+	large, ok := errors.AsType[*node.RestoreTooLargeError](err)
+	if !ok {
+		return stored, err
+	}
+	before, failed := p.readRemains(dir, given, large.Index-1)
+	if failed != nil || timeline.AppliedRevision(dir.TimelineDir(), before.Revision) > before.Revision {
+		return nil, cmp.Or(failed, err)
+	}
+	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: %v, more than this process may use, so the backup has the data from before that entry\n", err)
+	return before, nil
+}
+
+func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until uint64) error {
 	if isWithin(filepath.Dir(file), dir.Path()) {
 		return cmdline.Usagef("-file %s is in the data directory: choose another place", file)
 	}
 	m := dir.Marker()
-	stored, err := p.readRemains(dir, given)
+	stored, err := p.readForBackup(dir, given, until)
 	if err != nil {
-		return fmt.Errorf("%w; run keyval log verify %s for details", err, dir.Path())
+		return explainUnreadable(err, dir.Path())
 	}
 	if !slices.ContainsFunc(stored.Members, func(self node.Member) bool { return self.ID == m.NodeID && !self.Joining }) {
 		return fmt.Errorf("%s has not finished joining a cluster, or was removed from it, so it lacks data: use another member's directory", m.NodeID)
@@ -46,6 +69,9 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string) error
 		return err
 	}
 	p.PrintLine("wrote %s: %s at revision %d", file, counted(int(stored.Keys), "key", "keys"), stored.Revision) //nolint:gosec // they fit in memory
+	for _, index := range stored.Restores {
+		p.PrintLine("Entry %d restored a backup. To save the data from before it, add -until %d.", index, index-1)
+	}
 	committed := committedRevision(dir, stored)
 	if committed == stored.Revision {
 		p.PrintLine("All of its revisions are committed.")

@@ -43,6 +43,7 @@ Flags for inspect:
 
 Flags for backup:
   -file FILE               the new file, which only you can read; it is not encrypted
+  -until ENTRY             stop after this log entry, as for the data from before a restore
 
 Flags for migrate:
   -to NAME[:ARG]           the log store to move to: %s
@@ -59,7 +60,8 @@ the node is unchanged, and running the same command again resumes the migration.
 owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if it has one.
 
 backup saves the node's newest snapshot and its whole log, and says which revisions are not known
-to be committed. To read the keys and their history, start keyval -inmem and run
+to be committed. It stops before a restore that does not fit in memory, unless the node has applied
+it. To read the keys and their history, start keyval -inmem and run
 keyval restore -endpoints localhost:11000 FILE.
 `
 
@@ -82,7 +84,7 @@ func (p program) logCommand() *cli.Command {
 	commands := []*cli.Command{
 		p.dirCommand("log inspect", program.inspectCommand, &cli.StringFlag{Name: "entries"}, &cli.BoolFlag{Name: "json"}),
 		p.dirCommand("log verify", program.verifyCommand),
-		p.dirCommand("log backup", program.backupCommand, &cli.StringFlag{Name: "file"}),
+		p.dirCommand("log backup", program.backupCommand, &cli.StringFlag{Name: "file"}, &cli.StringFlag{Name: "until"}),
 		p.dirCommand("log migrate", program.migrateCommand, &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}),
 	}
 	return p.Group("log", "inspect, verify, back up or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
@@ -21,6 +23,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -95,9 +98,9 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	if !m.Member {
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
 	}
-	remains, err := p.readRemains(dir, given)
+	remains, err := p.readRemains(dir, given, wholeLog)
 	if err != nil {
-		return fmt.Errorf("%s is unchanged: %w; run keyval log verify %s for details", dir.Path(), err, dir.Path())
+		return fmt.Errorf("%s is unchanged: %w", dir.Path(), explainUnreadable(err, dir.Path()))
 	}
 	at := slices.IndexFunc(remains.Members, func(other node.Member) bool { return other.ID == m.NodeID })
 	if at < 0 {
@@ -138,8 +141,8 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	return p.printJSON(result)
 }
 
-// readRemains reads the node's snapshot and log without changing them.
-func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.StoredState, err error) {
+// readRemains reads the node's snapshot and its log up to an entry, without changing them.
+func (p program) readRemains(dir *datadir.Dir, given plugs.Choice, until uint64) (r *node.StoredState, err error) {
 	store, err := p.openLog(dir, given)
 	if err != nil {
 		return nil, err
@@ -149,10 +152,12 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Stor
 	if err != nil {
 		return nil, err
 	}
-	last, err := store.LastIndex()
+	log := logUntil{store, until}
+	last, err := log.LastIndex()
 	if err != nil {
 		return nil, err
 	}
+	all = slices.DeleteFunc(all, func(s snapshots.File) bool { return s.Index > until })
 	good := slices.IndexFunc(all, func(s snapshots.File) bool { return s.Err == nil })
 	for i, s := range all {
 		if (good < 0 || i < good) && s.Index > last {
@@ -160,14 +165,37 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Stor
 		}
 	}
 	if good < 0 {
-		return node.ReadStoredState(nil, nil, store)
+		return node.ReadStoredStateWithin(sizing.Budget(), nil, nil, log)
 	}
 	state, err := all[good].State()
 	if err != nil {
 		return nil, err
 	}
 	defer state.Close() //nolint:errcheck // it is only read
-	return node.ReadStoredState(&all[good].Meta, state, store)
+	return node.ReadStoredStateWithin(sizing.Budget(), &all[good].Meta, state, log)
+}
+
+// wholeLog is the last entry to read of a log that is read in full.
+const wholeLog = math.MaxUint64
+
+// logUntil hides the entries after an index.
+type logUntil struct {
+	raft.LogStore
+	until uint64
+}
+
+// LastIndex implements raft.LogStore.
+func (l logUntil) LastIndex() (uint64, error) {
+	last, err := l.LogStore.LastIndex()
+	return min(last, l.until), err
+}
+
+// explainUnreadable adds the remedy to an error of readRemains.
+func explainUnreadable(err error, dir string) error {
+	if large, ok := errors.AsType[*node.RestoreTooLargeError](err); ok {
+		return fmt.Errorf("%w, more than this process may use: run it with more, or save the data from before that restore with keyval log backup -until %d -file FILE %s", err, large.Index-1, dir)
+	}
+	return fmt.Errorf("%w; run keyval log verify %s for details", err, dir)
 }
 
 // printRemains prints the state that the recovery starts from, and its risks.

@@ -49,6 +49,7 @@ type node struct {
 	haddr, raddr string
 	program      string   // empty for the binary under test
 	flags        []string // flags for this node only, without -join
+	env          []string // more environment variables
 	unnamed      bool     // start without -id
 	*process
 	earlier []*process
@@ -201,7 +202,7 @@ func (n *node) tryStart(extra ...string) error {
 // launch starts the node without waiting for it to serve.
 func (n *node) launch(extra ...string) error {
 	home := filepath.Dir(n.dir)
-	p, err := launchProgram(cmp.Or(n.program, n.c.program, binary), dieWithParent(), home, []string{"HOME=" + home, "TMPDIR=" + home}, n.args(extra...)...)
+	p, err := launchProgram(cmp.Or(n.program, n.c.program, binary), dieWithParent(), home, append([]string{"HOME=" + home, "TMPDIR=" + home}, n.env...), n.args(extra...)...)
 	if err == nil {
 		n.earlier = n.processes()
 		n.process = p

@@ -17,53 +17,66 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// firstRelease is the commit from which every later one must be able to upgrade a cluster.
-const firstRelease = "d1b1f53"
+// A cluster of any release from the first to the last must be able to upgrade to this one.
+const (
+	firstRelease = "d1b1f53"
+	lastRelease  = "4ff60f14"
+)
 
-// buildFirstRelease returns the path of that commit's program, which is built once and cached in bin.
+const root = "../../.."
+
+var oldPrograms = map[string]func() (string, error){
+	firstRelease: sync.OnceValues(func() (string, error) { return buildCommit(firstRelease) }),
+	lastRelease:  sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) }),
+}
+
 func buildFirstRelease(t *testing.T) string {
 	t.Helper()
-	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", firstRelease+"^{commit}").CombinedOutput(); err != nil {
-		lacks := fmt.Sprintf("commit %s is not in this clone: git fetch --unshallow gets it (%v: %s)", firstRelease, err, out)
+	return buildRelease(t, firstRelease)
+}
+
+// buildRelease returns the path of a release's program, which is built once and cached in bin.
+func buildRelease(t *testing.T, commit string) string {
+	t.Helper()
+	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		lacks := fmt.Sprintf("commit %s is not in this clone: git fetch --unshallow gets it (%v: %s)", commit, err, out)
 		if os.Getenv("CI") != "" {
 			t.Fatal(lacks)
 		}
 		t.Skip(lacks)
 	}
-	program, err := oldProgram()
+	program, err := oldPrograms[commit]()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return program
 }
 
-const root = "../../.."
-
-// Build without the race detector, because the old program's races cannot be fixed.
-var oldProgram = sync.OnceValues(func() (string, error) {
+// buildCommit builds without the race detector, because an old program's races cannot be fixed.
+func buildCommit(commit string) (string, error) {
 	from, err := filepath.Abs(root)
 	if err != nil {
 		return "", err
 	}
-	kept := filepath.Join(from, "bin", "releases", strings.Join([]string{firstRelease, runtime.GOOS, runtime.GOARCH}, "-"))
+	kept := filepath.Join(from, "bin", "releases", strings.Join([]string{commit, runtime.GOOS, runtime.GOARCH}, "-"))
 	if _, err := os.Stat(kept); err == nil {
 		return kept, nil
 	}
-	source := filepath.Join(built, "source")
+	source := filepath.Join(built, "source-"+commit)
 	for _, args := range [][]string{
 		{"clone", "--quiet", "--shared", "--no-checkout", from, source},
-		{"-C", source, "checkout", "--quiet", "--detach", firstRelease},
+		{"-C", source, "checkout", "--quiet", "--detach", commit},
 	} {
 		if out, err := exec.Command("git", args...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("git %s: %w\n%s", strings.Join(args, " "), err, out)
 		}
 	}
-	program, err := buildWith("keyval-"+firstRelease, source, "github.com/forkbikash/keyval/apps/keyval", false)
+	program, err := buildWith("keyval-"+commit, source, "github.com/forkbikash/keyval/apps/keyval", false)
 	if err != nil {
 		return "", err
 	}
 	return program, keep(program, kept)
-})
+}
 
 // keep atomically copies a program to path.
 func keep(program, path string) error {
@@ -87,14 +100,21 @@ func keep(program, path string) error {
 	return os.Rename(whole, path)
 }
 
-// A cluster of the first release is upgraded while clients write: each node in turn is killed and
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	for commit := range oldPrograms {
+		t.Run(commit, func(t *testing.T) { testRollingUpgrade(t, commit) })
+	}
+}
+
+// A cluster of an earlier release is upgraded while clients write: each node in turn is killed and
 // restarted with the current program. Nodes of both releases become leader, send each other snapshots
 // and have the same state. Afterwards the cluster uses the newest formats, and can still replay what it
 // wrote in the older ones.
-func TestRollingUpgrade(t *testing.T) {
+func testRollingUpgrade(t *testing.T, release string) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, eager...)
-		c.program = buildFirstRelease(t)
+		c.program = buildRelease(t, release)
 		c.found()
 		c.join(c.nodes[0])
 		c.join(c.nodes[0])
@@ -125,10 +145,14 @@ func TestRollingUpgrade(t *testing.T) {
 				n.awaitReady()
 			})
 		}
-		replace(first, binary) // the first node, still on the first release, is the leader
+		replace(first, binary) // the first node, still on the old release, is the leader
 		replace(c.nodes[0], binary)
 		replace(last, c.program) // an upgraded node is now the leader, and sends what this one missed
-		c.expectNoHistory()
+		if release == firstRelease {
+			c.expectNoHistory()
+		} else {
+			c.expectMixedRestore(first, last)
+		}
 		upgraded := time.Now()
 		replace(last, binary)
 		for _, n := range c.nodes {
@@ -140,7 +164,9 @@ func TestRollingUpgrade(t *testing.T) {
 				return err
 			})
 		}
-		c.expectHistorySince(t.Context(), upgraded)
+		if release == firstRelease {
+			c.expectHistorySince(t.Context(), upgraded)
+		}
 		under("upgraded", func(*writes) {
 			kill9(c.nodes...)
 			c.startAll(c.nodes...)
@@ -153,7 +179,18 @@ func TestRollingUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		if code := old.code(t); code == 0 || !strings.Contains(old.stderr.String(), "newer version of keyval: upgrade this node") {
-			t.Errorf("the first release ended with %d on newer data, and printed:\n%s", code, old.tail())
+			t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, old.tail())
 		}
 	})
+}
+
+// expectMixedRestore checks that an old member neither prevents a restore, nor applies it differently.
+func (c *cluster) expectMixedRestore(upgraded, old *node) {
+	c.t.Helper()
+	file := filepath.Join(c.dir, "mixed.backup")
+	c.keyval("backup", file)
+	for _, via := range []*node{upgraded, old} {
+		c.outcome("restore", "-exact", "-endpoints", via.haddr, file).expect(c.t, 0, "older release")
+	}
+	c.awaitSameState()
 }

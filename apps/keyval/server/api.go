@@ -22,7 +22,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	s.disk.measure(s.id.dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
-		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
+		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory, MemoryOf: s.memoryOf,
 		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
 		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.noteLostWrite, OnBackup: s.timeline.Backup,
 		Audit: s.audit.trail, MaxWatches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), WatchMemory: s.limits.watchMemory(),

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net/http"
 	"runtime"
 	"runtime/metrics"
@@ -15,10 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
-
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -30,7 +28,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 	d := api.Diagnostics{
 		Peers: s.reach.others(s.node), Ports: s.ports(), Certificates: s.security.Certificates(),
 		SnapshotIntervalSeconds: int64(s.cfg.Raft.SnapshotInterval / time.Second),
-		MemoryBytes:             memoryInUse(), MemoryLimitBytes: memoryLimit(),
+		MemoryBytes:             memoryInUse(), MemoryLimitBytes: sizing.Limit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
 		Yielded: s.node.Yielded(),
 	}
@@ -67,18 +65,15 @@ func memoryInUse() uint64 {
 	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
 }
 
-// memoryLimit returns the memory limit of the process, or 0 if it is unknown.
-func memoryLimit() uint64 {
-	limit := uint64(memoryOfProcess()) //nolint:gosec // it is not negative
-	for _, of := range []func() (uint64, error){memlimit.FromCgroup, memlimit.FromSystem} {
-		if ceiling, err := of(); err == nil && ceiling > 0 {
-			limit = min(limit, ceiling)
-		}
-	}
-	if limit >= math.MaxInt64 {
+// memoryOf asks another member for its memory limit. It returns 0 if there is no answer.
+func (s *server) memoryOf(ctx context.Context, member node.Peer) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	status, err := s.peers.Status(ctx, s.peers.AddrOf(member))
+	if err != nil || status.Node.ID != member.ID || status.Usage == nil {
 		return 0
 	}
-	return limit
+	return status.Usage.MemoryLimitBytes
 }
 
 // newestSnapshot describes the node's newest snapshot, and since when the next has been due.

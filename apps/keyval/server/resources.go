@@ -61,12 +61,8 @@ func findResources(log *slog.Logger) resources {
 			log.Info("set the Go memory limit from the container's limit", "limit_bytes", container)
 		}
 	}
-	limit = min(limit, memoryOfProcess())
-	total := memoryLimit()
-	if limit < math.MaxInt64 && (total == 0 || uint64(limit) < total) {
-		total = uint64(limit)
-	}
-	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(openFiles()), total: total}
+	limit = min(limit, sizing.Rlimit())
+	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: sizing.Budget()}
 }
 
 func (r resources) watchMemory() int64 {
@@ -176,9 +172,9 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes, JournalBytes: state.JournalBytes,
 		HistoryLimitBytes: state.HistoryLimits.Bytes, HistoryLimitRevisions: state.HistoryLimits.Revisions, HistoryHeld: state.HistoryLimits.Held,
 		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(), EtcdBytes: s.disk.etcd.Load(),
-		OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
+		MemoryLimitBytes: state.MemoryBytes, OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
 	}
-	if ceiling := openFiles(); ceiling < math.MaxInt32 {
+	if ceiling := sizing.OpenFiles(); ceiling < math.MaxInt32 {
 		u.OpenFilesLimit = ceiling
 	}
 	if d := s.id.dir; d != nil {
@@ -303,7 +299,7 @@ func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt
 func (s *server) watchUsage(ctx context.Context) {
 	var known map[string]string
 	var recorded map[api.PrefixWarning]bool
-	quota := quotaCheck{log: s.log, memory: memoryLimit()}
+	quota := quotaCheck{log: s.log, memory: sizing.Limit()}
 	tick := time.NewTicker(usageInterval)
 	defer tick.Stop()
 	for {

@@ -4171,12 +4171,15 @@ func (x *Enforce) GetOn() bool {
 }
 
 // StageBackup stages a part of a backup for [RestoreBackup]. Parts must arrive in order. A part
-// at offset 0 discards the staged parts; if it is empty, nothing remains staged.
+// at offset 0 discards the staged parts; if it is empty, nothing remains staged. Since version 10,
+// an empty part discards only those with its ID.
 type StageBackup struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	Part          []byte                 `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Offset uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Part   []byte                 `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	// The part is for an exact restore, so the cluster's quota does not limit it. Since version 10.
+	Exact         bool `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4232,13 +4235,22 @@ func (x *StageBackup) GetPart() []byte {
 	return nil
 }
 
+func (x *StageBackup) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
 // RestoreBackup replaces all keys, leases and settings with those of the staged backup.
 type RestoreBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Size  uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	// Also replace users, roles and tokens.
-	Access        bool `protobuf:"varint,3,opt,name=access,proto3" json:"access,omitempty"`
+	Access bool `protobuf:"varint,3,opt,name=access,proto3" json:"access,omitempty"`
+	// Keep none of the cluster's settings and quotas, even if the backup lacks them. Since version 10.
+	Exact         bool `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4290,6 +4302,13 @@ func (x *RestoreBackup) GetSize() uint64 {
 func (x *RestoreBackup) GetAccess() bool {
 	if x != nil {
 		return x.Access
+	}
+	return false
+}
+
+func (x *RestoreBackup) GetExact() bool {
+	if x != nil {
+		return x.Exact
 	}
 	return false
 }
@@ -4606,15 +4625,17 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x17\n" +
 	"\aused_ms\x18\x02 \x01(\x03R\x06usedMs\"\x19\n" +
 	"\aEnforce\x12\x0e\n" +
-	"\x02on\x18\x01 \x01(\bR\x02on\"I\n" +
+	"\x02on\x18\x01 \x01(\bR\x02on\"_\n" +
 	"\vStageBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +
-	"\x04part\x18\x03 \x01(\fR\x04part\"K\n" +
+	"\x04part\x18\x03 \x01(\fR\x04part\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\"a\n" +
 	"\rRestoreBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06access\x18\x03 \x01(\bR\x06access*o\n" +
+	"\x06access\x18\x03 \x01(\bR\x06access\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact*o\n" +
 	"\n" +
 	"Encryption\x12\x1a\n" +
 	"\x16ENCRYPTION_UNSPECIFIED\x10\x00\x12\x17\n" +

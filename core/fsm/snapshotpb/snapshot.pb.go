@@ -1304,9 +1304,11 @@ func (x *Era) GetOffsetMs() int64 {
 
 // Restore is the restore of a backup. The history lacks everything between the two.
 type Restore struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backup        *Stamp                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
-	Stamp         *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Backup *Stamp                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	Stamp  *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// The cluster's own past, where the backup of another cluster has a different one. Since version 10.
+	Discarded     []*Period `protobuf:"bytes,3,rep,name=discarded,proto3" json:"discarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1357,83 @@ func (x *Restore) GetStamp() *Stamp {
 	return nil
 }
 
+func (x *Restore) GetDiscarded() []*Period {
+	if x != nil {
+		return x.Discarded
+	}
+	return nil
+}
+
+// Period is the revisions in [first_revision, last_revision], and the times in [since_ms, until_ms).
+// Its times are Unix milliseconds.
+type Period struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstRevision uint64                 `protobuf:"varint,1,opt,name=first_revision,json=firstRevision,proto3" json:"first_revision,omitempty"`
+	LastRevision  uint64                 `protobuf:"varint,2,opt,name=last_revision,json=lastRevision,proto3" json:"last_revision,omitempty"`
+	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	UntilMs       int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Period) Reset() {
+	*x = Period{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Period) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Period) ProtoMessage() {}
+
+func (x *Period) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Period.ProtoReflect.Descriptor instead.
+func (*Period) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Period) GetFirstRevision() uint64 {
+	if x != nil {
+		return x.FirstRevision
+	}
+	return 0
+}
+
+func (x *Period) GetLastRevision() uint64 {
+	if x != nil {
+		return x.LastRevision
+	}
+	return 0
+}
+
+func (x *Period) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *Period) GetUntilMs() int64 {
+	if x != nil {
+		return x.UntilMs
+	}
+	return 0
+}
+
 // LeaseEnd is the newest revision that may have deleted a key with a lease in [from, to). An empty
 // to means no upper bound.
 type LeaseEnd struct {
@@ -1368,7 +1447,7 @@ type LeaseEnd struct {
 
 func (x *LeaseEnd) Reset() {
 	*x = LeaseEnd{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1459,7 @@ func (x *LeaseEnd) String() string {
 func (*LeaseEnd) ProtoMessage() {}
 
 func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1472,7 @@ func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseEnd.ProtoReflect.Descriptor instead.
 func (*LeaseEnd) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaseEnd) GetFrom() []byte {
@@ -1430,7 +1509,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1521,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1534,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Stamp) GetRevision() uint64 {
@@ -1504,7 +1583,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1595,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1608,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Change) GetClass() uint32 {
@@ -1592,7 +1671,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1683,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1696,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Staged) GetId() uint64 {
@@ -1646,7 +1725,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1737,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1750,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Trailer) GetKeys() uint64 {
@@ -1808,10 +1887,16 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\bstart_ms\x18\x02 \x01(\x03R\astartMs\x12\x1f\n" +
 	"\vprevious_ms\x18\x03 \x01(\x03R\n" +
 	"previousMs\x12\x1b\n" +
-	"\toffset_ms\x18\x04 \x01(\x03R\boffsetMs\"m\n" +
+	"\toffset_ms\x18\x04 \x01(\x03R\boffsetMs\"\xa7\x01\n" +
 	"\aRestore\x121\n" +
 	"\x06backup\x18\x01 \x01(\v2\x19.keyval.snapshot.v1.StampR\x06backup\x12/\n" +
-	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\"J\n" +
+	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\x128\n" +
+	"\tdiscarded\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.PeriodR\tdiscarded\"\x8a\x01\n" +
+	"\x06Period\x12%\n" +
+	"\x0efirst_revision\x18\x01 \x01(\x04R\rfirstRevision\x12#\n" +
+	"\rlast_revision\x18\x02 \x01(\x04R\flastRevision\x12\x19\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12\x19\n" +
+	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\"J\n" +
 	"\bLeaseEnd\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x1a\n" +
@@ -1848,7 +1933,7 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 	return file_fsm_snapshotpb_snapshot_proto_rawDescData
 }
 
-var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Header)(nil),                 // 0: keyval.snapshot.v1.Header
 	(*Baseline)(nil),               // 1: keyval.snapshot.v1.Baseline
@@ -1865,58 +1950,60 @@ var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Journal)(nil),                // 12: keyval.snapshot.v1.Journal
 	(*Era)(nil),                    // 13: keyval.snapshot.v1.Era
 	(*Restore)(nil),                // 14: keyval.snapshot.v1.Restore
-	(*LeaseEnd)(nil),               // 15: keyval.snapshot.v1.LeaseEnd
-	(*Stamp)(nil),                  // 16: keyval.snapshot.v1.Stamp
-	(*Change)(nil),                 // 17: keyval.snapshot.v1.Change
-	(*Staged)(nil),                 // 18: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),                // 19: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),       // 20: keyval.command.v1.Member
-	(*commandpb.Settings)(nil),     // 21: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),      // 22: keyval.command.v1.Encryption
-	(*commandpb.Announcement)(nil), // 23: keyval.command.v1.Announcement
-	(*commandpb.Quota)(nil),        // 24: keyval.command.v1.Quota
-	(*commandpb.Role)(nil),         // 25: keyval.command.v1.Role
-	(*commandpb.User)(nil),         // 26: keyval.command.v1.User
-	(*commandpb.Token)(nil),        // 27: keyval.command.v1.Token
+	(*Period)(nil),                 // 15: keyval.snapshot.v1.Period
+	(*LeaseEnd)(nil),               // 16: keyval.snapshot.v1.LeaseEnd
+	(*Stamp)(nil),                  // 17: keyval.snapshot.v1.Stamp
+	(*Change)(nil),                 // 18: keyval.snapshot.v1.Change
+	(*Staged)(nil),                 // 19: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),                // 20: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),       // 21: keyval.command.v1.Member
+	(*commandpb.Settings)(nil),     // 22: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),      // 23: keyval.command.v1.Encryption
+	(*commandpb.Announcement)(nil), // 24: keyval.command.v1.Announcement
+	(*commandpb.Quota)(nil),        // 25: keyval.command.v1.Quota
+	(*commandpb.Role)(nil),         // 26: keyval.command.v1.Role
+	(*commandpb.User)(nil),         // 27: keyval.command.v1.User
+	(*commandpb.Token)(nil),        // 28: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
-	20, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
-	21, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
-	22, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
-	22, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
-	23, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
-	24, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
+	21, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
+	22, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
+	23, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
+	23, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
+	24, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
+	25, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
 	1,  // 6: keyval.snapshot.v1.Header.baselines:type_name -> keyval.snapshot.v1.Baseline
 	3,  // 7: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
 	4,  // 8: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
 	6,  // 9: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
 	7,  // 10: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
 	8,  // 11: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	25, // 12: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	26, // 13: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	27, // 14: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	26, // 12: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	27, // 13: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	28, // 14: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
 	10, // 15: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
 	3,  // 16: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
 	11, // 17: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
 	11, // 18: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
 	10, // 19: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
 	3,  // 20: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	16, // 21: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	16, // 22: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	17, // 23: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	17, // 21: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	17, // 22: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	18, // 23: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
 	13, // 24: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
 	14, // 25: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
-	15, // 26: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
-	16, // 27: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
-	16, // 28: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
-	16, // 29: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	4,  // 30: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	4,  // 31: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	16, // 26: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	17, // 27: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	17, // 28: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	15, // 29: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
+	17, // 30: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	4,  // 31: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	4,  // 32: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }
@@ -1930,7 +2017,7 @@ func file_fsm_snapshotpb_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_snapshotpb_snapshot_proto_rawDesc), len(file_fsm_snapshotpb_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -20,3 +20,9 @@ const (
 	RequestSize    = "request-size"    // a request carries as many entries as fit
 	AwaitReturn    = "await-return"    // a member that returns gets its entries at once
 )
+
+// The rules of restores that can be switched off. The operator test checks them.
+const (
+	RestoreSize = "restore-size" // a restore that does not fit in a member's memory is refused
+	ExactUndo   = "exact-undo"   // an exact restore keeps none of the cluster's settings and quotas
+)

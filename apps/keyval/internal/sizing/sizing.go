@@ -1,4 +1,4 @@
-// Package sizing relates a cluster's quota to a node's memory, for the node's log and keyval doctor.
+// Package sizing finds the limits of this process, and relates a cluster's quota to a node's memory.
 package sizing
 
 import "github.com/forkbikash/keyval/storage/bytesize"

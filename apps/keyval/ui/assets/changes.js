@@ -204,7 +204,9 @@ export function changeList(panel, timeline, signal) {
 function restoreView(restore) {
   const when = (/** @type {Moment} */ m) => (m.time ? time(m.time) : `revision ${m.revision}`)
   return el('p.notice.warn', { 'data-key': `restore ${restore.revision}` },
-    `At ${when(restore)}, a restore or recovery continued from the keys of ${when(restore.backup)}. The history lacks any changes in between.`)
+    restore.foreign
+      ? `At ${when(restore)}, a restore discarded this cluster's history. The earlier changes are those of another cluster, up to ${when(restore.backup)}.`
+      : `At ${when(restore)}, a restore or recovery continued from the keys of ${when(restore.backup)}. The history lacks any changes in between.`)
 }
 
 /**

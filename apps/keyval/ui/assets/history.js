@@ -12,7 +12,7 @@ import { itemOf } from './store.js'
  * @typedef {{key: Bytes, revision: number, at?: number, author: string, message: string, approximate: boolean,
  *   before?: Item, after?: Item}} Change at is absent for a change that precedes the history
  * @typedef {{revision: number, time?: string}} Moment
- * @typedef {Moment & {author?: string, backup: Moment}} Restore
+ * @typedef {Moment & {author?: string, backup: Moment, foreign?: boolean}} Restore
  * @typedef {{changes: Change[], restores?: Restore[], revision?: number, cursor?: string, begin?: Moment, complete?: Moment}} Page begin is absent if times are not recorded
  */
 

@@ -1,6 +1,6 @@
 //go:build unix
 
-package server
+package sizing
 
 import (
 	"math"
@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFiles returns the limit on open files.
-func openFiles() uint64 { return softLimit(unix.RLIMIT_NOFILE) }
+// OpenFiles returns the limit on open files.
+func OpenFiles() uint64 { return softLimit(unix.RLIMIT_NOFILE) }
 
-// memoryOfProcess returns the process's memory rlimit, regardless of any container limit.
-func memoryOfProcess() int64 {
+// Rlimit returns the process's memory rlimit, regardless of any container limit.
+func Rlimit() int64 {
 	return int64(min(softLimit(unix.RLIMIT_AS), softLimit(unix.RLIMIT_DATA), math.MaxInt64))
 }
 

@@ -1,0 +1,132 @@
+//go:build long
+
+package process_test
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// smallMemory is too little for the backup of backUpLargeCluster.
+const smallMemory = "GOMEMLIMIT=48MiB"
+
+// backUpLargeCluster returns a small file that expands to 48 MB.
+func backUpLargeCluster(t *testing.T) string {
+	t.Helper()
+	c := startCluster(t, "wal", 1)
+	for i := range 48 {
+		c.nodes[0].put(fmt.Sprint("report-", i), strings.Repeat("a", 1_000_000))
+	}
+	file := filepath.Join(c.dir, "large.backup")
+	c.keyval("backup", file)
+	return file
+}
+
+func (c *cluster) outcome(args ...string) result {
+	c.t.Helper()
+	p := c.command(args...)
+	return result{p.code(c.t), p.stdout.String(), p.stderr.String()}
+}
+
+// The member with the least memory decides whether a restore fits, for every kind of client.
+func TestRestoreMustFitEveryMember(t *testing.T) {
+	t.Parallel()
+	file := backUpLargeCluster(t)
+	run(t, "backup", "verify", file).expect(t, 0)
+	c := startCluster(t, "wal", 3, steady...)
+	small := c.follower()
+	kill9(small)
+	small.env = []string{smallMemory}
+	small.start()
+	small.awaitReady()
+	leader := c.leader()
+	leader.put("precious", "data")
+	refusal := small.id + " is limited to 48 MiB; nothing was changed"
+	c.outcome("restore", "-dry-run", file).expect(t, 1, refusal)
+	c.outcome("restore", file).expect(t, 1, refusal)
+
+	source := startCluster(t, "wal", 1)
+	source.keyval("restore", file)
+	for _, mode := range []string{"-dry-run", "-yes"} {
+		c.outcome("import", "-from-etcd", "http://"+source.nodes[0].haddr, "-replace", mode).expect(t, 1, refusal)
+	}
+
+	backup, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		method, query string
+		body          []byte
+		status        int
+	}{
+		{http.MethodPut, "?offset=0", backup, http.StatusOK},
+		{http.MethodPost, "", fmt.Appendf(nil, `{"size":%d}`, len(backup)), http.StatusUnprocessableEntity},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), step.method, "http://"+small.haddr+"/restore/7"+step.query, bytes.NewReader(step.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, err := c.http.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = answer.Body.Close(); answer.StatusCode != step.status {
+			t.Errorf("%s: got %s, want %d", step.method, answer.Status, step.status)
+		}
+	}
+	if got := c.keyval("get", "precious"); strings.TrimSpace(got) != "data" {
+		t.Errorf("after the refusals: got %q, want data", got)
+	}
+
+	kill9(small)
+	c.outcome("restore", file).expect(t, 0, "warning: "+small.id+" did not report its memory limit")
+}
+
+// A directory whose log has a restore yields the data from before it, also if that restore is too large.
+func TestLogBackupBeforeARestore(t *testing.T) {
+	t.Parallel()
+	large := backUpLargeCluster(t)
+	c := startCluster(t, "wal", 1)
+	n := c.nodes[0]
+	n.put("precious", "data")
+	c.keyval("restore", large)
+	kill9(n)
+	// Without its timeline, the node looks as if it had died while applying the restore.
+	if err := os.RemoveAll(filepath.Join(n.dir, "timeline")); err != nil {
+		t.Fatal(err)
+	}
+	withLittle := func(args ...string) result {
+		p, err := launch(c.dir, []string{"HOME=" + c.dir, smallMemory}, args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result{p.code(t), p.stdout.String(), p.stderr.String()}
+	}
+	whole := runIn(t, c.dir, "log", "backup", "-file", "whole", n.dir)
+	until := regexp.MustCompile(`add -until (\d+)`).FindStringSubmatch(whole.stdout)
+	if !strings.Contains(whole.stdout, "48 keys") || until == nil {
+		t.Fatalf("with enough memory: got %+v, want the restored keys, and how to get the earlier ones", whole)
+	}
+	withLittle("recover", n.dir).expect(t, 1, "keyval log backup -until "+until[1])
+	for _, got := range []result{
+		runIn(t, c.dir, "log", "backup", "-until", until[1], "-file", "asked", n.dir),
+		withLittle("log", "backup", "-file", "forced", n.dir),
+	} {
+		if got.code != 0 || !strings.Contains(got.stdout, "1 key at revision 1") {
+			t.Errorf("got %+v, want the key from before the restore", got)
+		}
+	}
+	n.env = []string{smallMemory}
+	n.start()
+	n.awaitReady()
+	if !strings.Contains(n.stderr.String(), "run keyval log backup") {
+		t.Errorf("a node with too little memory does not say what to do:\n%s", n.tail())
+	}
+}

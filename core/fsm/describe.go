@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"io"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+// Description holds a snapshot's metadata.
+type Description struct {
+	Version   uint32
+	ClusterID string
+	Index     uint64 // of the newest log entry in it
+	Revision  uint64
+	Keys      uint64
+	Members   []string // ids
+	Users     int
+	Leases    int
+	Bytes     int64
+	// ExpandedBytes estimates the memory that the state takes once it is restored, with its history.
+	ExpandedBytes uint64
+	Time          time.Time // of the newest log entry in it; zero before version 8
+	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
+	Settings *pb.Settings
+	Quotas   []Quota // of prefixes
+}
+
+// Verify reads a whole snapshot and checks each block, without building the state in memory. Its
+// errors are those of [Restore], which also checks that the blocks form a valid state.
+func Verify(r io.Reader) error {
+	_, err := Describe(r)
+	return err
+}
+
+// Describe is like Verify, but also returns the snapshot's metadata.
+func Describe(r io.Reader) (Description, error) {
+	var d Description
+	if err := d.read(r); err != nil {
+		return Description{}, err
+	}
+	return d, nil
+}
+
+func (d *Description) read(r io.Reader) (err error) {
+	b := &blockReader{r: r}
+	defer b.close()
+	if d.Version, err = b.magic(); err != nil {
+		return err
+	}
+	for {
+		kind, raw, err := b.block()
+		if err == nil {
+			err = d.take(b, kind, raw)
+		}
+		if err != nil {
+			return err
+		}
+		d.ExpandedBytes += expandedSize(kind, raw)
+		if kind == blockTrailer {
+			d.Bytes = b.next
+			return b.end()
+		}
+	}
+}
+
+// expandedSize estimates the memory for the contents of a block. It counts the overhead of each item
+// as the state's limits do.
+func expandedSize(kind byte, raw []byte) uint64 {
+	const journalChanges = 3 // the field of snapshotpb.Journal
+	size := uint64(len(raw))
+	_ = eachField(raw, func(field protowire.Number, _ uint64, _ []byte) error { // Restore reports an invalid block
+		switch {
+		case kind == blockKeys:
+			size += keyBytes
+		case kind == blockChangeLog: // any change may create a key
+			size += changeBytes + keyBytes
+		case kind == blockJournal && field == journalChanges:
+			size += editBytes
+		case kind == blockOthers: // an answer is the largest
+			size += answerBytes
+		}
+		return nil
+	})
+	return size
+}
+
+// take adds a block's metadata to d. It decodes only the small kinds of block.
+func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
+	var h snapshotpb.Header
+	var o snapshotpb.Others
+	var t snapshotpb.Trailer
+	m, known := map[byte]proto.Message{blockSnapshotHeader: &h, blockOthers: &o, blockTrailer: &t}[kind]
+	if !known {
+		return nil
+	}
+	if err := unmarshalKnown(raw, m); err != nil {
+		return b.damaged("%w", err)
+	}
+	switch kind {
+	case blockSnapshotHeader:
+		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
+		d.Time = timeOf(h.GetTimeMs())
+		d.Settings = proto.CloneOf(newCluster().settings)
+		proto.Merge(d.Settings, h.GetSettings())
+		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())
+		if err != nil {
+			return b.damaged("%w", err)
+		}
+		d.Quotas = quotas.allLimits()
+		for _, m := range h.GetMembers() {
+			d.Members = append(d.Members, m.GetId())
+		}
+	case blockOthers:
+		d.Users += len(o.GetUsers())
+		d.Leases += len(o.GetLeases())
+	case blockTrailer:
+		d.Keys = t.GetKeys()
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/footprint"
+	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// Everything that replaces the state uploads a backup to /restore/{id}. A committed restore cannot be
+// refused, and a member that runs out of memory while applying it does so again at every start. So the
+// leader checks the size before it proposes the restore.
+
+// parseRestoreID parses the random id that a client chose for a restore.
+func parseRestoreID(_ *http.Request, arg string) (uint64, error) {
+	id, err := strconv.ParseUint(arg, 10, 64)
+	if err != nil || id == 0 {
+		return 0, badRequest(codeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
+	}
+	return id, nil
+}
+
+// restorePart is the parsed path and query of a part of a backup.
+type restorePart struct {
+	id, offset uint64
+	exact      bool
+}
+
+func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
+	if p.id, err = parseRestoreID(r, arg); err != nil {
+		return p, err
+	}
+	if p.offset, err = strconv.ParseUint(r.URL.Query().Get("offset"), 10, 64); err != nil {
+		return p, badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
+	}
+	p.exact, err = parseSwitch(r.URL.RawQuery, "exact")
+	return p, err
+}
+
+// putRestorePart stages a part of a backup in the log.
+func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
+	if len(body) == 0 {
+		return proposal{}, badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
+	}
+	c := command.StageBackup(p.id, p.offset, body)
+	c.GetStageBackup().Exact = p.exact
+	return proposal{command: c, reply: h.sendWritten, admit: func(ctx context.Context) error {
+		if h.optional.uploads == nil || p.offset > h.optional.uploads.Upload().Size {
+			return nil // the state machine rejects a part that leaves a gap
+		}
+		size := p.offset + uint64(len(body)) // the backup expands to at least as much
+		_, err := h.checkMemory(h.restores.limits.get(p.id, func() []memberMemory { return h.memberMemory(ctx) }), size, size)
+		return err
+	}}, nil
+}
+
+// postRestore replaces the whole state with the staged backup.
+func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []byte) (proposal, error) {
+	var req api.RestoreRequest
+	if err := decodeObject(body, &req, `{"size":1048576}`); err != nil {
+		return proposal{}, err
+	}
+	if req.DryRun {
+		return proposal{local: func() error { return h.dryRunRestore(w, r, req) }}, nil
+	}
+	if req.ExpandedSize != 0 {
+		return proposal{}, badRequest(codeInvalidParameter, "expanded_size is only for a dry run: add dry_run, or omit it")
+	}
+	c := command.RestoreBackup(id, req.Size, req.Access)
+	c.GetRestoreBackup().Exact = req.Exact
+	var warnings []string
+	return proposal{
+		command: c,
+		admit: func(ctx context.Context) (err error) {
+			warnings, err = h.admitRestore(ctx, c.GetRestoreBackup())
+			return err
+		},
+		reply: func(w *response, result fsm.Result) error {
+			if s := h.node.Status(); s.QuotaBytes != 0 && s.StateBytes > s.QuotaBytes {
+				warnings = append(warnings, "the restored data exceeds quota_bytes: it stays, but new keys are refused")
+			}
+			for _, warning := range warnings {
+				h.opts.Logger.Warn("restored a backup with a warning", "warning", warning)
+			}
+			return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: result.Revision, Warnings: warnings})
+		},
+	}, nil
+}
+
+// deleteRestore discards the staged parts.
+func (h *Handler) deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal, error) {
+	return proposal{command: command.StageBackup(id, 0, nil), reply: h.sendWritten}, nil
+}
+
+// admitRestore returns an error unless the leader may propose a restore.
+func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) (warnings []string, err error) {
+	if h.optional.uploads == nil {
+		return nil, nil
+	}
+	// A new leader may not have applied all parts yet.
+	if _, err := h.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+		return nil, readFailure(err)
+	}
+	u := h.optional.uploads.Upload()
+	if c.GetId() == u.Restored { // a retry, which changes nothing
+		return nil, nil
+	}
+	if !u.RestoredBy(c) {
+		return nil, refusedCommand(fsm.ErrStaged)
+	}
+	m := h.restores.sizes.get(u.Checksum, func() (m measurement) {
+		m.expanded, m.err = u.ExpandedSize()
+		return m
+	})
+	if m.err != nil {
+		return nil, refusedCommand(m.err)
+	}
+	if err := ctx.Err(); err != nil { // without time to ask them, all members would seem silent
+		return nil, fmt.Errorf("%w: measuring the backup took too long, but a retry can use the result", node.ErrBusy)
+	}
+	return h.checkMemory(h.memberMemory(ctx), u.Size, m.expanded)
+}
+
+// dryRunRestore checks the sizes that the client names, so that it need not upload the backup.
+func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreRequest) error {
+	if err := h.catchUp(w, r); err != nil {
+		return err
+	}
+	s := h.node.Status()
+	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes {
+		return refusedCommand(fsm.ErrFull)
+	}
+	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize))
+	if err != nil {
+		return err
+	}
+	h.setWriteHeaders(w.Header(), s.Revision)
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Warnings: warnings})
+}
+
+// memberMemory is a member's memory limit, or 0 if that is unknown.
+type memberMemory struct {
+	id    string
+	limit uint64
+}
+
+// memberMemory asks all members for their limits.
+func (h *Handler) memberMemory(ctx context.Context) []memberMemory {
+	members := h.node.Cluster().Members
+	all := make([]memberMemory, len(members))
+	var asking sync.WaitGroup
+	for i, m := range members {
+		switch all[i].id = m.ID; {
+		case m.ID == h.node.ID():
+			all[i].limit = h.node.Status().MemoryBytes
+		case h.opts.MemoryOf != nil:
+			asking.Go(func() { all[i].limit = h.opts.MemoryOf(ctx, m.Peer) })
+		}
+	}
+	asking.Wait()
+	return all
+}
+
+// checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
+// each member whose limit is unknown.
+func (h *Handler) checkMemory(members []memberMemory, size, expanded uint64) (warnings []string, err error) {
+	s := h.node.Status()
+	state := s.StateBytes + s.HistoryBytes + s.JournalBytes
+	needed := footprint.ForRestore(state, size, expanded)
+	for _, m := range members {
+		switch {
+		case m.limit == 0:
+			warnings = append(warnings, fmt.Sprintf("%s did not report its memory limit, so the restore may not fit there: it is unreachable, or runs an older release", m.id))
+		case needed > m.limit && !rule.Off(rule.RestoreSize):
+			return nil, &failure{status: http.StatusUnprocessableEntity, code: codeBackupTooLarge, detail: fmt.Sprintf(
+				"the restore needs at least %s of memory, for the present state (%s), the upload (%s) and the new state (%s), but %s is limited to %s; "+
+					"nothing was changed: give every member that much memory, or restore into a new cluster",
+				footprint.Format(needed), footprint.Format(state), footprint.Format(size), footprint.Format(expanded), m.id, footprint.Format(m.limit))}
+		}
+	}
+	return warnings, nil
+}
+
+// restoreCache keeps what the leader has found out about the current upload.
+type restoreCache struct {
+	limits lastResult[[]memberMemory] // by the upload's id, for its parts
+	sizes  lastResult[measurement]    // by its checksum; measuring can take longer than a request may
+}
+
+type measurement struct {
+	expanded uint64
+	err      error
+}
+
+// lastResult caches the result for one key.
+type lastResult[T any] struct {
+	mu    sync.Mutex
+	key   uint64
+	value *T
+}
+
+func (l *lastResult[T]) get(key uint64, compute func() T) T {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.value == nil || l.key != key {
+		l.key, l.value = key, new(compute())
+	}
+	return *l.value
+}
