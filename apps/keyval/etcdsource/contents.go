@@ -31,6 +31,7 @@ type contents struct {
 	ttl   map[int64]int64 // by lease, in seconds; 0 if it has ended since
 
 	// The read position.
+	at       []byte                  // the first key that is still to be read
 	stream   pb.KV_RangeStreamClient // nil while no stream is open
 	noStream bool                    // etcd before 3.7 has no RangeStream
 	limit    int64                   // of the next page
@@ -75,6 +76,7 @@ func (c *contents) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 	return func(yield func(fsm.KeyValue, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
+		c.at, c.stream = c.from, nil
 		for more := true; more; {
 			var kvs []*mvccpb.KeyValue
 			err := c.try(ctx, func(ctx context.Context) (err error) {
@@ -109,7 +111,7 @@ func (c *contents) next(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool,
 		}
 	}
 	if n := len(kvs); n > 0 {
-		c.from = append(slices.Clone(kvs[n-1].GetKey()), 0)
+		c.at = append(slices.Clone(kvs[n-1].GetKey()), 0)
 	}
 	return kvs, more, err
 }
@@ -155,7 +157,7 @@ func (c *contents) page(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool,
 }
 
 func (c *contents) request() *pb.RangeRequest {
-	return &pb.RangeRequest{Key: c.from, RangeEnd: c.to, Revision: c.revision}
+	return &pb.RangeRequest{Key: c.at, RangeEnd: c.to, Revision: c.revision}
 }
 
 // keyvalRevision converts a revision of etcd to keyval's.

@@ -150,6 +150,31 @@ func many(n int) (kvs []*mvccpb.KeyValue) {
 	return kvs
 }
 
+// An import reads the keys once to check them, and again to store them.
+func TestAllStartsOver(t *testing.T) {
+	for _, streams := range []bool{false, true} {
+		f := &fake{kvs: many(300), streams: streams}
+		contents, err := dial(t, f.serve(t)).Newest(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for pass, want := range []int{300, 7, 300} {
+			got := 0
+			for _, err := range contents.All(t.Context()) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got++; got == want && want < len(f.kvs) {
+					break
+				}
+			}
+			if got != want {
+				t.Errorf("streams %v: pass %d yielded %d keys, want %d", streams, pass+1, got, want)
+			}
+		}
+	}
+}
+
 // All keys arrive once and in order, despite any retryable failures.
 func TestReadsAllKeysDespiteFaults(t *testing.T) {
 	each := func(n int64) func(int64) error {

@@ -31,7 +31,7 @@ type Contents interface {
 	Revision() uint64
 	// Keys returns the number of keys.
 	Keys() uint64
-	// All yields the keys in order. It stops at the first error.
+	// All yields the keys in order, from the first at each call. It stops at the first error.
 	All(ctx context.Context) iter.Seq2[fsm.KeyValue, error]
 	// Leases returns the leases of the keys or, without a prefix, all leases, sorted by id.
 	// Call it after All has finished.
