@@ -21,6 +21,7 @@ Nodes:
   keyval ready               check or wait until a node is ready
   keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
   keyval recover DIR         recover from one node after losing the quorum
+  keyval rejoin DIR          set a node's data aside, and join as a new member
   keyval cert COMMAND DIR    create TLS certificates
 `
 

@@ -133,7 +133,7 @@ func (n *Node) join(cluster string) (o Outcome, why string) {
 	defer n.mu.Unlock()
 	if n.self.Data != (Data{}) && cluster != n.promised {
 		return o, "the other members run cluster " + cluster + ", which was not made from this node's data: " +
-			"stop them and restore the same snapshot there, or empty this data directory to join them"
+			"stop them and restore the same snapshot there, or stop this node and run keyval rejoin -join ADDR DIR to join them"
 	}
 	n.settled = true
 	return Outcome{Cluster: cluster}, ""
@@ -196,7 +196,7 @@ func (n *Node) claim(ctx context.Context, meet GreetFunc) (o Outcome, why string
 		case "":
 			return o, "waiting for node " + g.ID + " to agree", nil
 		default:
-			return o, fmt.Sprintf("node %s is bound to join the cluster of node %s, and is waiting for it; if that node is gone for good, empty the data directory of %s",
+			return o, fmt.Sprintf("node %s is bound to join the cluster of node %s, and is waiting for it; if that node is gone for good, start %s with a new data directory",
 				g.ID, founder(g.Promised), g.ID), nil
 		}
 	}

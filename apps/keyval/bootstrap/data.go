@@ -33,7 +33,7 @@ func compareData(a, b Data) int {
 // conflict returns why two nodes' data is not of one etcd cluster, or "".
 func conflict(a, b Greeting) string {
 	const restoreAll = "restore the same snapshot on all members, with the same --initial-cluster and --initial-cluster-token"
-	const orForce = ", or start the member with the right data with --force-new-cluster, and add the others with empty directories"
+	const orForce = ", or start the member with the right data with --force-new-cluster, and run keyval rejoin -join ADDR DIR on the others"
 	x, y := a.Data, b.Data
 	switch {
 	case x == y:

@@ -18,6 +18,7 @@ const (
 	timelineName  = "timeline"
 	securityName  = "security"
 	encryptedName = "encrypted"
+	recoveredName = "recovered"
 	tempSuffix    = ".tmp"
 
 	// originalLog is the log file of the program that keyval grew out of.
@@ -54,7 +55,7 @@ func (d *Dir) checkContents() error {
 func (d *Dir) checkNew() error {
 	marked, err := d.listContents()
 	if marked {
-		return fmt.Errorf("%s exists but cannot be read, and it identifies this directory's node: restore it, or join again with an empty directory",
+		return fmt.Errorf("%s exists but cannot be read, and it identifies this directory's node: mount the file system that it is on, or restore it",
 			d.file(markerName))
 	}
 	return err
@@ -83,8 +84,11 @@ func (d *Dir) listContents() (marked bool, err error) {
 			}
 		}
 	}
+	if err == nil && exists(d.path, lockName) && exists(d.path, snapshotsName) {
+		err = fmt.Errorf("%s holds a node's files, but no %s, which identifies the node: restore it, or run keyval rejoin %s", d.path, markerName, d.root)
+	}
 	if foreign != "" && err == nil {
-		err = fmt.Errorf("%s is not a keyval data directory: it has no %s and holds %s: use an empty or a new directory",
+		err = fmt.Errorf("%s is not a keyval data directory: it has no %s and holds %s: use another directory",
 			d.path, markerName, foreign)
 	}
 	return marked, err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -29,6 +30,8 @@ type Dir struct {
 	path     string // root, or a directory in its member folder
 	made     createdFiles
 	readOnly bool
+
+	beforeStep func() error // lets a test interrupt SetAside
 
 	mu     sync.Mutex
 	lock   *flock.Flock // nil once closed
@@ -67,8 +70,8 @@ func (d *Dir) Marker() Marker {
 func (d *Dir) SetCluster(id string) error {
 	return d.change(func(m *Marker) error {
 		if m.Member && m.ClusterID != id {
-			return fmt.Errorf("%s belongs to cluster %s, not %s: use an empty directory to join another cluster",
-				d.path, m.ClusterID, id)
+			return fmt.Errorf("%s belongs to cluster %s, not %s: to join that one, run keyval rejoin -join ADDR %s",
+				d.path, m.ClusterID, id, d.root)
 		}
 		m.ClusterID = id
 		return nil
@@ -78,10 +81,22 @@ func (d *Dir) SetCluster(id string) error {
 // Recover records that the node is the only member of a new cluster. Its snapshots must already
 // belong to that cluster.
 func (d *Dir) Recover(clusterID string) error {
+	if d.readOnly {
+		return ErrReadOnly
+	}
+	if err := WriteFile(d.file(recoveredName), []byte(clusterID)); err != nil {
+		return d.explain("cannot write to", err)
+	}
 	return d.change(func(m *Marker) error {
 		m.ClusterID, m.Member, m.Joining = clusterID, true, false
 		return nil
 	})
+}
+
+// Recovered reports whether the node's cluster was made from this directory by [Dir.Recover].
+func (d *Dir) Recovered() bool {
+	id, err := os.ReadFile(d.file(recoveredName))
+	return err == nil && string(id) == d.Marker().ClusterID
 }
 
 // SetMember records whether the node is a member of its cluster, which must be set.
@@ -125,7 +140,7 @@ func (d *Dir) Renew(nodeID string) error {
 	}
 	return d.change(func(m *Marker) error {
 		if m.Member && nodeID != "" && nodeID != m.NodeID {
-			return fmt.Errorf("%s belongs to node %s, a member: use an empty directory for %s", d.path, m.NodeID, nodeID)
+			return fmt.Errorf("%s belongs to node %s, a member: give %s a new directory", d.path, m.NodeID, nodeID)
 		}
 		m.NodeID = cmp.Or(nodeID, m.NodeID)
 		m.Incarnation = inc

@@ -35,7 +35,7 @@ func TestCluster(t *testing.T) {
 	mustDo(t, d.SetCluster("c1"))
 	mustDo(t, d.SetMember(true))
 	mustDo(t, d.SetCluster("c1"))
-	wantRefusal(t, d.SetCluster("c2"), d.Path(), "belongs to cluster c1", "empty directory")
+	wantRefusal(t, d.SetCluster("c2"), d.Path(), "belongs to cluster c1", "keyval rejoin")
 	mustDo(t, d.SetMember(false))
 	mustDo(t, d.SetCluster("c2"))
 	if m := d.Marker(); m.ClusterID != "c2" || m.Member {

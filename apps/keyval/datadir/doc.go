@@ -7,6 +7,10 @@
 //	DIR/migration.json  describes an unfinished migration
 //	DIR/snapshots/      managed by hashicorp/raft's FileSnapshotStore
 //	DIR/security/       certificates and keys of a secured cluster's node, see package authority
+//	DIR/peers.json      how to reach the other members, for keyval rejoin
+//	DIR/recovered       names the cluster that keyval recover made from this directory
+//	DIR/set-aside/TIME/ the data that keyval rejoin has moved, as a data directory of its own
+//	DIR/rejoin.json     describes an unfinished move
 //
 // A node that is started with etcd's flags keeps all of that in the folder that etcd's operators move,
 // replace and delete. This package finds it there when it is given DIR.

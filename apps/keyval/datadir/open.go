@@ -67,6 +67,9 @@ func (d *Dir) open(o Options) error {
 	if info, err := os.Stat(d.root); o.EtcdLayout && !exists(d.root, markerName) && (err != nil || info.IsDir()) {
 		d.path = nested(d.root)
 	}
+	if err := d.checkNotRejoining(); err != nil {
+		return err
+	}
 	converts, err := d.checkMember(o)
 	if err != nil {
 		return err
@@ -225,6 +228,12 @@ func (d *Dir) adopt(b []byte, o Options) error {
 	want := m
 	want.NodeID = cmp.Or(o.NodeID, m.NodeID)
 	want.LogStore = cmp.Or(o.LogStore, m.LogStore)
+	if want.NodeID == unknown {
+		want.NodeID = o.DefaultNodeID
+	}
+	if want.LogStore == unknown {
+		want.LogStore = o.DefaultLogStore
+	}
 	if want == m {
 		return nil
 	}
@@ -235,7 +244,7 @@ func (d *Dir) adopt(b []byte, o Options) error {
 	case !stateful:
 		return d.reassign(want)
 	case want.NodeID != m.NodeID:
-		return fmt.Errorf("%s belongs to node %s: start it with -id=%s or without -id, or use an empty directory for %s",
+		return fmt.Errorf("%s belongs to node %s: start it with -id=%s or without -id, or give %s a new directory",
 			d.path, m.NodeID, m.NodeID, want.NodeID)
 	default:
 		return fmt.Errorf("%s uses -log-store=%s, not %s: start without -log-store and KEYVAL_LOG_STORE, or move its log with keyval log migrate -to %s %s",
@@ -250,8 +259,8 @@ func (d *Dir) parseMarker(b []byte) (Marker, error) {
 		return Marker{}, fmt.Errorf("%s: %w", d.file(markerName), err)
 	}
 	if err != nil {
-		return Marker{}, fmt.Errorf("%s cannot be read, and it identifies this directory's node: restore it, or join again with an empty directory: %w",
-			d.file(markerName), err)
+		return Marker{}, fmt.Errorf("%s %w, and it identifies this directory's node: restore it, or run keyval rejoin %s: %w",
+			d.file(markerName), ErrDamagedMarker, d.root, err)
 	}
 	return m, nil
 }
@@ -352,7 +361,8 @@ func openExisting(dir string, lock func(*Dir) error) (*Dir, error) {
 		return nil, err
 	}
 	// Read it again: the previous holder of the lock may have changed it.
-	if d.marker, err = d.readMarker(); err != nil {
+	d.marker, err = d.readMarker()
+	if err := cmp.Or(d.checkNotRejoining(), err); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil

@@ -129,7 +129,7 @@ func TestForeignDirectories(t *testing.T) {
 		{"a start cut short after the lock", []string{"LOCK"}, nil},
 		{"a start cut short within the marker", []string{"LOCK", "keyval.json.tmp"}, nil},
 		{"the original's", []string{"raft.db", "snapshots/1-2-3/state.bin"}, []string{"original keyval", "another directory", "GET and POST"}},
-		{"someone's home", []string{"photos/cat.png"}, []string{"not a keyval data directory", "photos", "empty or a new directory"}},
+		{"someone's home", []string{"photos/cat.png"}, []string{"not a keyval data directory", "photos", "use another directory"}},
 		{"an etcd's", []string{"member/wal/0000000000000000-0000000000000000.wal", "member/snap/db"}, []string{"etcd's data", "keyval etcd", "another directory", "keyval import -from-etcd"}},
 		{"something of that name", []string{"member/list.txt"}, []string{"not a keyval data directory", "member"}},
 		{"a log without a marker", []string{"LOCK", "log/raft.db"}, []string{"not a keyval data directory", "log"}},
@@ -231,7 +231,7 @@ func TestRejectsDifferentNodeID(t *testing.T) {
 		write(t, d.SnapshotBase(), "snapshots", "1-2-3", "state.bin")
 		mustDo(t, d.Close())
 		_, err := datadir.Open(d.Path(), asNode1)
-		wantRefusal(t, err, d.Path(), "belongs to node node0", "-id=node0", "empty directory for node1")
+		wantRefusal(t, err, d.Path(), "belongs to node node0", "-id=node0", "give node1 a new directory")
 	})
 	t.Run("a member", func(t *testing.T) {
 		d := mustOpen(t, t.TempDir(), node0)

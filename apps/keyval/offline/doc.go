@@ -1,5 +1,5 @@
-// Package offline implements the commands that work on a stopped node's data directory: keyval log
-// and keyval recover.
+// Package offline implements the commands that work on a stopped node's data directory: keyval log,
+// keyval recover and keyval rejoin.
 //
 // # Migrating a log
 //

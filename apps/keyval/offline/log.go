@@ -69,7 +69,7 @@ keyval restore -endpoints localhost:11000 FILE.
 // the backends in table.
 func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
 	program := program{Process: p, plugs: table}
-	return []*cli.Command{program.logCommand(), program.recoverCommand()}
+	return []*cli.Command{program.logCommand(), program.recoverCommand(), program.rejoinCommand()}
 }
 
 // program is the process and the backends that the commands run with.
@@ -110,13 +110,16 @@ func (t target) use(open func(path string) (*datadir.Dir, error), do func(*datad
 // cannot read. It does not refuse root, because a script may change their owner afterwards.
 func (p program) change(t target, do func(*datadir.Dir) error) error {
 	return t.use(datadir.OpenExisting, func(dir *datadir.Dir) error {
-		user := ownerOf(dir.LogDir()) // the directory itself may be a volume of root
-		err := do(dir)
-		if os.Geteuid() == 0 && user > 0 && hasFilesOfRoot(dir.Path()) {
-			p.warn("%s now has files of root, which the node's user cannot read: run chown -R %d on it before you start the node", dir.Path(), user)
-		}
-		return err
+		defer p.warnOfRoot(dir, ownerOf(dir.LogDir())) // the directory itself may be a volume of root
+		return do(dir)
 	})
+}
+
+// warnOfRoot warns if root has left files in the directory of another user.
+func (p program) warnOfRoot(dir *datadir.Dir, user int) {
+	if os.Geteuid() == 0 && user > 0 && hasFilesOfRoot(dir.Path()) {
+		p.warn("%s now has files of root, which the node's user cannot read: run chown -R %d on it before you start the node", dir.Path(), user)
+	}
 }
 
 // hasFilesOfRoot reports whether root owns an entry of dir, such as the marker or a new log.

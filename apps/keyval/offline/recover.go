@@ -48,7 +48,7 @@ Flags:
   -h, -help                print this text
 
 If several nodes survive, recover only the one whose newest entry has the highest term,
-and among those the highest index. Start it, and let the others join it with empty directories.
+and among those the highest index. Start it. On each of the others, run keyval rejoin.
 To save a node's data without recovering, use keyval log backup.
 `
 
@@ -104,8 +104,8 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	}
 	at := slices.IndexFunc(remains.Members, func(other node.Member) bool { return other.ID == m.NodeID })
 	if at < 0 {
-		return fmt.Errorf("%s has no record of %s as a member of cluster %s: recover another node, or let this one join with an empty directory",
-			dir.Path(), m.NodeID, m.ClusterID)
+		return fmt.Errorf("%s has no record of %s as a member of cluster %s: recover another node, and then run keyval rejoin %s",
+			dir.Path(), m.NodeID, m.ClusterID, dir.Path())
 	}
 	self := remains.Members[at]
 	others := slices.Delete(slices.Clone(remains.Members), at, at+1)
@@ -211,7 +211,7 @@ func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.M
 	p.PrintLine("- A write that was never acknowledged may be present.")
 	p.PrintLine("- If a majority of the others is still running but unreachable from here, there will be two clusters.")
 	if len(others) > 0 {
-		p.PrintLine("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(others, ", "))
+		p.PrintLine("- Do not recover %s as well: other nodes can only join the new cluster, after keyval rejoin.", strings.Join(others, ", "))
 	}
 }
 
@@ -235,7 +235,7 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 		return err
 	}
 	timeline.RecordRecovery(dir.TimelineDir(), survivor.ID, id, r.Revision, slog.New(slog.NewTextHandler(p.Stderr, nil)))
-	p.PrintLine("\n%s is now the only member of cluster %s. Start it, then start the others with empty data directories.", survivor.ID, id)
+	p.PrintLine("\n%s is now the only member of cluster %s. Start it. Then, on each other node that has data, run keyval rejoin DIR and start it.", survivor.ID, id)
 	return nil
 }
 

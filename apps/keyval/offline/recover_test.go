@@ -53,7 +53,7 @@ func TestRecover(t *testing.T) {
 				ofThree(t, s)
 			})
 			addSnapshot(t, path, 20, "c1")
-			said := []string{"node0, voter of cluster c1", "entry 29 of term 3", "23 keys", "Every write that only other nodes have is lost", "node1, node2 can join"}
+			said := []string{"node0, voter of cluster c1", "entry 29 of term 3", "23 keys", "Every write that only other nodes have is lost", "Do not recover node1, node2"}
 			untouched(t, path, func() {
 				wantRun(t, keyval("recover", "-dry-run", path), append(said, "Nothing was changed")...)
 			})

@@ -143,7 +143,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		return nil
 	}
 	var store logstore.Store
-	err = v.catchPanic(func() (err error) {
+	err = catchPanic(func() (err error) {
 		store, err = v.openLog(v.dir, given)
 		return err
 	})
@@ -156,7 +156,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		return nil
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	err = v.catchPanic(func() error {
+	err = catchPanic(func() error {
 		if err := v.checkLog(ctx, store); err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (p storePanic) Error() string { return fmt.Sprintf("the log store panicked:
 
 // catchPanic turns a panic or memory fault into an error. bbolt trusts the pages of its file, and
 // may follow a damaged one anywhere, even out of the file.
-func (v *verifier) catchPanic(do func() error) (err error) {
+func catchPanic(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {

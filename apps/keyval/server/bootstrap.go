@@ -257,9 +257,9 @@ func (s *server) locate(ctx context.Context, raftAddr string) (string, error) {
 
 // peerAddrs returns the peers' Raft addresses in the form that [membership.Client] takes, without
 // this node's own.
-func (s *server) peerAddrs() (addrs []string) {
-	for _, p := range s.cfg.Peers {
-		if p != s.cfg.RaftAddr && p != s.cfg.peerRaftAddr() {
+func (c Config) peerAddrs() (addrs []string) {
+	for _, p := range c.Peers {
+		if p != c.RaftAddr && p != c.peerRaftAddr() {
 			addrs = append(addrs, membership.RaftScheme+p)
 		}
 	}

@@ -103,8 +103,9 @@ type Config struct {
 	Secure bool
 
 	// JoinToken authorizes the node to join a secured cluster. The zero value means none.
-	JoinToken pinned.Token
-	tokenErr  error // why the token that was given is unusable; JoinToken is then zero
+	JoinToken      pinned.Token
+	tokenErr       error // why the token that was given is unusable; JoinToken is then zero
+	skipSavedToken bool  // the cluster has refused the token that keyval rejoin saved
 
 	// CertHosts are added to the node's own hosts in the certificate that a secured cluster issues.
 	CertHosts []string

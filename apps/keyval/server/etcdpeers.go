@@ -212,7 +212,7 @@ func (s *server) refuseIfLed(ctx context.Context, raftAddrs []string) (err error
 	if err := s.listenForPeers(); err != nil {
 		return err
 	}
-	for _, r := range s.peers.Peek(ctx, s.peerAddrs(), membership.RequestTimeout) {
+	for _, r := range s.peers.Peek(ctx, s.cfg.peerAddrs(), membership.RequestTimeout) {
 		if r.ClusterID == s.id.clusterID && r.Leader != nil && r.Leader.ID != s.id.nodeID {
 			return fmt.Errorf("the cluster is not lost, and %s leads it: start without the flag, or stop the other members first", r.Leader.ID)
 		}

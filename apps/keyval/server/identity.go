@@ -133,7 +133,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	}
 	if id.stateful {
 		if id.clusterID == "" {
-			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or join again with an empty directory", s.cfg.Dir)
+			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or run keyval rejoin %[1]s", s.cfg.Dir)
 		}
 		if err := s.ensureCertificate(ctx); err != nil {
 			return err
@@ -141,7 +141,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		return s.checkJoinCluster(ctx)
 	}
 	if s.conversion == nil && id.dir != nil && id.dir.Converting() {
-		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back, or join with an empty directory", s.cfg.Dir)
+		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back or, if the other members run the cluster, run keyval rejoin -join ADDR %[1]s", s.cfg.Dir)
 	}
 	if s.conversion != nil && s.cfg.BootstrapExpect < 2 {
 		return s.foundFromEtcd(ctx)
@@ -192,6 +192,12 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	if err := s.listenForPeers(); err != nil {
 		return err
 	}
+	if s.record.Rejoining {
+		if err := s.findRecordedCluster(ctx); err != nil {
+			return err
+		}
+		addrs = s.joinAddrs()
+	}
 	if id.clusterID, err = s.peers.Find(ctx, addrs); err != nil || id.dir == nil {
 		return err
 	}
@@ -207,8 +213,8 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 	}
 	for _, r := range reports {
 		if r.Leader != nil { // a leaderless node may be left over from before a recovery
-			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or join with an empty directory",
-				s.cfg.Dir, s.id.clusterID, r.At, r.ClusterID)
+			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[3]s %[1]s to leave the former for the latter",
+				s.cfg.Dir, s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID)
 		}
 	}
 	return nil
@@ -231,10 +237,10 @@ func (s *server) found() error {
 	}
 	m := id.dir.Marker()
 	if m.Joining {
-		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or use an empty directory to found another cluster", s.cfg.Dir)
+		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or found another cluster in a new directory", s.cfg.Dir)
 	}
 	if m.Member {
-		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: move it back (never an older copy), start with -join to rejoin as a new member, or use an empty directory to found another cluster",
+		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: move it back (never an older copy), or run keyval rejoin %[1]s; if no other member is left, restore a backup into a node with a new directory",
 			s.cfg.Dir, m.ClusterID)
 	}
 	id.clusterID = rand.Text()

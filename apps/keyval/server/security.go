@@ -30,6 +30,9 @@ func (c Config) securityFolder() authority.Folder {
 // errTokenUnused means that the node must start again without its join token.
 var errTokenUnused = errors.New("the cluster is no longer secured")
 
+// errSavedToken means that the node must start again with the join token of its flags.
+var errSavedToken = errors.New("the cluster refuses the join token that keyval rejoin saved")
+
 // checkRestart lets a member start with the command line of its first start, or what is left of it.
 func (s *server) checkRestart(context.Context) error {
 	c, unusable := s.cfg, s.cfg.checkFirstStart()
@@ -63,8 +66,8 @@ func (s *server) checkWithoutCA() error {
 		if len(state.Members) == 1 && c.isSecured() {
 			return c.tokenErr // a single node creates another CA
 		}
-		return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: restore %s, or join again with an empty data directory",
-			c.securityFolder().CA(), c.securityFolder())
+		return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: restore %s, or create a token with keyval token join and run keyval rejoin -join-token-file FILE %s",
+			c.securityFolder().CA(), c.securityFolder(), c.Dir)
 	case c.Secure:
 		return cmdline.Usagef("the cluster of %s is open after keyval secure -off: start the node without -secure or KEYVAL_SECURE, and run keyval secure to secure the cluster again", c.Dir)
 	case c.JoinToken.Secret != "":
@@ -104,20 +107,26 @@ func (c Config) hosts() []string {
 	return all
 }
 
+// files returns the certificates that the operator provides.
+func (c Config) files() ports.Files {
+	h := c.HTTPS
+	return ports.Files{
+		Raft: c.Certs.Files, Verify: c.Certs.Verify, AutoRaft: c.Certs.Auto, AutoHTTP: h.Auto, IgnoreNames: h.IgnoreNames,
+		HTTP: certs.HTTPSFiles{
+			Cert: h.Cert, Key: h.Key, Clients: h.Clients,
+			SharedAuthority: h.SharedAuthority, MinVersion: h.MinVersion, CipherSuites: h.CipherSuites,
+		},
+	}
+}
+
 // openSecurity sets up TLS for both ports, and the client for requests to other nodes.
 func (s *server) openSecurity(context.Context) (err error) {
-	c, h := s.cfg, s.cfg.HTTPS
+	c := s.cfg
 	s.peers = membership.New(s.log)
 	s.peers.Heartbeat, s.peers.Locate, s.peers.AfterTry = c.Raft.HeartbeatTimeout, s.locate, s.joinFailed
 	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr(), s.listener.Addr().String()}, c.AlsoHTTP...)
 	s.security, err = ports.Open(ports.Config{
-		Files: ports.Files{
-			Raft: c.Certs.Files, Verify: c.Certs.Verify, AutoRaft: c.Certs.Auto, AutoHTTP: h.Auto, IgnoreNames: h.IgnoreNames,
-			HTTP: certs.HTTPSFiles{
-				Cert: h.Cert, Key: h.Key, Clients: h.Clients,
-				SharedAuthority: h.SharedAuthority, MinVersion: h.MinVersion, CipherSuites: h.CipherSuites,
-			},
-		},
+		Files:   c.files(),
 		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0, PeerPort: c.PeerPort,
 		RaftAddr: c.peerRaftAddr(), HTTPAddr: c.peerHTTPAddr(), Hosts: c.hosts(), Transport: c.Transport.Name,
 		Peers: s.peers, JoinAddrs: s.joinAddrs(), Logger: s.log,

@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdmetrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
@@ -50,12 +51,13 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 		if errors.Is(err, errTokenUnused) {
 			cfg.JoinToken = pinned.Token{}
 		}
+		cfg.skipSavedToken = cfg.skipSavedToken || errors.Is(err, errSavedToken)
 	}
 }
 
 // startsAgain reports whether Serve repeats a start that failed with err.
 func startsAgain(err error) bool {
-	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused)
+	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken)
 }
 
 func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) (err error) {
@@ -81,6 +83,9 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	if err := s.openUnlessHung(ctx); err != nil && (ctx.Err() == nil || isStall(err)) {
 		if membership.WasRemoved(err) {
 			return s.logRemoved()
+		}
+		if s.otherToken && errors.As(err, new(*membership.Refusal)) {
+			return errSavedToken
 		}
 		return err
 	}
@@ -141,6 +146,9 @@ type server struct {
 	gate    *gate
 	closers []func() error
 	failure error // why the node stops; set before the closers run
+
+	record     rejoin.Record // as found at the start
+	otherToken bool          // the flags have another join token than the record
 
 	conversion *conversion // nil unless the node starts from etcd's data
 	etcdPeers  []string    // the peer URLs of the other members in that data
@@ -211,8 +219,16 @@ func (s *server) logRemoved() error {
 	if s.cfg.hasEtcdFlags() {
 		s.log.Warn(etcdRemoved, "node", s.id.nodeID)
 	}
-	s.log.Info("this node was removed from the cluster; to join again, give it an empty data directory", "node", s.id.nodeID)
+	s.log.Info("this node was removed from the cluster; to join again, "+s.rejoinAdvice(), "node", s.id.nodeID)
 	return nil
+}
+
+// rejoinAdvice says how the node becomes a new member.
+func (s *server) rejoinAdvice() string {
+	if s.cfg.InMemory() {
+		return "start it with -join"
+	}
+	return "run keyval rejoin " + s.cfg.Dir + " and start it"
 }
 
 // open starts the parts of a node, ordered so that a mistake costs least: first the ports and the
@@ -223,6 +239,7 @@ func (s *server) open(ctx context.Context) error {
 	err := inOrder(ctx,
 		s.listen,
 		s.openAudit,
+		s.prepareRejoin,
 		s.readEtcdData,
 		s.openSecurity,
 		s.refuseBesideEtcd,
@@ -368,6 +385,7 @@ func (s *server) startTasks(context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })
 	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
+	running.Go(func() { s.keepRecord(ctx) })
 	running.Go(func() { s.logConnected(ctx) })
 	running.Go(func() { s.watchConversion(ctx) })
 	running.Go(func() { s.watchClaims(ctx) })
@@ -384,14 +402,16 @@ func (s *server) startTasks(context.Context) error {
 }
 
 // joinAddrs returns the addresses to join through, without this node's own.
-func (s *server) joinAddrs() []string {
+func (s *server) joinAddrs() []string { return s.cfg.joinAddrs() }
+
+func (c Config) joinAddrs() []string {
 	var addrs []string
-	for _, j := range s.cfg.Join {
-		if addr := strings.TrimPrefix(j, "http://"); addr != s.cfg.HTTPAddr && addr != s.cfg.peerHTTPAddr() {
+	for _, j := range c.Join {
+		if addr := strings.TrimPrefix(j, "http://"); addr != c.HTTPAddr && addr != c.peerHTTPAddr() {
 			addrs = append(addrs, addr)
 		}
 	}
-	return append(addrs, s.peerAddrs()...)
+	return append(addrs, c.peerAddrs()...)
 }
 
 // preflight checks that the backends accept their arguments, which only they can tell, before the

@@ -1,0 +1,248 @@
+//go:build long
+
+package process_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	own "github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
+)
+
+// rejoin runs keyval rejoin on the stopped node, and returns the folder that it made.
+func (n *node) rejoin(flags ...string) string {
+	n.c.t.Helper()
+	got := succeedsIn(n.c.t, n.c.dir, append([]string{"rejoin", "-o=json", n.dir}, flags...)...)
+	var made struct {
+		SetAside string `json:"set_aside"`
+	}
+	if err := json.Unmarshal([]byte(got.stdout), &made); err != nil {
+		n.c.t.Fatalf("%v: %s", err, got.stdout)
+	}
+	return made.SetAside
+}
+
+// refusesRejoin checks that keyval rejoin fails with these words, and changes nothing.
+func (n *node) refusesRejoin(code int, words string, flags ...string) {
+	t := n.c.t
+	t.Helper()
+	before := fileSizes(t, n.dir)
+	if got := runIn(t, n.c.dir, append([]string{"rejoin", n.dir}, flags...)...); got.code != code || !strings.Contains(got.stderr, words) {
+		t.Errorf("got exit code %d and %q, want %d and %q", got.code, got.stderr, code, words)
+	}
+	if after := fileSizes(t, n.dir); after != before {
+		t.Errorf("the directory changed from\n%s\nto\n%s", before, after)
+	}
+}
+
+// awaitPeers waits until the node has noted the addresses of the others.
+func (n *node) awaitPeers(peers ...*node) {
+	n.c.t.Helper()
+	await(n.c.t, "the record of "+n.id, func() error {
+		text, err := os.ReadFile(datadir.PeersFile(n.dir))
+		for _, peer := range peers {
+			if err == nil && !strings.Contains(string(text), peer.raddr) {
+				err = fmt.Errorf("it lacks %s", peer.id)
+			}
+		}
+		return err
+	})
+}
+
+func overwrite(t *testing.T, elem ...string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(elem...), []byte("garbage"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The founder has no -join among its flags, and would found a cluster in an empty directory.
+func TestFounderRejoins(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "wal", 3, fast...)
+	n, rest := c.nodes[0], c.nodes[1:]
+	id := n.mustStatus().ClusterID
+	runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "in use")
+	for _, tt := range []struct {
+		name  string
+		stops func(value string)
+	}{
+		{"removed", func(string) {
+			succeedsIn(t, c.dir, "members", "remove", "-endpoints", rest[0].haddr, n.id)
+			if n.code(t); !strings.Contains(n.stderr.String(), "keyval rejoin "+n.dir) {
+				t.Errorf("the removed node does not advise keyval rejoin:\n%s", n.tail())
+			}
+		}},
+		{"damaged log", func(value string) {
+			n.term()
+			flipBit(t, filepath.Join(n.dir, "log"), value)
+		}},
+		{"damaged marker", func(string) {
+			n.term()
+			overwrite(t, n.dir, "keyval.json")
+		}},
+		{"lost marker", func(string) {
+			n.term()
+			hide(t, filepath.Join(n.dir, "keyval.json"))
+		}},
+		{"older release", func(string) {
+			n.term()
+			hide(t, datadir.PeersFile(n.dir))
+		}},
+	} {
+		value := "written before: " + tt.name
+		rest[0].put("user1", value)
+		c.awaitKey("user1", value, n)
+		n.awaitPeers(rest...)
+		tt.stops(value)
+		folder := n.rejoin()
+		if again := n.rejoin(); folder == "" || again != "" {
+			t.Errorf("%s: got the folders %q and %q, want only the first", tt.name, folder, again)
+		}
+		n.start()
+		if got := c.members(c.nodes...).ClusterID; got != id {
+			t.Fatalf("%s: got cluster %s, want %s", tt.name, got, id)
+		}
+		c.awaitKey("user1", value, n)
+	}
+}
+
+// A leader that has just lost its quorum does not know that yet.
+func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "wal", 2)
+	n := c.follower()
+	leader := others(c.nodes, n)[0]
+	n.awaitPeers(leader)
+	kill9(n)
+	before := fileSizes(t, n.dir)
+	p, err := launch(c.dir, nil, "rejoin", "-yes", n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the leader to step down", func() error {
+		if leader.mustStatus().Leader != nil {
+			return errors.New("it still leads")
+		}
+		return nil
+	})
+	kill9(leader) // or the command would wait for an election
+	if code := p.code(t); code != 1 || !strings.Contains(p.stderr.String(), "keyval recover") || fileSizes(t, n.dir) != before {
+		t.Errorf("got exit code %d and %q, want 1, the advice to recover, and no change", code, p.stderr.String())
+	}
+}
+
+func TestRejoinAfterRecoveryElsewhere(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "wal", fast...)
+	var addrs []string
+	for range 3 {
+		addrs = append(addrs, c.node().haddr)
+	}
+	c.flags = slices.Concat(c.flags, []string{"-bootstrap-expect=3", "-join", strings.Join(addrs, ",")})
+	c.begin(c.nodes...)
+	c.oneCluster()
+	c.nodes[0].put("user1", "batman")
+	c.awaitKey("user1", "batman", c.nodes...)
+	for _, n := range c.nodes {
+		n.awaitPeers(others(c.nodes, n)...)
+	}
+	kill9(c.nodes...)
+	survivor, rest := c.nodes[2], c.nodes[:2]
+	succeedsIn(t, c.dir, "recover", survivor.dir)
+	rest[0].refusesRejoin(1, "no leader can be reached", "-yes")
+	survivor.start()
+	rest[0].refusesRejoin(2, "may hold writes")
+	for _, n := range rest {
+		n.rejoin("-yes")
+	}
+	kill9(survivor)
+	c.begin(c.nodes...)
+	c.oneCluster()
+	c.awaitKey("user1", "batman", c.nodes...)
+}
+
+func TestSecuredNodeRejoins(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, fast...)
+	first, n := o.nodes[0], o.nodes[1]
+	first.put("user1", "batman")
+	back := func(n *node, flags ...string) {
+		t.Helper()
+		n.start(flags...)
+		o.members(o.nodes...)
+		o.awaitKey("user1", "batman", n)
+		n.awaitAuthorityKey()
+	}
+
+	// A voter needs no token, although it has lost its key and its token file.
+	n.awaitPeers(first)
+	n.term()
+	hide(t, filepath.Join(n.security(), "node.key"))
+	n.rejoin()
+	back(n, "-join", first.haddr, "-join-token-file", filepath.Join(o.dir, "deleted"))
+
+	// Without its certificates it does, but only once.
+	n.awaitPeers(first)
+	n.term()
+	hide(t, n.security())
+	n.refusesRejoin(1, "-join-token-file")
+	n.rejoin("-join-token-file", o.join)
+	back(n)
+
+	// The founder was removed, and the CA replaced.
+	first.awaitPeers(n)
+	o.makeLeader(n)
+	root := filepath.Join(o.dir, "root.token")
+	if err := os.WriteFile(root, []byte(o.root.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	succeedsIn(t, o.dir, "login", "-token-file", root, "https://"+n.haddr)
+	succeedsIn(t, o.dir, "members", "remove", first.id)
+	first.code(t)
+	o.members(o.nodes[1:]...)
+	succeedsIn(t, o.dir, "cert", "rotate", "-endpoints", n.haddr, n.dir)
+	first.refusesRejoin(1, "-join-token-file")
+	ca, err := own.Folder(n.security()).Authority()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.root.Authority = ca.Fingerprint()
+	o.admit(n, 0)
+	first.rejoin("-join-token-file", o.join)
+	back(first, "-secure")
+}
+
+// The client port requires a login, so only the peer port leads to the leader.
+func TestRejoinWithEtcdFlags(t *testing.T) {
+	t.Parallel()
+	c := etcdCluster(t, "wal", "http")
+	for range 3 {
+		c.node()
+	}
+	c.begin(c.nodes...)
+	id := c.oneCluster()
+	n := c.nodes[0]
+	n.put("user1", "batman")
+	token := n.addRoot("correct horse battery")
+	n.awaitAnswer(http.MethodPost, authEnable, "{}", http.StatusOK, "")
+	c.http.Transport = withToken{c.http.Transport, token}
+	n.awaitPeers(c.nodes[1:]...)
+	n.term()
+	if folder := n.rejoin(); !strings.HasPrefix(folder, filepath.Join(n.dir, "member")) {
+		t.Errorf("got the folder %s, want one in member", folder)
+	}
+	n.start()
+	if got := c.members(c.nodes...).ClusterID; got != id {
+		t.Errorf("got cluster %s, want %s", got, id)
+	}
+	c.awaitKey("user1", "batman", n)
+}
