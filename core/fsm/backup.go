@@ -206,7 +206,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	if err != nil {
 		return s, err
 	}
-	then, origin := n.Access(), n.cluster.id
+	then, origin, index := n.Access(), n.cluster.id, n.index
 	n.setCluster(cluster)
 	n.access.Store(rules)
 	if s.since(version9) {
@@ -220,7 +220,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	// The hold is for the running cluster's clients, and its revision means nothing in the backup.
 	n.hold = hold{active: s.hold.active, maxBytes: s.hold.maxBytes}
 	n.forgetRequests(s.dedup.answered)
-	n.beginAfter(s, origin, s.noteOf(c))
+	n.beginAfter(s, origin, index, s.noteOf(c))
 	n.reassignLeases(then, s)
 	n.purged = s.purged
 	limits := n.quotas.allLimits()
@@ -264,14 +264,15 @@ func (s *State) forgetRequests(answered uint64) {
 	s.dedup.answered = max(s.dedup.answered, answered)
 }
 
-// beginAfter continues revisions and ids above those of both states.
-func (s *State) beginAfter(before *State, origin string, n *note) {
+// beginAfter continues revisions and ids above those of both states. The backup was taken in the
+// cluster origin, at index.
+func (s *State) beginAfter(before *State, origin string, index uint64, n *note) {
 	revision, now := max(s.revision, before.revision)+1, before.clock.wall(before.clock.now)
 	s.lastID = max(s.lastID, before.lastID)
 	var discarded []period
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
 		revision, s.lastID = counterAbove(revision, now), counterAbove(s.lastID, now)
-		if s.since(version10) {
+		if s.since(version10) && !before.cluster.descendsFrom(origin, index) {
 			discarded = before.discardedBy(s)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
 // maxRemoved bounds how many removed incarnations are remembered.
@@ -28,7 +29,8 @@ type cluster struct {
 	explicit   uint64       // settings that were set explicitly: see settingBit
 	encryption Encryption
 
-	announced []*pb.Announcement // oldest first
+	announced    []*pb.Announcement        // oldest first
+	predecessors []*snapshotpb.Predecessor // oldest first
 
 	// Derived from the fields above.
 	hash   uint64
@@ -242,6 +244,9 @@ func (c *cluster) hashed() *cluster {
 	if c.explicit != 0 { // since version 5
 		b = appendFrame(b, 'p', c.explicit)
 	}
+	for _, p := range c.predecessors { // since version 10
+		b = appendString(appendFrame(b, 'P', p.GetIndex()), p.GetClusterId())
+	}
 	c.hash, c.limits = xxhash.Sum64(b), limitsOf(c)
 	return c
 }
@@ -294,6 +299,9 @@ func counterAfterRecovery(known uint64, nowMs int64) uint64 {
 func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, survivor string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.since(version10) {
+		s.setCluster(s.cluster.endedAt(s.index))
+	}
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
 	s.index, s.term = index, term
 	if !s.since(version9) { // earlier versions cannot record the gap, and no older member is left

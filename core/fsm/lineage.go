@@ -19,6 +19,26 @@ type period struct {
 	since, until int64
 }
 
+// maxPredecessors bounds the recoveries that a cluster remembers. Forgetting one only makes more moments
+// unknown.
+const maxPredecessors = 16
+
+// endedAt returns the cluster that a recovery at a log index starts from, with c as its last predecessor.
+func (c *cluster) endedAt(index uint64) *cluster {
+	kept := c.predecessors[max(0, len(c.predecessors)+1-maxPredecessors):]
+	return c.changed(func(n *cluster) {
+		n.predecessors = append(slices.Clone(kept), &snapshotpb.Predecessor{ClusterId: c.id, Index: index})
+	})
+}
+
+// descendsFrom reports whether c was recovered from the cluster id, at index or later. A backup from
+// then holds c's own past, even if a restore has since replaced the history that shows it.
+func (c *cluster) descendsFrom(id string, index uint64) bool {
+	return slices.ContainsFunc(c.predecessors, func(p *snapshotpb.Predecessor) bool {
+		return p.GetClusterId() == id && index <= p.GetIndex()
+	})
+}
+
 // discardedBy returns the parts of this state's past for which a backup of another cluster has a
 // different one.
 //

@@ -125,6 +125,32 @@ func TestRestoreOfAnotherClustersPast(t *testing.T) {
 			w.restore(s, backup)
 			w.expect(s, []string{"before"}, []string{"later", "recovered"})
 		},
+		"by mistake, and undone after recoveries": func(w *world) {
+			staging, s := w.found("staging"), w.found("old")
+			w.write(staging, "staging")
+			w.write(s, "before")
+			saved := w.backup(s)
+			w.restore(s, w.backup(staging))
+			for i := range 2 {
+				index, _ := s.Index()
+				s.ForceNewCluster(index+1, 1, w.tick(s).now, string(rune('A'+i)), "node0")
+				s.State = restored(w.t, s.State)
+			}
+			w.write(s, "recovered")
+			w.restore(s, saved)
+			w.expect(s, []string{"before"}, []string{"recovered"})
+		},
+		"of the old cluster, which went on after a recovery": func(w *world) {
+			old := w.found("old")
+			w.write(old, "shared")
+			s := &timed{State: restored(w.t, old.State), t: w.t}
+			index, _ := s.Index()
+			s.ForceNewCluster(index+1, 1, w.tick(s).now, "new", "node0")
+			w.write(s, "recovered")
+			w.write(old, "old")
+			w.restore(s, w.backup(old))
+			w.expect(s, []string{"shared"}, []string{"recovered"})
+		},
 		"of a copy that went its own way": func(w *world) {
 			s := w.found("production")
 			w.write(s, "shared")

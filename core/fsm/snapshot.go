@@ -162,6 +162,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		MinVersion:          sn.cluster.minVersion,
 		Members:             sn.cluster.members,
 		Announcements:       sn.cluster.announced,
+		Predecessors:        sn.cluster.predecessors,
 		RemovedIncarnations: sn.cluster.removed,
 		Settings:            sn.cluster.settings,
 		ExplicitSettings:    sn.cluster.explicit,

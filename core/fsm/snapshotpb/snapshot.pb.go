@@ -79,7 +79,9 @@ type Header struct {
 	Quotas []*commandpb.Quota `protobuf:"bytes,29,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	// The sizes from which growth into the reserve counts, ascending by prefix. The first has the empty
 	// prefix, and the size of the whole state. There are none while the reserve is unused. Since version 9.
-	Baselines     []*Baseline `protobuf:"bytes,30,rep,name=baselines,proto3" json:"baselines,omitempty"`
+	Baselines []*Baseline `protobuf:"bytes,30,rep,name=baselines,proto3" json:"baselines,omitempty"`
+	// The clusters from which this one was recovered, oldest first. Since version 10.
+	Predecessors  []*Predecessor `protobuf:"bytes,31,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +312,66 @@ func (x *Header) GetBaselines() []*Baseline {
 	return nil
 }
 
+func (x *Header) GetPredecessors() []*Predecessor {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
+// Predecessor is a cluster from which another was recovered, and the last log entry that they share.
+type Predecessor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Predecessor) Reset() {
+	*x = Predecessor{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Predecessor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Predecessor) ProtoMessage() {}
+
+func (x *Predecessor) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
+func (*Predecessor) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Predecessor) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Predecessor) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // Baseline is the size that a prefix had when it first grew into the reserve.
 type Baseline struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -321,7 +383,7 @@ type Baseline struct {
 
 func (x *Baseline) Reset() {
 	*x = Baseline{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +395,7 @@ func (x *Baseline) String() string {
 func (*Baseline) ProtoMessage() {}
 
 func (x *Baseline) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[1]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +408,7 @@ func (x *Baseline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Baseline.ProtoReflect.Descriptor instead.
 func (*Baseline) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{1}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Baseline) GetPrefix() []byte {
@@ -374,7 +436,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +448,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[2]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +461,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{2}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Keys) GetKeys() []*Key {
@@ -420,7 +482,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -432,7 +494,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[3]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -445,7 +507,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Key) GetKey() []byte {
@@ -476,7 +538,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +550,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[4]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +563,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Version) GetCreateRevision() uint64 {
@@ -556,7 +618,7 @@ type Others struct {
 
 func (x *Others) Reset() {
 	*x = Others{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +630,7 @@ func (x *Others) String() string {
 func (*Others) ProtoMessage() {}
 
 func (x *Others) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[5]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +643,7 @@ func (x *Others) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Others.ProtoReflect.Descriptor instead.
 func (*Others) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Others) GetLeases() []*Lease {
@@ -639,7 +701,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +713,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[6]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +726,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Lease) GetId() uint64 {
@@ -709,7 +771,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +783,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[7]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +796,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Session) GetId() uint64 {
@@ -783,7 +845,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +857,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[8]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +870,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Answer) GetSession() uint64 {
@@ -874,7 +936,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +948,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[9]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +961,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Result) GetRevision() uint64 {
@@ -985,7 +1047,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1059,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[10]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1072,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Step) GetKey() *Key {
@@ -1080,7 +1142,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1154,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1167,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Item) GetKey() *Key {
@@ -1146,7 +1208,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1220,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1233,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Journal) GetMarks() []*Stamp {
@@ -1246,7 +1308,7 @@ type Era struct {
 
 func (x *Era) Reset() {
 	*x = Era{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1320,7 @@ func (x *Era) String() string {
 func (*Era) ProtoMessage() {}
 
 func (x *Era) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1333,7 @@ func (x *Era) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Era.ProtoReflect.Descriptor instead.
 func (*Era) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Era) GetRevision() uint64 {
@@ -1315,7 +1377,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1389,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1402,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Restore) GetBackup() *Stamp {
@@ -1378,7 +1440,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1452,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1465,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Period) GetFirstRevision() uint64 {
@@ -1447,7 +1509,7 @@ type LeaseEnd struct {
 
 func (x *LeaseEnd) Reset() {
 	*x = LeaseEnd{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1521,7 @@ func (x *LeaseEnd) String() string {
 func (*LeaseEnd) ProtoMessage() {}
 
 func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1534,7 @@ func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseEnd.ProtoReflect.Descriptor instead.
 func (*LeaseEnd) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeaseEnd) GetFrom() []byte {
@@ -1509,7 +1571,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1583,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1596,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Stamp) GetRevision() uint64 {
@@ -1583,7 +1645,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1657,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1670,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Change) GetClass() uint32 {
@@ -1671,7 +1733,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1745,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[19]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1758,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Staged) GetId() uint64 {
@@ -1725,7 +1787,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1799,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[20]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1812,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Trailer) GetKeys() uint64 {
@@ -1771,7 +1833,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x85\t\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xca\t\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1805,7 +1867,12 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x06purged\x18\x1b \x01(\x04R\x06purged\x12E\n" +
 	"\rannouncements\x18\x1c \x03(\v2\x1f.keyval.command.v1.AnnouncementR\rannouncements\x120\n" +
 	"\x06quotas\x18\x1d \x03(\v2\x18.keyval.command.v1.QuotaR\x06quotas\x12:\n" +
-	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\"8\n" +
+	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\x12C\n" +
+	"\fpredecessors\x18\x1f \x03(\v2\x1f.keyval.snapshot.v1.PredecessorR\fpredecessors\"B\n" +
+	"\vPredecessor\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"8\n" +
 	"\bBaseline\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"3\n" +
@@ -1933,77 +2000,79 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 	return file_fsm_snapshotpb_snapshot_proto_rawDescData
 }
 
-var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Header)(nil),                 // 0: keyval.snapshot.v1.Header
-	(*Baseline)(nil),               // 1: keyval.snapshot.v1.Baseline
-	(*Keys)(nil),                   // 2: keyval.snapshot.v1.Keys
-	(*Key)(nil),                    // 3: keyval.snapshot.v1.Key
-	(*Version)(nil),                // 4: keyval.snapshot.v1.Version
-	(*Others)(nil),                 // 5: keyval.snapshot.v1.Others
-	(*Lease)(nil),                  // 6: keyval.snapshot.v1.Lease
-	(*Session)(nil),                // 7: keyval.snapshot.v1.Session
-	(*Answer)(nil),                 // 8: keyval.snapshot.v1.Answer
-	(*Result)(nil),                 // 9: keyval.snapshot.v1.Result
-	(*Step)(nil),                   // 10: keyval.snapshot.v1.Step
-	(*Item)(nil),                   // 11: keyval.snapshot.v1.Item
-	(*Journal)(nil),                // 12: keyval.snapshot.v1.Journal
-	(*Era)(nil),                    // 13: keyval.snapshot.v1.Era
-	(*Restore)(nil),                // 14: keyval.snapshot.v1.Restore
-	(*Period)(nil),                 // 15: keyval.snapshot.v1.Period
-	(*LeaseEnd)(nil),               // 16: keyval.snapshot.v1.LeaseEnd
-	(*Stamp)(nil),                  // 17: keyval.snapshot.v1.Stamp
-	(*Change)(nil),                 // 18: keyval.snapshot.v1.Change
-	(*Staged)(nil),                 // 19: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),                // 20: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),       // 21: keyval.command.v1.Member
-	(*commandpb.Settings)(nil),     // 22: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),      // 23: keyval.command.v1.Encryption
-	(*commandpb.Announcement)(nil), // 24: keyval.command.v1.Announcement
-	(*commandpb.Quota)(nil),        // 25: keyval.command.v1.Quota
-	(*commandpb.Role)(nil),         // 26: keyval.command.v1.Role
-	(*commandpb.User)(nil),         // 27: keyval.command.v1.User
-	(*commandpb.Token)(nil),        // 28: keyval.command.v1.Token
+	(*Predecessor)(nil),            // 1: keyval.snapshot.v1.Predecessor
+	(*Baseline)(nil),               // 2: keyval.snapshot.v1.Baseline
+	(*Keys)(nil),                   // 3: keyval.snapshot.v1.Keys
+	(*Key)(nil),                    // 4: keyval.snapshot.v1.Key
+	(*Version)(nil),                // 5: keyval.snapshot.v1.Version
+	(*Others)(nil),                 // 6: keyval.snapshot.v1.Others
+	(*Lease)(nil),                  // 7: keyval.snapshot.v1.Lease
+	(*Session)(nil),                // 8: keyval.snapshot.v1.Session
+	(*Answer)(nil),                 // 9: keyval.snapshot.v1.Answer
+	(*Result)(nil),                 // 10: keyval.snapshot.v1.Result
+	(*Step)(nil),                   // 11: keyval.snapshot.v1.Step
+	(*Item)(nil),                   // 12: keyval.snapshot.v1.Item
+	(*Journal)(nil),                // 13: keyval.snapshot.v1.Journal
+	(*Era)(nil),                    // 14: keyval.snapshot.v1.Era
+	(*Restore)(nil),                // 15: keyval.snapshot.v1.Restore
+	(*Period)(nil),                 // 16: keyval.snapshot.v1.Period
+	(*LeaseEnd)(nil),               // 17: keyval.snapshot.v1.LeaseEnd
+	(*Stamp)(nil),                  // 18: keyval.snapshot.v1.Stamp
+	(*Change)(nil),                 // 19: keyval.snapshot.v1.Change
+	(*Staged)(nil),                 // 20: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),                // 21: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),       // 22: keyval.command.v1.Member
+	(*commandpb.Settings)(nil),     // 23: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),      // 24: keyval.command.v1.Encryption
+	(*commandpb.Announcement)(nil), // 25: keyval.command.v1.Announcement
+	(*commandpb.Quota)(nil),        // 26: keyval.command.v1.Quota
+	(*commandpb.Role)(nil),         // 27: keyval.command.v1.Role
+	(*commandpb.User)(nil),         // 28: keyval.command.v1.User
+	(*commandpb.Token)(nil),        // 29: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
-	21, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
-	22, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
-	23, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
-	23, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
-	24, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
-	25, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
-	1,  // 6: keyval.snapshot.v1.Header.baselines:type_name -> keyval.snapshot.v1.Baseline
-	3,  // 7: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
-	4,  // 8: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
-	6,  // 9: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
-	7,  // 10: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
-	8,  // 11: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	26, // 12: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	27, // 13: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	28, // 14: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
-	10, // 15: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
-	3,  // 16: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
-	11, // 17: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
-	11, // 18: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
-	10, // 19: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
-	3,  // 20: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	17, // 21: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	17, // 22: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	18, // 23: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
-	13, // 24: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
-	14, // 25: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
-	16, // 26: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
-	17, // 27: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
-	17, // 28: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
-	15, // 29: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
-	17, // 30: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	4,  // 31: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	4,  // 32: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	22, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
+	23, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
+	24, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
+	24, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
+	25, // 4: keyval.snapshot.v1.Header.announcements:type_name -> keyval.command.v1.Announcement
+	26, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
+	2,  // 6: keyval.snapshot.v1.Header.baselines:type_name -> keyval.snapshot.v1.Baseline
+	1,  // 7: keyval.snapshot.v1.Header.predecessors:type_name -> keyval.snapshot.v1.Predecessor
+	4,  // 8: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
+	5,  // 9: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
+	7,  // 10: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
+	8,  // 11: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
+	9,  // 12: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
+	27, // 13: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	28, // 14: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	29, // 15: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	11, // 16: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
+	4,  // 17: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
+	12, // 18: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
+	12, // 19: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
+	11, // 20: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
+	4,  // 21: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
+	18, // 22: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	18, // 23: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	19, // 24: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	14, // 25: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
+	15, // 26: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
+	17, // 27: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	18, // 28: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	18, // 29: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	16, // 30: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
+	18, // 31: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	5,  // 32: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	5,  // 33: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }
@@ -2017,7 +2086,7 @@ func file_fsm_snapshotpb_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_snapshotpb_snapshot_proto_rawDesc), len(file_fsm_snapshotpb_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
