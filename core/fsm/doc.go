@@ -113,7 +113,8 @@
 //
 // First, the moment becomes a [Span] of revisions ([State.SpanAt]). A time means several if it falls
 // into a minute whose changes are no longer all kept, or if clocks showed it in several eras. A span
-// that touches the gap between a backup and its restore is an error.
+// that touches the gap between a backup and its restore is an error. So is one in the cluster's own
+// past, once another cluster's backup has replaced that; see lineage.go.
 //
 // Second, each key gets one of three answers for the whole span:
 //

@@ -94,7 +94,7 @@ func wantRecovered(t *testing.T, path string) {
 	d, err := datadir.OpenForReading(path)
 	mustDo(t, err)
 	defer d.Close() //nolint:errcheck // read-only
-	r, err := program{plugs: plugs.Builtin()}.readRemains(d, plugs.Choice{})
+	r, err := program{plugs: plugs.Builtin()}.readRemains(d, plugs.Choice{}, wholeLog)
 	mustDo(t, err)
 	m := d.Marker()
 	if !m.Member || m.ClusterID == "c1" || r.ClusterID != m.ClusterID {
