@@ -32,6 +32,7 @@ func (r *round) check() {
 		defer kv.Close()
 		c.awaitWrites()
 		c.checkKeys(kv)
+		c.checkSetAside()
 		c.checkToken(kv)
 		c.checkHistory(kv)
 		c.mu.Lock()
@@ -67,6 +68,23 @@ func (c *cluster) checkKeys(kv *client.Client) {
 	}
 	if extra := slices.Sorted(maps.Keys(got)); len(extra) > 0 {
 		c.fail("%s has %d keys that were discarded or never written to it, such as %s", c.name, len(extra), extra[0])
+	}
+}
+
+// checkSetAside verifies that the writes that a recovery has left behind can be read.
+func (c *cluster) checkSetAside() {
+	if len(c.stranded) > 0 {
+		c.fail("%d acknowledged writes, such as %s, are neither in %s nor set aside", len(c.stranded), c.stranded[0], c.name)
+	}
+	for _, n := range c.nodes {
+		for folder, keys := range n.setAside {
+			if _, err := os.Stat(folder); err != nil {
+				c.fail("files that were set aside are gone: %v", err)
+			}
+			if len(keys) > 0 && len(lacking(c.read(folder), keys)) > 0 {
+				c.fail("%s has lost writes since it was set aside", folder)
+			}
+		}
 	}
 }
 

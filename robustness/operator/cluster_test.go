@@ -18,7 +18,7 @@ import (
 )
 
 // memoryLimit is that of each node, in MiB.
-const memoryLimit = 96
+const memoryLimit = 48
 
 // cluster is a set of machines, and the model of what they hold. It outlives the loss of its data.
 type cluster struct {
@@ -35,6 +35,8 @@ type node struct {
 
 	process *fleet.Process // nil if the operator has stopped it
 	printed int            // the length of the log at its last start
+	// setAside has the folders that keyval rejoin has named, and the writes that only they hold.
+	setAside map[string][]string
 }
 
 func (r *round) newCluster(name string, size int) *cluster {
@@ -44,7 +46,7 @@ func (r *round) newCluster(name string, size int) *cluster {
 	for i := range size {
 		id := fmt.Sprint(name, i)
 		data := filepath.Join(r.dir, id)
-		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log"})
+		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log", setAside: map[string][]string{}})
 	}
 	return c
 }
@@ -157,6 +159,7 @@ func (c *cluster) wipe(nodes ...*node) {
 	for _, n := range nodes {
 		c.record("%s loses its disk", n.id)
 		c.must(os.RemoveAll(n.data))
+		clear(n.setAside)
 	}
 }
 
@@ -175,16 +178,15 @@ func (c *cluster) bringUp(nodes ...*node) {
 				c.fail("%s exited again after the operator followed its advice: %s", n.id, words)
 			}
 			advised[n] = true
-			c.follow(n, words)
+			line := advice("rejoin", words)
+			if line == "" {
+				c.fail("%s exited without a command that brings it back: %s", n.id, words)
+			}
+			c.rejoin(n, line)
 			c.start(n)
 		}
 		return c.serving(nodes)
 	})
-}
-
-// follow does what a node recommended when it exited.
-func (c *cluster) follow(n *node, words string) {
-	c.fail("%s exited without a command that brings it back: %s", n.id, words)
 }
 
 // serving returns an error unless the nodes are voters of one cluster, and have caught up.

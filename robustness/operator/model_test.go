@@ -38,6 +38,9 @@ type model struct {
 
 	past  []moment // one for each check
 	undos []undo   // that commands have printed
+	// stranded are the writes that a recovery has left on other nodes. By the next check, keyval rejoin
+	// must have set them aside.
+	stranded []string
 }
 
 func newModel() model {

@@ -72,6 +72,7 @@ type round struct {
 	clusters   [2]*cluster
 	files      []*file // all that commands have named
 	names      int     // how many were handed out
+	large      *largeCluster
 }
 
 // violation ends a round. [round.fail] panics with it, and [round.play] returns it.
@@ -107,7 +108,7 @@ func (r *round) play(steps []procedure) (err error) {
 		// Each step has its own source, so that a choice that depends on timing changes no later step.
 		r.rand = rand.New(rand.NewPCG(r.seed, uint64(i+1)))
 		r.step = fmt.Sprintf("step %d, %s: %s", i+1, c.name, steps[n].name)
-		r.record("\n# %s", r.step)
+		r.record("# %s", r.step)
 		steps[n].run(c)
 		c.bringUp(c.nodes...)
 		r.check()
@@ -140,11 +141,16 @@ func (r *round) close() {
 			c.close()
 		}
 	}
+	if r.large != nil {
+		r.large.close()
+	}
 	_ = r.transcript.Close() // only a person reads it
 }
 
 // record adds a line to the transcript.
-func (r *round) record(format string, a ...any) { _, _ = fmt.Fprintf(r.transcript, format+"\n", a...) }
+func (r *round) record(format string, a ...any) {
+	_, _ = fmt.Fprintln(r.transcript, time.Now().Format("15:04:05.000"), fmt.Sprintf(format, a...))
+}
 
 // newPath returns the name of a file that does not exist yet.
 func (r *round) newPath(kind string) string {

@@ -6,10 +6,20 @@ package operator
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
+	"io"
 	"math"
 	"os"
 	"slices"
 	"strings"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/client"
 )
 
 // configure gives the cluster a setting, a quota and a lease that no other state has. None of them
@@ -90,9 +100,36 @@ func (c *cluster) restore(f *file, kill bool) undo {
 // undo runs the printed command, which discards all later writes.
 func (c *cluster) undo(u undo) {
 	c.replaced(u.saved.keys, c.revision(restoredAt, c.succeed("%s", u.line)))
+	now := c.surroundings()
+	if now.limits != u.limits {
+		c.fail("the undo was not exact: %s has\n%s, want\n%s", c.name, now.limits, u.limits)
+	}
+	for _, question := range u.answered {
+		if !slices.Contains(now.answered, question) {
+			c.fail("the undo was not exact: %s no longer knows its past at %s", c.name, question)
+		}
+	}
 }
 
 func restoreOwn(c *cluster) { c.restore(c.anyBackup(), false) }
+
+// restoreForeign restores a backup that has quotas into a cluster that has none, where an ordinary
+// restore of the saved state would keep them.
+func restoreForeign(c *cluster) {
+	kv := c.connect()
+	defer kv.Close()
+	c.await("the removal of the quotas", func() error {
+		quotas, err := kv.Quotas(c.t.Context())
+		for _, q := range quotas {
+			err = errors.Join(err, kv.RemoveQuota(c.t.Context(), q.Prefix))
+		}
+		return err
+	})
+	c.other().configure()
+	u := c.restore(c.other().backUp(), false)
+	c.check()
+	c.undo(u)
+}
 
 func restoreDamaged(c *cluster) {
 	content := bytes.Clone(c.anyBackup().content)
@@ -107,13 +144,66 @@ func restoreDamaged(c *cluster) {
 	c.refuse("nothing was changed", "keyval restore %s", pick(c.rand, path, path, c.nodes[0].log))
 }
 
-func restoreInterrupted(c *cluster) { c.restore(c.anyBackup(), true) }
+func restoreInterrupted(c *cluster) { c.restore(pick(c.rand, c, c.other()).anyBackup(), true) }
 
 func undoEarlier(c *cluster) {
 	if len(c.undos) == 0 {
 		restoreOwn(c)
 	}
 	c.undo(pick(c.rand, c.undos...))
+}
+
+// importOther copies the other cluster through etcd's API, after two mistakes.
+func importOther(c *cluster) {
+	source := c.other()
+	source.pause() // as the manual says
+	line := "keyval import -from-etcd http://" + pick(c.rand, source.nodes...).http
+	c.refuse("-replace", "%s", line)
+	c.refuse("-prefix", "%s -replace -prefix dat/", line)
+	u := c.replace(source.keysThrough(math.MaxUint64), c.rand.IntN(3) == 0, line+" -replace -save %s")
+	if c.rand.IntN(2) == 0 {
+		c.check()
+		c.undo(u)
+	}
+}
+
+// largeCluster is a single node whose state does not fit into the memory of the other clusters'.
+type largeCluster struct {
+	*fleet.Cluster
+	backup string
+}
+
+func (l *largeCluster) close() { _ = l.Close() } // it has nothing to remove
+
+// largeCluster starts the round's large cluster, unless it runs. Its backup is small, because its
+// values compress well.
+func (c *cluster) largeCluster() *largeCluster {
+	if c.large != nil {
+		return c.large
+	}
+	dir := c.newPath("large")
+	c.must(os.Mkdir(dir, 0o700))
+	nodes, err := fleet.StartCluster(c.t.Context(), fleet.Options{Program: c.program, Nodes: 1, Dir: dir, Flags: []string{"-log-store=inmem"}})
+	c.must(err)
+	c.large = &largeCluster{nodes, c.newPath("large")}
+	kv, err := client.New(nodes.Endpoints(), client.Options{})
+	c.must(err)
+	defer kv.Close()
+	for i := range memoryLimit + 8 {
+		c.await("a large write", func() error {
+			_, err := kv.Put(c.t.Context(), fmt.Sprint(dataPrefix, "large-", i), bytes.Repeat([]byte("report"), 1<<20/6))
+			return err
+		})
+	}
+	c.succeed("keyval backup -endpoints %s %s", nodes.Endpoints()[0], c.large.backup)
+	return c.large
+}
+
+func restoreTooLarge(c *cluster) {
+	large := c.largeCluster()
+	for _, line := range []string{"restore %s " + large.backup, "import %s -replace -from-etcd " + large.Endpoints()[0]} {
+		c.refuse("memory", "keyval "+line, pick(c.rand, "-dry-run", "-save "+c.newPath("unused")))
+	}
 }
 
 // lose destroys all disks, which loses the writes since the last copy, and starts an empty cluster.
@@ -130,4 +220,37 @@ func rebuildFromBackup(c *cluster) {
 	f := c.anyBackup()
 	c.lose(f)
 	c.replaced(f.keys, c.revision(restoredAt, c.succeed("keyval restore %s", f.path)))
+}
+
+// rebuildFromSnapshot has only a file of etcdctl snapshot save, which restore cannot read.
+func rebuildFromSnapshot(c *cluster) {
+	c.pause() // the file does not say which writes it has
+	path := c.newPath("db")
+	c.await("a snapshot", func() error { return c.saveSnapshot(path) })
+	f := c.copied(path, c.acknowledged())
+	c.check()
+	c.lose(f)
+	line := advice("import", c.refuse("keyval import", "keyval restore %s", path).output)
+	c.replaced(f.keys, c.revision(restoredAt, c.succeed("%s", strings.Replace(line, "FILE", path, 1))))
+}
+
+// saveSnapshot does what etcdctl snapshot save does, after a read that makes the node catch up.
+func (c *cluster) saveSnapshot(path string) error {
+	conn, err := grpc.NewClient("passthrough:///"+c.nodes[0].http, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c.must(err)
+	defer conn.Close() //nolint:errcheck // it is only read
+	if _, err := etcdserverpb.NewKVClient(conn).Range(c.t.Context(), &etcdserverpb.RangeRequest{Key: []byte(newestKey)}); err != nil {
+		return err
+	}
+	stream, err := etcdserverpb.NewMaintenanceClient(conn).Snapshot(c.t.Context(), &etcdserverpb.SnapshotRequest{})
+	var content []byte
+	for err == nil {
+		var part *etcdserverpb.SnapshotResponse
+		part, err = stream.Recv()
+		content = append(content, part.GetBlob()...)
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	return os.WriteFile(path, content, 0o600)
 }
