@@ -51,6 +51,16 @@ type Scrubber interface {
 	Scrub() error
 }
 
+// A FileChecker is a [Store] that can tell whether its files are still in place. Writes to
+// an open file succeed after another program has deleted it, so keyval checks before and
+// after each write. Without it, keyval checks only the store's directory and its own file there.
+type FileChecker interface {
+	// CheckFiles returns an error if a file that the store needs was deleted, moved or
+	// replaced, and not by the store. Any error takes the node out of its cluster. It must
+	// be fast, and may run concurrently with other methods.
+	CheckFiles() error
+}
+
 // Options are the settings that every log store takes. The zero value works.
 type Options struct {
 	// Arg is the text after the colon in -log-store=name:arg. The store defines its

@@ -99,7 +99,10 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 		return fmt.Errorf("this file system does not support a write-ahead log: journal_mode is %s", mode)
 	}
 	// SQLite has created the write-ahead log. It syncs the directory too, but ignores an error.
-	return syncFiles(dir)
+	if err := syncFiles(dir); err != nil {
+		return err
+	}
+	return s.noteFiles(path, path+"-wal")
 }
 
 // rewrite writes a file's contents back to it, if it exists. Pages that a sync failed to write stay

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"strconv"
@@ -35,7 +36,8 @@ var (
 // Store is a log store in an SQLite database. Its log is contiguous.
 type Store struct {
 	readOnly bool
-	release  func() error // releases the directory
+	release  func() error           // releases the directory
+	files    map[string]fs.FileInfo // by path; see CheckFiles
 
 	mu          sync.Mutex
 	db          *sql.DB // nil once closed

@@ -29,7 +29,7 @@ func shadowedBy(open func() (logstore.Store, error), s logstore.Store) logstore.
 // asInKeyval adds the wrappers that a node has by default.
 func asInKeyval(open logstore.Opener) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
-		s, _, err := wrapped.Open(open, dir, o, wrapped.Options{StallTimeout: 5 * time.Second})
+		s, _, err := wrapped.Open(open, dir, o, wrapped.Options{StallTimeout: 5 * time.Second, CheckFiles: true})
 		return s, err
 	}
 }
@@ -41,6 +41,10 @@ func BenchmarkWrappedAppend(b *testing.B) {
 	compareAppends(b, []contestant{
 		{"unwrapped", walstore.Open},
 		{"stall", wrappedBy(walstore.Open, timed)},
+		{"unchecked-files", func(dir string, o logstore.Options) (logstore.Store, error) {
+			s, _, err := wrapped.Open(walstore.Open, dir, o, wrapped.Options{StallTimeout: 5 * time.Second})
+			return s, err
+		}},
 		{"as-in-keyval", asInKeyval(walstore.Open)},
 		{"shadow-mem", wrappedBy(walstore.Open, func(s logstore.Store) logstore.Store {
 			return shadowedBy(func() (logstore.Store, error) { return memstore.New(), nil }, s)

@@ -51,11 +51,14 @@ func (n *Node) CheckAccessCurrent() error {
 // checkLeaderContact rejects a read if access is enforced and the state is older than
 // maxLeaderless.
 func (n *Node) checkLeaderContact(age time.Duration, known bool) error {
-	if !n.Access().Enforced() {
+	if !n.Access().Enforced() || n.mayBeLastCopy() {
 		return nil
 	}
 	if age = n.ageBound(age, known); age <= maxLeaderless {
 		return nil
+	}
+	if err := n.checkHalted(); err != nil {
+		return fmt.Errorf("%w, and the cluster continues without it: ask another node", err)
 	}
 	_, led := n.Leader()
 	return &LeaderlessError{Silence: age, Behind: led}

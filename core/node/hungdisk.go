@@ -22,12 +22,12 @@ const stalledAfter = 5 * time.Second
 var errStalled = fmt.Errorf("%w: it is waiting for its disk", ErrTooStale)
 
 // CheckStalled returns an error that wraps [ErrTooStale] if this node's disk has hung for 5 seconds,
-// and the cluster may be making changes without it. It does not block.
+// and the cluster may be making changes without it, or if it is halted. It does not block.
 func (n *Node) CheckStalled() error {
 	if disk, _ := n.raft.Disk(); disk.Pending >= stalledAfter && n.deposed() {
 		return errStalled
 	}
-	return nil
+	return n.checkHalted()
 }
 
 // waitsForDisk reports whether a write is pending, and it or the previous one has taken the given time.

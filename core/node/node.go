@@ -69,6 +69,8 @@ type Node struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	close  func() error
+	stopMu sync.Mutex // orders Halt and Close
+	halted atomic.Pointer[halt]
 
 	unadmitted atomic.Bool // see mayVote
 }
@@ -179,16 +181,29 @@ const drainTimeout = 2 * time.Second
 
 // Close transfers leadership to another node, if there is one, and stops the node. Proposals in
 // flight are answered, with [ErrUnknownOutcome] if necessary.
-func (n *Node) Close() error { return n.close() }
+func (n *Node) Close() error {
+	n.stopMu.Lock()
+	defer n.stopMu.Unlock()
+	if h := n.halted.Load(); h != nil {
+		return h.close()
+	}
+	return n.close()
+}
 
 func (n *Node) shutdown() error {
 	n.cancel()
 	// Drain while Raft is still running: once it stops, it no longer answers the entries it has
 	// handed to the state machine.
-	drained := n.batcher.close(drainTimeout)
-	n.HandOver()
-	n.supportSuccessor()
-	if !drained { // the state machine may wait for a slow disk
+	halted, patience := n.halted.Load() != nil, drainTimeout
+	if halted { // its heartbeats keep the others from electing a leader
+		patience = slowWrite
+	}
+	drained := n.batcher.close(patience)
+	if !halted { // a transfer needs the disk
+		n.HandOver()
+		n.supportSuccessor()
+	}
+	if !drained && !halted { // the state machine may wait for a slow disk
 		_ = n.raft.Flush()
 		n.batcher.close(drainTimeout)
 	}

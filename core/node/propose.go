@@ -127,6 +127,9 @@ func (n *Node) proposalError(ctx context.Context, err error) error {
 // notLeader returns the error for a request that only the leader can serve. During a leadership
 // transfer, it waits so that it can name the new leader.
 func (n *Node) notLeader(ctx context.Context) error {
+	if err := n.Halted(); err != nil {
+		return err
+	}
 	for len(n.handingOver) > 0 && n.pause(ctx) {
 	}
 	leader, ok := n.Leader()

@@ -323,6 +323,9 @@ func (n *Node) CaughtUp() bool {
 
 // Ready lists the conditions under which the node should be given traffic.
 func (n *Node) Ready() []Check {
+	if h := n.halted.Load(); h != nil {
+		return []Check{check("leader", false, h.reason.Error())}
+	}
 	_, led := n.Leader()
 	checks := []Check{
 		check("leader", led, "no leader is known: an election is under way, or too few members are up"),

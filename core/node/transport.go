@@ -229,12 +229,12 @@ func (t memberTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress,
 	return t.Transport.TimeoutNow(id, t.node.addressOf(id, target), args, resp)
 }
 
-// Close implements raft.WithClose.
+// Close implements raft.WithClose. A halted node keeps its transport, to refuse requests.
 func (t memberTransport) Close() error {
-	if c, ok := t.Transport.(raft.WithClose); ok {
-		return c.Close()
+	if t.node.halted.Load() != nil {
+		return nil
 	}
-	return nil
+	return closeTransport(t.Transport)
 }
 
 // contact describes a peer's last acknowledged AppendEntries.

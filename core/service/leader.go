@@ -43,7 +43,7 @@ func (c *Caller) Serve(ctx context.Context, call string, here func() error, atLe
 func (c *Caller) OnLeader(ctx context.Context, referable bool, here func(context.Context) error, elsewhere func(leader node.Peer, refer bool) error) error {
 	leader, known := c.s.cfg.Node.Leader()
 	if !known {
-		return node.ErrNoLeader
+		return c.s.noLeader()
 	}
 	if err := c.AwaitRules(ctx); err != nil {
 		return err
@@ -61,6 +61,14 @@ func (c *Caller) OnLeader(ctx context.Context, referable bool, here func(context
 	return elsewhere(leader, c.refers(referable))
 }
 
+// noLeader returns [node.ErrNoLeader], with the reason if the node is halted.
+func (s *Service) noLeader() error {
+	if n, ok := s.cfg.Freshness.(interface{ Halted() error }); ok && n.Halted() != nil {
+		return n.Halted()
+	}
+	return node.ErrNoLeader
+}
+
 // ReferEarly calls refer if [Caller.OnLeader] would refer a referable request to the leader. It saves
 // reading the request's body.
 func (c *Caller) ReferEarly(refer func(leader node.Peer) error) error {
@@ -69,7 +77,7 @@ func (c *Caller) ReferEarly(refer func(leader node.Peer) error) error {
 	}
 	switch leader, known := c.s.cfg.Node.Leader(); {
 	case !known:
-		return node.ErrNoLeader
+		return c.s.noLeader()
 	case leader.ID != c.s.cfg.Node.ID():
 		return refer(leader)
 	}

@@ -17,14 +17,16 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/boltfile"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
+	"github.com/forkbikash/keyval/storage/internal/inventory"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 var (
-	_ logstore.Opener = Open
-	_ logstore.Store  = (*Store)(nil)
+	_ logstore.Opener      = Open
+	_ logstore.Store       = (*Store)(nil)
+	_ logstore.FileChecker = (*Store)(nil)
 )
 
 // Store is a log store in one bbolt file. Its log may have gaps.
@@ -35,6 +37,7 @@ type Store struct {
 
 	dir     string
 	options *bbolt.Options
+	files   *inventory.Files
 }
 
 // FirstIndex returns the lowest index, or 0 if the log is empty.
@@ -135,6 +138,9 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return stable.Uint64(binary.BigEndian, key, value)
 }
 
+// CheckFiles implements [logstore.FileChecker].
+func (s *Store) CheckFiles() error { return s.files.Check() }
+
 // Close closes the file and releases the directory.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
@@ -168,7 +174,11 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open bolt log store in %s: %w", dir, err), lock.Release())
 	}
-	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, dir: dir, options: bolt}, nil
+	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, dir: dir, options: bolt, files: new(inventory.Files)}
+	if err := s.files.Scan(dir, func(name string) bool { return name == fileName }); err != nil {
+		return nil, errors.Join(fmt.Errorf("open bolt log store in %s: %w", dir, err), s.Close())
+	}
+	return s, nil
 }
 
 func boltOptions(o logstore.Options) (*bbolt.Options, error) {

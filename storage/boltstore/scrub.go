@@ -29,7 +29,7 @@ func (s *Store) Scrub() error {
 		}
 		if copyErr = copyFile(draft, path, s.options); copyErr != nil {
 			copyErr = errors.Join(fmt.Errorf("copy %s: %w", path, copyErr), os.RemoveAll(draft))
-		} else if err := dirlock.Publish(s.dir, draftName, fileName); err != nil {
+		} else if err := s.publishDraft(); err != nil {
 			return err
 		}
 		db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: s.options})
@@ -39,6 +39,14 @@ func (s *Store) Scrub() error {
 		return err
 	})
 	return errors.Join(copyErr, err)
+}
+
+// publishDraft replaces the file with its copy.
+func (s *Store) publishDraft() error {
+	path := filepath.Join(s.dir, fileName)
+	s.files.Drop(path)
+	defer s.files.Add(path)
+	return dirlock.Publish(s.dir, draftName, fileName)
 }
 
 func copyFile(to, from string, options *bbolt.Options) error {

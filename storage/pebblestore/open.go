@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
+	"github.com/forkbikash/keyval/storage/internal/inventory"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
 )
@@ -26,6 +28,9 @@ const (
 
 	defaultMemtable = 1 << 20
 	defaultCache    = 8 << 20
+
+	// retryPause slows the retries of background work whose files are gone, until the store is closed.
+	retryPause = 10 * time.Millisecond
 )
 
 // opener holds what is needed to open a tree again.
@@ -33,18 +38,41 @@ type opener struct {
 	dir             string
 	options         logstore.Options
 	memtable, cache int64
+	files           inventory.Files
 
 	// notRemoved is why pebble last failed to remove an obsolete file. It tries again when it is opened.
 	notRemoved atomic.Pointer[error]
 }
 
 func (o *opener) open() (*pebble.DB, error) {
-	return openTree(o.dir, o.options.ReadOnly, func() *pebble.Options {
-		opts := treeOptions(o.options, o.memtable, o.cache)
-		opts.EventListener.TableDeleted = func(i pebble.TableDeleteInfo) { o.removed(i.Err) }
-		opts.EventListener.WALDeleted = func(i pebble.WALDeleteInfo) { o.removed(i.Err) }
-		return opts
-	})
+	if o.files.Lost() {
+		return nil, errFilesLost
+	}
+	path := filepath.Join(o.dir, treeName)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && !o.options.ReadOnly {
+		if err := create(o.dir, treeOptions(o.options, o.memtable, o.cache)); err != nil {
+			return nil, err
+		}
+	}
+	opts := treeOptions(o.options, o.memtable, o.cache)
+	opts.EventListener.TableDeleted = func(i pebble.TableDeleteInfo) { o.removed(i.Err) }
+	opts.EventListener.WALDeleted = func(i pebble.WALDeleteInfo) { o.removed(i.Err) }
+	if o.options.ReadOnly {
+		return pebble.Open(path, opts)
+	}
+	if err := o.files.Scan(path, func(name string) bool { return name != "LOCK" }); err != nil {
+		return nil, err
+	}
+	opts.FS = listedFS{vfs.Default, &o.files}
+	opts.WithFSDefaults()
+	fatal := opts.EventListener.BackgroundError
+	opts.EventListener.BackgroundError = func(err error) {
+		if !o.files.Lost() {
+			fatal(err)
+		}
+		time.Sleep(retryPause)
+	}
+	return pebble.Open(path, opts)
 }
 
 func (o *opener) removed(err error) {
@@ -104,16 +132,6 @@ func treeOptions(o logstore.Options, memtable, cache int64) *pebble.Options {
 		opts.FS = unlockedFS{vfs.Default}
 	}
 	return opts
-}
-
-func openTree(dir string, readOnly bool, options func() *pebble.Options) (*pebble.DB, error) {
-	path := filepath.Join(dir, treeName)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && !readOnly {
-		if err := create(dir, options()); err != nil {
-			return nil, err
-		}
-	}
-	return pebble.Open(path, options())
 }
 
 // create builds an empty tree under a temporary name and renames it, because pebble

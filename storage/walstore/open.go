@@ -13,11 +13,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 	wal "github.com/hashicorp/raft-wal"
 	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
+	"github.com/forkbikash/keyval/storage/internal/inventory"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
 )
@@ -54,11 +56,16 @@ func openOn(vfs types.VFS, dir string, o logstore.Options, segmentSize int64) (l
 	}
 	s := &Store{
 		gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock,
-		vfs: vfs, dir: dir, segmentSize: int(segmentSize), logger: hclogOf(o.Logger),
+		files: new(inventory.Files), dir: dir, segmentSize: int(segmentSize), logger: hclogOf(o.Logger),
 	}
-	if s.wal, err = s.open(&metaStore{readOnly: o.ReadOnly, vfs: vfs}); err != nil {
+	s.vfs = listedFS{vfs, s.files}
+	if err := s.files.Scan(dir, isSegment); err != nil {
+		return nil, errors.Join(fmt.Errorf("open wal log store in %s: %w", dir, err), lock.Release())
+	}
+	if s.wal, err = s.open(&metaStore{readOnly: o.ReadOnly, vfs: s.vfs}); err != nil {
 		return nil, errors.Join(err, lock.Release())
 	}
+	s.files.Add(filepath.Join(dir, metadb.FileName))
 	return s, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
+	"github.com/forkbikash/keyval/storage/internal/inventory"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
@@ -41,6 +42,7 @@ type Store struct {
 	deleteErr error
 
 	vfs         types.VFS
+	files       *inventory.Files
 	dir         string
 	segmentSize int
 	logger      hclog.Logger

@@ -11,6 +11,7 @@
 //     wrapper reports latencies.
 //   - The shadow (package shadow) is next to the store. Its candidate receives exactly
 //     what the store receives, and both latencies measure the engines alone.
+//   - The check of the store's files is below the stall detector, because it can hang too.
 //
 // It imports no engine, so it works with any [logstore.Opener].
 package wrapped

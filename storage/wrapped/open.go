@@ -1,6 +1,7 @@
 package wrapped
 
 import (
+	"errors"
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
@@ -25,6 +26,10 @@ type Options struct {
 	// not wait for Raft or the store.
 	OnStall func(error)
 
+	// CheckFiles makes writes fail once the store's files are deleted, moved or replaced;
+	// see [logstore.FileChecker].
+	CheckFiles bool
+
 	// Shadow, if not nil, mirrors the store to a candidate.
 	Shadow *shadow.Options
 
@@ -36,6 +41,9 @@ type Options struct {
 type Monitors struct {
 	Stall  *stall.Detector // nil without a StallTimeout
 	Shadow *shadow.Shadow  // nil without a Shadow
+
+	// Files checks the store's files and the guard's. It is nil without CheckFiles.
+	Files logstore.FileChecker
 }
 
 // Open opens the log store in dir with its wrappers. The returned store implements the
@@ -43,10 +51,14 @@ type Monitors struct {
 // every layer.
 func Open(open logstore.Opener, dir string, so logstore.Options, o Options) (logstore.Store, Monitors, error) {
 	var m Monitors
+	var files *checkedFiles
 	below := func(dir string, so logstore.Options) (logstore.Store, error) {
 		s, err := open(dir, so)
 		if err != nil {
 			return nil, err
+		}
+		if o.CheckFiles {
+			s, files = checkFiles(s)
 		}
 		timing := stall.Options{Timeout: o.StallTimeout, SlowAfter: o.SlowAfter, Stopping: o.Stopping, Observe: o.Observe, OnFail: func(err error) {
 			if o.OnStall != nil {
@@ -72,5 +84,12 @@ func Open(open logstore.Opener, dir string, so logstore.Options, o Options) (log
 		o.Guard.Track = func(name string, run func() error) error { return m.Stall.Do(name, run) }
 	}
 	s, err := guard.Opener(below, o.Guard)(dir, so)
-	return s, m, err
+	if err != nil || files == nil {
+		return s, m, err
+	}
+	if err := files.scan(dir); err != nil {
+		return nil, m, errors.Join(err, s.Close())
+	}
+	m.Files = files
+	return s, m, nil
 }

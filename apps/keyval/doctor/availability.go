@@ -112,7 +112,7 @@ const silenceWarning = " has not answered for "
 
 // judgeContact reports a member that responds over HTTP but is out of contact with the leader.
 func (x *Examination) judgeContact(r *Report, m *Member) {
-	if x.heard(m) || m.justStarted() && !m.Status.CaughtUp || !x.hasContacts() {
+	if x.heard(m) || m.vanished() != "" || m.justStarted() && !m.Status.CaughtUp || !x.hasContacts() {
 		return
 	}
 	leaderless := m.Status.Leader == nil && x.leader() != nil && !m.Joining
@@ -159,7 +159,7 @@ func (x *Examination) judgeQuorum(r *Report) {
 			continue
 		}
 		voters++
-		if !x.running(m) {
+		if !x.running(m) || m.vanished() != "" {
 			missing = append(missing, m.ID)
 		} else if i := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.Code == "unheard" && f.Node == m.ID }); i >= 0 {
 			cutOff = append(cutOff, &r.Findings[i])
@@ -174,6 +174,9 @@ func (x *Examination) judgeQuorum(r *Report) {
 	switch {
 	case up < quorum:
 		r.add("no-leader", "", "no leader: %s, but a majority is %d", count, quorum)
+		if has(r.Findings, "directory-vanished") {
+			r.last().Remedy = "restart no node until its data is saved; then put the files back, or restore the backup with the highest revision into a new cluster"
+		}
 		for i, f := range r.Findings {
 			if f.Code == "no-answer" { // removing a member needs a majority
 				r.Findings[i].Remedy, _, _ = strings.Cut(f.Remedy, ifLost)
@@ -218,12 +221,12 @@ type link struct{ from, to, addr, failure string }
 // links returns the probes of running members at p. Members that are down are reported elsewhere.
 func (x *Examination) links(p port) (working, broken []link) {
 	for _, from := range x.Members {
-		if from.Diagnostics == nil {
+		if from.Diagnostics == nil || from.vanished() != "" {
 			continue
 		}
 		for _, peer := range from.Diagnostics.Peers {
 			to := x.member(peer.ID)
-			if to == nil || !x.running(to) || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && (to.justStarted() || x.receivesSnapshot(to)) {
+			if to == nil || !x.running(to) || to.vanished() != "" || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && (to.justStarted() || x.receivesSnapshot(to)) {
 				continue
 			}
 			l := link{from: from.ID, to: to.ID}

@@ -116,7 +116,7 @@ func (x *Examination) judgeFailures(r *Report) {
 	}
 	for _, m := range x.Members {
 		recent := m.recent()
-		if recent.Failed >= minRefusals && recent.Failed >= recent.Total/10 && m.Status.CaughtUp && !recent.LeaderChanged {
+		if m.vanished() == "" && recent.Failed >= minRefusals && recent.Failed >= recent.Total/10 && m.Status.CaughtUp && !recent.LeaderChanged {
 			r.add("failing", m.ID, "%d of %d requests failed in the last %ds", recent.Failed, recent.Total, recent.Seconds)
 		}
 	}

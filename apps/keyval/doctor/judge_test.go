@@ -108,6 +108,9 @@ func faults() []fault {
 			x.Members[1].Readiness, x.Members[1].Status.DivergedFrom = nil, []string{"node2"}
 		}, "from that of node2"},
 		{"log-store", 3, func(x *Examination) { x.Members[1].Readiness = check("an append hangs", "log_store") }, "an append hangs"},
+		{"directory-vanished no-majority-to-spare", 3, func(x *Examination) {
+			x.Members[1].Readiness, x.Members[1].Status.Leader = check("it has vanished: take a backup", "data_directory"), nil
+		}, "2 of 3 voters are up (missing: node1)"},
 		{"no-answer no-majority-to-spare", 3, func(x *Examination) { silent(x.Members[2]) }, "2 of 3 voters are up (missing: node2)"},
 		{"no-answer", 5, func(x *Examination) { silent(x.Members[2]) }, "not responding at http://node2:1: refused"},
 		{"quota-full", 3, func(x *Examination) {

@@ -27,6 +27,10 @@ const (
 
 // judge adds the problems that a member reports about itself.
 func (m *Member) judge(r *Report) {
+	if report := m.vanished(); report != "" { // it explains all else
+		r.advise("directory-vanished", m.ID, report)
+		return
+	}
 	m.judgeReadiness(r)
 	m.judgeUsage(r)
 	if recent := m.recent(); recent.RateLimited >= minRefusals && !isThrottled(m.Err) {
@@ -38,6 +42,19 @@ func (m *Member) judge(r *Report) {
 	if m.Diagnostics != nil {
 		m.judgeDiagnostics(r)
 	}
+}
+
+// vanished returns the member's report that its data directory has vanished, or "". Such a member
+// answers over HTTP, but takes no part in Raft.
+func (m *Member) vanished() string {
+	if m.Readiness != nil {
+		for _, c := range m.Readiness.Checks {
+			if c.Name == "data_directory" && !c.OK {
+				return c.Reason
+			}
+		}
+	}
+	return ""
 }
 
 // slowLog describes how the member's log store is slow, or returns "" if it is not.

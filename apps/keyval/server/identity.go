@@ -10,6 +10,7 @@ import (
 	mathrand "math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -36,6 +37,7 @@ type identity struct {
 	etcdID      uint64       // the id that the node had as a member of etcd; 0 for none
 	dir         *datadir.Dir // nil for an in-memory node
 	store       logstore.Store
+	closeStore  func() error     // may be called twice; nil for an in-memory node
 	monitors    wrapped.Monitors // of the store
 	snapshots   raft.SnapshotStore
 	transport   rafttransport.Transport
@@ -71,7 +73,8 @@ func (s *server) openStorage(context.Context) (err error) {
 	if s.id.store, err = s.openGuarded(dir); err != nil {
 		return err
 	}
-	s.onClose(s.id.store.Close)
+	s.id.closeStore = sync.OnceValue(s.id.store.Close)
+	s.onClose(s.id.closeStore)
 	if s.id.snapshots, err = snapshots.OpenShared(dir.SnapshotBase(), s.log, dir.SetSharedSnapshots); err != nil {
 		return err
 	}
@@ -359,7 +362,7 @@ func (s *server) nodeConfig() node.Config {
 
 		Bootstrap: s.id.founding && s.conversion == nil,
 		Timing:    timing,
-		Logger:    s.log, OnFail: s.fail, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
+		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
 		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace,
 	}

@@ -190,6 +190,9 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 		short["history"] = why
 	}
 	u.Warnings = slices.Sorted(maps.Values(short))
+	if report := s.dir.report.Load(); report != nil {
+		u.Warnings = slices.Insert(u.Warnings, 0, *report)
+	}
 	return u, short
 }
 

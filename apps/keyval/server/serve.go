@@ -135,6 +135,7 @@ type server struct {
 
 	id       identity
 	disk     diskUse
+	dir      dirWatch
 	space    *space.Monitor // nil until the API is served
 	requests requestWindow
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
@@ -383,15 +384,17 @@ func (s *server) startTasks(context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { k.Run(ctx) })
-	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
-	running.Go(func() { s.keepRecord(ctx) })
+	asMember, leave := context.WithCancel(ctx)
+	s.watchDir(ctx, running.Go, leave)
+	running.Go(func() { k.Run(asMember) })
+	running.Go(func() { membership.CompareStates(asMember, s.node, s.peers) })
+	running.Go(func() { s.keepRecord(asMember) })
 	running.Go(func() { s.logConnected(ctx) })
-	running.Go(func() { s.watchConversion(ctx) })
-	running.Go(func() { s.watchClaims(ctx) })
-	running.Go(func() { s.watchUsage(ctx) })
+	running.Go(func() { s.watchConversion(asMember) })
+	running.Go(func() { s.watchClaims(asMember) })
+	running.Go(func() { s.watchUsage(asMember) })
 	s.keepFlags(ctx, running.Go)
-	running.Go(func() { s.security.Run(ctx, s.served) })
+	running.Go(func() { s.security.Run(ctx, asMember, s.served) })
 	s.onClose(func() error {
 		cancel()
 		running.Wait()

@@ -47,7 +47,7 @@ func (s *server) openGuarded(dir *datadir.Dir) (logstore.Store, error) {
 			Snapshot: snapshot,
 		},
 		StallTimeout: s.cfg.StallTimeout, SlowAfter: s.cfg.SlowAfter, Stopping: s.stopping, OnStall: s.failHung,
-		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.logCalls(m.LogStore),
+		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.logCalls(m.LogStore), CheckFiles: true,
 	}))
 	if err != nil || mode != guard.Off {
 		return store, err
@@ -116,6 +116,9 @@ func wireLatency(l shadow.Latency) api.Latency {
 // failHung stops the node without waiting for anything that is blocked on the log store, such as
 // Raft.
 func (s *server) failHung(err error) {
+	if s.dir.report.Load() != nil { // checking again might hang too
+		return
+	}
 	err = fmt.Errorf("%w: this node is stopping: check its disk, and restart it", err)
 	s.timeline.SyncFailed(err)
 	s.hung <- err // it is called once
@@ -139,6 +142,9 @@ func (s *server) openUnlessHung(ctx context.Context) error {
 
 // checks returns the readiness checks that package node does not know about.
 func (s *server) checks() []node.Check {
+	if vanished := s.vanishedChecks(); vanished != nil {
+		return vanished
+	}
 	checks := append(s.formed(), s.hasKey()...)
 	if s.id.monitors.Stall == nil {
 		return checks

@@ -44,6 +44,9 @@ func (s *server) logCalls(store string) func(stall.Call, time.Duration, error) {
 
 // failLog stops the node because its log store has failed.
 func (s *server) failLog(err error) {
+	if s.dirVanished() {
+		return
+	}
 	s.timeline.SyncFailed(err)
 	s.fail(err)
 }

@@ -161,6 +161,14 @@ func (f *files) makeDir() error {
 	return nil
 }
 
+// Detach makes the Recorder keep everything in memory from now on, because its directory is no longer
+// the node's.
+func (r *Recorder) Detach() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.detached = true
+}
+
 // keepSaving saves after each signal, until the Recorder is closed.
 func (r *Recorder) keepSaving() {
 	defer close(r.done)
@@ -175,7 +183,10 @@ func (r *Recorder) keepSaving() {
 func (r *Recorder) save() (closed bool) {
 	f := r.files
 	r.mu.Lock()
-	closed = r.closed
+	if closed = r.closed; r.detached {
+		r.mu.Unlock()
+		return closed
+	}
 	replace := f.damaged || len(r.unsaved) == maxEvents || f.lines+len(r.unsaved) > maxLines
 	events := r.takeUnsaved(replace)
 	samples := slices.Clone(r.ring.samples[len(r.ring.samples)-r.ring.unsaved:])

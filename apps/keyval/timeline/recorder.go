@@ -52,11 +52,12 @@ type Recorder struct {
 	closed  bool
 	ring    ring
 
-	files   *files    // nil without a directory
-	unsaved []*record // new or changed
-	warning string    // why saving fails
-	wake    chan struct{}
-	done    chan struct{}
+	files    *files    // nil without a directory
+	detached bool      // see Detach
+	unsaved  []*record // new or changed
+	warning  string    // why saving fails
+	wake     chan struct{}
+	done     chan struct{}
 }
 
 // record is an event that a Recorder holds.

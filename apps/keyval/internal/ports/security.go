@@ -253,7 +253,8 @@ func (s *Security) Protect(next http.Handler, api API) http.Handler {
 }
 
 // Run renews certificates and, once started is closed, takes the cluster's steps until ctx is done.
-func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
+// The work that writes to the data directory ends with asMember, which must end no later than ctx.
+func (s *Security) Run(ctx, asMember context.Context, started <-chan struct{}) {
 	if s.cfg.Files.verifiesClients() {
 		closeWithdrawn(ctx, s.base.https().HTTPS, s.steps.listener)
 	}
@@ -266,8 +267,8 @@ func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
 	}
 	select {
 	case <-started:
-		s.steps.follow(ctx)
-	case <-ctx.Done():
+		s.steps.follow(asMember)
+	case <-asMember.Done():
 	}
 }
 

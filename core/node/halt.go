@@ -1,0 +1,112 @@
+package node
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A node whose files are gone must not count toward a quorum, because a restart would undo what it has
+// acknowledged. It must not exit either: its memory may hold the last copy of the state.
+
+// halt is the condition of a node after [Node.Halt].
+type halt struct {
+	reason error
+	since  time.Time
+
+	// superseded is set once the cluster has had a leader without this node.
+	superseded atomic.Bool
+
+	closed   chan struct{}
+	refusing sync.WaitGroup
+	close    func() error
+}
+
+// haltedError is [ErrNoLeader] on a halted node, which cannot tell whether there is one.
+type haltedError struct{ reason error }
+
+func (e haltedError) Error() string { return e.reason.Error() }
+func (e haltedError) Unwrap() error { return ErrNoLeader }
+
+// Halt stops Raft for good, but keeps the state for stale reads and backups. The node refuses the
+// requests of other members with reason, so they continue as if it were down. Once Halt has returned,
+// the owner may close the Store. It must still call [Node.Close].
+//
+// If access is enforced, stale reads continue beyond the usual 30 seconds, until the node hears from a
+// leader: only a leader can change permissions, and only without one can this state be the last copy.
+func (n *Node) Halt(reason error) {
+	n.stopMu.Lock()
+	defer n.stopMu.Unlock()
+	if n.ctx.Err() != nil {
+		return
+	}
+	h := &halt{reason: reason, since: time.Now(), closed: make(chan struct{})}
+	h.close = sync.OnceValue(func() error {
+		defer h.refusing.Wait()
+		defer close(h.closed)
+		return closeTransport(n.cfg.Transport)
+	})
+	n.halted.Store(h)
+	n.cfg.Transport.SetHeartbeatHandler(n.refuse)
+	if err := n.close(); err != nil { // usually the store's, which reason explains
+		n.log.Debug("Raft did not stop cleanly", "error", err)
+	}
+	h.refusing.Go(func() {
+		for requests := n.cfg.Transport.Consumer(); ; {
+			select {
+			case rpc := <-requests:
+				n.refuse(rpc)
+			case <-h.closed:
+				return
+			}
+		}
+	})
+}
+
+// Halted returns nil unless [Node.Halt] was called. The error has the text of its reason, and wraps
+// [ErrNoLeader].
+func (n *Node) Halted() error {
+	if h := n.halted.Load(); h != nil {
+		return haltedError{h.reason}
+	}
+	return nil
+}
+
+// refuse answers a request to a halted node.
+func (n *Node) refuse(rpc raft.RPC) {
+	h := n.halted.Load()
+	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok {
+		rpc.Respond(nil, h.reason)
+		return
+	}
+	// A leader that needed this node for its quorum steps down well within that time.
+	if r.Term > 0 && time.Since(h.since) > 3*n.cfg.Timing.HeartbeatTimeout && !h.superseded.Swap(true) {
+		n.log.Info("the cluster continues without this node, and has all acknowledged writes", "leader", string(r.ID))
+	}
+	rpc.Respond(new(raft.AppendEntriesResponse), h.reason) // raft.InmemTransport needs a response
+}
+
+// checkHalted returns an error that wraps [ErrTooStale] if the node is halted.
+func (n *Node) checkHalted() error {
+	if h := n.halted.Load(); h != nil {
+		return fmt.Errorf("%w: %w", ErrTooStale, h.reason)
+	}
+	return nil
+}
+
+// mayBeLastCopy reports whether the node is halted, and has not heard from a leader since.
+func (n *Node) mayBeLastCopy() bool {
+	h := n.halted.Load()
+	return h != nil && !h.superseded.Load()
+}
+
+func closeTransport(t raft.Transport) error {
+	if c, ok := t.(raft.WithClose); ok {
+		return c.Close()
+	}
+	return nil
+}
