@@ -1,7 +1,8 @@
 #!/bin/sh
-# backup.sh DIR [KEEP] writes a backup to DIR and keeps the newest KEEP backups, 14 by default. The
-# command in COPY is then run with the new file's name, to copy it elsewhere. Nothing is deleted
-# unless both succeed. keyval finds the cluster through KEYVAL_ENDPOINTS and KEYVAL_TOKEN, or a login.
+# backup.sh DIR [KEEP] writes a backup to DIR and keeps the newest KEEP backups of the same cluster, 14
+# by default. The command in COPY is run with the new file's name, to copy it elsewhere. Nothing is
+# deleted unless both succeed, and never a backup of another cluster. keyval finds the cluster through
+# KEYVAL_ENDPOINTS and KEYVAL_TOKEN, or a login.
 set -eu
 keep=${2:-14}
 case ${1:+$keep} in '' | *[!0-9]*)
@@ -10,11 +11,18 @@ case ${1:+$keep} in '' | *[!0-9]*)
 	;;
 esac
 cd "$1"
-new=keyval-$(date +%Y%m%d-%H%M%S).backup
+# The jobs of two clusters may share DIR, and start in the same second. Neither may overwrite the
+# other's file, so each reserves its name.
+now=$(date +%Y%m%d-%H%M%S)
+new=keyval-$now-$$.backup
+if mkdir ".$now.lock" 2>/dev/null; then
+	trap 'rmdir ".$now.lock"' EXIT
+	[ -e "keyval-$now.backup" ] || new=keyval-$now.backup
+fi
 keyval backup "$new"
 if [ -n "${COPY:-}" ]; then
 	$COPY "$new"
 fi
-# The names contain only digits, and sort by time. The new file is kept even if the clock was set
-# back and its name does not sort last.
-ls keyval-*.backup | grep -vxF "$new" | sort -r | tail -n "+$keep" | while read -r old; do rm -- "$old"; done
+if [ -e "$new" ]; then # COPY may have moved it
+	keyval backup prune -keep "$keep" "$new"
+fi

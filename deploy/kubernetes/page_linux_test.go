@@ -189,9 +189,13 @@ func (r *reader) checkBackups() {
 	if out, err := exec.Command(r.c.binary, "backup", "verify", made[0]).CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
+	backup, err := os.ReadFile(made[0])
+	if err != nil {
+		t.Fatal(err)
+	}
 	for i := range 20 {
 		old := filepath.Join(dir, fmt.Sprintf("keyval-backup-%d.backup", i))
-		if err := errors.Join(os.WriteFile(old, nil, 0o600), os.Chtimes(old, time.Time{}, time.Now().Add(-time.Hour))); err != nil {
+		if err := errors.Join(os.WriteFile(old, backup, 0o600), os.Chtimes(old, time.Time{}, time.Now().Add(-time.Hour))); err != nil {
 			t.Fatal(err)
 		}
 	}

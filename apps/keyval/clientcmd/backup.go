@@ -33,7 +33,7 @@ encrypt it in the age format.
 // fileTime is the layout of a time in a file's name.
 const fileTime = "20060102-150405"
 
-// backupCommands are keyval backup and backup verify.
+// backupCommands are keyval backup, backup verify and backup prune.
 func backupCommands() []*command {
 	var to ageOptions
 	var stale bool
@@ -84,6 +84,7 @@ func backupCommands() []*command {
 				return s.printBackup(d)
 			},
 		},
+		pruneCommand(),
 	}
 }
 

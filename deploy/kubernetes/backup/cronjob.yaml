@@ -26,7 +26,7 @@ spec:
               imagePullPolicy: IfNotPresent
               # Each job's pod has a different name.
               args: [backup, /backups/$(POD_NAME).backup]
-              env:
+              env: &env
                 - name: POD_NAME
                   valueFrom:
                     fieldRef:
@@ -46,15 +46,13 @@ spec:
                 - name: tmp
                   mountPath: /tmp
           containers:
-            # Runs once the backup is complete. To copy it elsewhere too, do so here.
+            # Runs once the backup is complete, and deletes only backups of the same cluster. To copy the
+            # file elsewhere first, add an init container above.
             - name: rotate
-              image: busybox:1.37
-              command:
-                - sh
-                - -ec
-                - |
-                  cd /backups
-                  ls -t keyval-backup-*.backup | tail -n +15 | while read -r old; do rm -- "$old"; done
+              image: keyval
+              imagePullPolicy: IfNotPresent
+              args: [backup, prune, -keep, "14", -match, keyval-backup-*.backup, /backups/$(POD_NAME).backup]
+              env: *env
               securityContext: *least
               volumeMounts: *mounts
           volumes:
