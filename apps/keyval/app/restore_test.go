@@ -123,7 +123,7 @@ func TestUndoIsExact(t *testing.T) {
 		}
 		before := state()
 		output := play(t, node,
-			step{mistake + " -save '" + filepath.Join(dir, name) + "'", "discards the cluster's present 1 key and 1 lease, and its whole history"})
+			step{mistake + " -save '" + filepath.Join(dir, name) + "'", "replaces the cluster's 1 key and 1 lease, and discards its whole history"})
 		play(t, node, step{"get -at r1 app/a", "(?s)(discarded this cluster's history|history begins at).*exit code 1"},
 			step{regexp.MustCompile(`(?m)^ +keyval (restore -exact -access .*)`).FindStringSubmatch(output)[1], "restored 1 key"})
 		if after := state(); after != before {

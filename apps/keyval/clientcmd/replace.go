@@ -77,7 +77,7 @@ func (g *gate) check(ctx context.Context, r *replacement) error {
 		g.note("warning: %s", w)
 	}
 	if lost := g.losses(ctx, r.backup); lost != "" {
-		g.note("this discards %s", lost)
+		g.note("%s", lost)
 	}
 	return nil
 }
@@ -123,20 +123,23 @@ func (s *session) holdings(ctx context.Context) (h holdings, err error) {
 	return h, err
 }
 
-// losses names what the cluster has and a backup replaces, or returns "" if there is nothing.
+// losses says what the cluster loses to a backup, or returns "" if it has nothing.
 func (g *gate) losses(ctx context.Context, backup fsm.Description) string {
 	h, err := g.holdings(ctx)
 	if err != nil { // a restore needs no permission to read
-		return "the cluster's keys, leases and history"
+		return "this replaces the cluster's keys, leases and history"
 	}
 	if h == (holdings{}) {
 		return ""
 	}
-	history := fmt.Sprintf("whole history, up to revision %d", h.revision)
-	if target, err := g.Members(ctx); err == nil && target.ClusterID == backup.ClusterID {
-		history = fmt.Sprintf("history after revision %d", backup.Revision)
+	replaced := fmt.Sprintf("this replaces the cluster's %s and %s", keyCount(h.keys), counted(h.leases, "lease"))
+	switch target, err := g.Members(ctx); {
+	case err != nil || target.ClusterID != backup.ClusterID:
+		return fmt.Sprintf("%s, and discards its whole history, up to revision %d", replaced, h.revision)
+	case h.revision > backup.Revision:
+		return fmt.Sprintf("%s, and discards its history after revision %d, up to %d", replaced, backup.Revision, h.revision)
 	}
-	return fmt.Sprintf("the cluster's present %s and %s, and its %s", keyCount(h.keys), counted(h.leases, "lease"), history)
+	return replaced
 }
 
 // ask shows what would change, and asks whether to go on.

@@ -28,17 +28,22 @@ func backUpLargeCluster(t *testing.T) string {
 	return file
 }
 
-func (c *cluster) outcome(args ...string) result {
+// expectNote runs a client command, and checks its exit code and a part of its standard error.
+func (c *cluster) expectNote(code int, note string, args ...string) {
 	c.t.Helper()
 	p := c.command(args...)
-	return result{p.code(c.t), p.stdout.String(), p.stderr.String()}
+	if got := p.code(c.t); got != code || !strings.Contains(p.stderr.String(), note) {
+		c.t.Errorf("keyval %s: got %d and %q, want %d and %q", strings.Join(args, " "), got, p.stderr.String(), code, note)
+	}
 }
 
 // The member with the least memory decides whether a restore fits, for every kind of client.
 func TestRestoreMustFitEveryMember(t *testing.T) {
 	t.Parallel()
 	file := backUpLargeCluster(t)
-	run(t, "backup", "verify", file).expect(t, 0)
+	if got := run(t, "backup", "verify", file).stdout; !regexp.MustCompile(`expanded +4\d(\.\d+)? ?MiB`).MatchString(got) {
+		t.Errorf("backup verify: got %q, want an expanded size of about 46 MiB", got)
+	}
 	c := startCluster(t, "wal", 3, steady...)
 	small := c.follower()
 	kill9(small)
@@ -48,13 +53,13 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 	leader := c.leader()
 	leader.put("precious", "data")
 	refusal := small.id + " is limited to 48 MiB; nothing was changed"
-	c.outcome("restore", "-dry-run", file).expect(t, 1, refusal)
-	c.outcome("restore", file).expect(t, 1, refusal)
+	c.expectNote(1, refusal, "restore", "-dry-run", file)
+	c.expectNote(1, refusal, "restore", file)
 
 	source := startCluster(t, "wal", 1)
 	source.keyval("restore", file)
 	for _, mode := range []string{"-dry-run", "-yes"} {
-		c.outcome("import", "-from-etcd", "http://"+source.nodes[0].haddr, "-replace", mode).expect(t, 1, refusal)
+		c.expectNote(1, refusal, "import", "-from-etcd", "http://"+source.nodes[0].haddr, "-replace", mode)
 	}
 
 	backup, err := os.ReadFile(file)
@@ -86,7 +91,7 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 	}
 
 	kill9(small)
-	c.outcome("restore", file).expect(t, 0, "warning: "+small.id+" did not report its memory limit")
+	c.expectNote(0, "warning: "+small.id+" did not report its memory limit", "restore", file)
 }
 
 // A directory whose log has a restore yields the data from before it, also if that restore is too large.

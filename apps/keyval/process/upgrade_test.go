@@ -190,7 +190,7 @@ func (c *cluster) expectMixedRestore(upgraded, old *node) {
 	file := filepath.Join(c.dir, "mixed.backup")
 	c.keyval("backup", file)
 	for _, via := range []*node{upgraded, old} {
-		c.outcome("restore", "-exact", "-endpoints", via.haddr, file).expect(c.t, 0, "older release")
+		c.expectNote(0, "older release", "restore", "-exact", "-endpoints", via.haddr, file)
 	}
 	c.awaitSameState()
 }
