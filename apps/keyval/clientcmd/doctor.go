@@ -22,7 +22,8 @@ import (
 const doctorAbout = `Checks every member of the cluster, including whether it can reach the others, and reports existing
 and potential problems. With DIR, a node's data directory or an empty one, it also checks this
 machine: the write latency of each log store, free space, file permissions, and the clock. The node
-can keep running.
+can keep running. For a member's directory, the command finds that member's cluster, and fails if it
+cannot check it.
 
 Findings are listed most severe first, each with a remedy. The exit code is 1 if something needs
 attention, and 0 if there are only notes or no findings. If authentication is enabled, the command
@@ -83,21 +84,16 @@ func conditions(to *[]string) func(string) error {
 func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor.Examination, *doctor.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	ask, err := s.asker(ctx, dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	x, err := ask.Examine(ctx, s.endpoints)
-	if errors.Is(err, doctor.ErrSeveralClusters) {
-		return nil, nil, cmdline.Usagef("%w", err)
-	}
+	own := clusterOf(dir)
+	x, err := s.examineCluster(ctx, dir, own, chosen)
 	if err != nil {
 		return nil, nil, err
 	}
 	r := doctor.NewReport()
-	// A saved login names the nodes too, but may be of another cluster than a future directory.
-	chosen = chosen || len(s.logins) > 0 && datadir.IsDataDir(dir)
-	if x.Cluster.ClusterID == "" && dir != "" && !chosen {
+	if why := own.unchecked(dir, x, s.endpoints); why != "" {
+		r.AddUnchecked(why)
+	}
+	if x.Cluster.ClusterID == "" && dir != "" && own.id == "" && !chosen {
 		r.Unknown = append(r.Unknown, doctor.Unknown{What: "cluster health", Why: "no node answers at " + strings.Join(s.endpoints, ", ") + ": specify one with -endpoints"})
 	} else {
 		x.Diagnose(r)

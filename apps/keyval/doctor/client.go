@@ -27,6 +27,8 @@ type Client struct {
 	Transport http.RoundTripper
 	// Header holds the credentials. It is sent only over HTTPS or to a loopback address.
 	Header http.Header
+	// ClusterID optionally names the cluster to examine. Endpoints of others are then only reported.
+	ClusterID string
 	// Earlier is an optional earlier examination of the same cluster. If it is recent, log store
 	// latency is computed since then, which avoids sampling for a second.
 	Earlier *Examination

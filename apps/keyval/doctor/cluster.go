@@ -23,7 +23,7 @@ const (
 
 // Diagnose adds the cluster's problems to r.
 func (x *Examination) Diagnose(r *Report) {
-	r.ClusterID = x.Cluster.ClusterID
+	r.ClusterID = x.clusterID()
 	for _, m := range x.Members {
 		r.Members = append(r.Members, m.ID)
 		r.Unknown = append(r.Unknown, m.Unknown...)

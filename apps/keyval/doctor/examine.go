@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,9 +42,12 @@ func (e otherClusterError) Error() string {
 	return "the node at that address belongs to another cluster, " + e.id
 }
 
+// clusterID returns the ID of the examined cluster, or "" if it is unknown.
+func (x *Examination) clusterID() string { return cmp.Or(x.Cluster.ClusterID, x.wanted) }
+
 // checkCluster returns an error if id is certainly not that of the examined cluster.
 func (x *Examination) checkCluster(id string) error {
-	if id == "" || x.Cluster.ClusterID == "" || id == x.Cluster.ClusterID {
+	if id == "" || x.clusterID() == "" || id == x.clusterID() {
 		return nil
 	}
 	return otherClusterError{id}
@@ -55,6 +59,7 @@ type Examination struct {
 	Members []*Member
 
 	foreign []*Member // the endpoints that belong to other clusters
+	wanted  string    // see Client.ClusterID
 }
 
 // A Member is a cluster member and its responses. Fields that it did not report are nil.
@@ -180,16 +185,16 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 			if v.status, v.err = decode[api.Status](got, err); v.err == nil {
 				v.cluster, v.err = decode[api.Cluster](cl.get(ctx, e, "/cluster"))
 			}
-			if v.err == nil && fromLeader(v.cluster) {
+			if v.err == nil && fromLeader(v.cluster) && (cl.ClusterID == "" || v.cluster.ClusterID == cl.ClusterID) {
 				time.AfterFunc(stragglerTimeout, cancel)
 			}
 		})
 	}
 	asking.Wait()
-	x, known = new(Examination), make(map[string]string)
+	x, known = &Examination{wanted: cl.ClusterID}, make(map[string]string)
 	var best *api.Cluster
 	for _, v := range views {
-		if v.cluster == nil {
+		if v.cluster == nil || x.wanted != "" && v.cluster.ClusterID != x.wanted {
 			continue
 		}
 		// A node without a leader may be left over from a recovery, and becomes a finding.
@@ -219,6 +224,9 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 	}
 	if best == nil {
 		for i, v := range views {
+			if x.checkCluster(v.clusterID) != nil {
+				continue
+			}
 			m := &Member{URL: endpoints[i], Err: v.err}
 			_, m.ID, _ = strings.Cut(m.URL, "://")
 			if v.status != nil && isThrottled(v.err) {

@@ -69,6 +69,9 @@ func (r *Report) add(code, node, format string, args ...any) {
 	r.Findings = append(r.Findings, Finding{c.Severity, code, node, fmt.Sprintf(format, args...), remedy})
 }
 
+// AddUnchecked reports why the cluster of the examined data directory could not be checked.
+func (r *Report) AddUnchecked(why string) { r.add("unchecked", "", "%s", why) }
+
 // last returns the finding that was added last.
 func (r *Report) last() *Finding { return &r.Findings[len(r.Findings)-1] }
 
@@ -122,6 +125,7 @@ type Condition struct {
 // Conditions lists every kind of finding, most severe first, and causes before their effects.
 var Conditions = []Condition{
 	{"directory-vanished", Critical, "a member's data directory was deleted, replaced or unmounted while it ran", "if there is no leader, save the data in the memory of NODE with keyval backup -stale before it stops; then see keyval rejoin -h"},
+	{"unchecked", Critical, "the cluster that the data directory belongs to cannot be checked", "run the command as the directory's owner; start the cluster's nodes, or specify running ones with -endpoints"},
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, differs from other members' after the same writes, or is that of another cluster", "stop NODE, empty its data directory and rejoin it"},
 	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and replace the disk or the node"},

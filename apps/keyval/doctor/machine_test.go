@@ -3,6 +3,8 @@ package doctor
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -176,10 +179,29 @@ func TestNoDirectory(t *testing.T) {
 	}
 }
 
+// A healthy cluster at the endpoints is not the one that was asked for.
+func TestOtherClusterIsNotExamined(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(api.HeaderCluster, "other")
+		_, _ = w.Write([]byte(`{"cluster_id":"other","leader":null}`))
+	}))
+	defer node.Close()
+	x, err := (&Client{Transport: node.Client().Transport, ClusterID: "own"}).Examine(t.Context(), []string{node.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := NewReport()
+	r.AddUnchecked("no node of it answers")
+	if x.Diagnose(r); len(r.Members) > 0 || r.ClusterID != "own" || !has(r.Findings, "unchecked") || !has(r.Findings, "state") {
+		t.Errorf("got %+v, want no members, and findings about the other cluster", r)
+	}
+}
+
 // Every condition is triggered by some test.
 func TestEveryConditionIsTested(t *testing.T) {
 	made := []string{ // by the tests above
 		"slow-disk", "faster-store", "disk-hangs", "old-log", "data-readable", "secrets-readable", "wrong-owner", "volatile-disk", "clock-free", "network-disk",
+		"unchecked",
 	}
 	for _, f := range faults() {
 		made = append(made, strings.Fields(f.code)...)

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -101,6 +102,30 @@ func TestDoctor(t *testing.T) {
 	}
 	if !slices.Equal(found, want) || len(seen.Members) != 3 || seen.Members[0].Appends == nil || seen.Members[1].Error == "" {
 		t.Errorf("the overview at the only node that answers has %+v", seen)
+	}
+}
+
+// A member's directory names the cluster to check, and where its nodes are.
+func TestDoctorChecksTheClusterOfTheDirectory(t *testing.T) {
+	t.Parallel()
+	c, other := startCluster(t, "", 2, steady...), startCluster(t, "", 1, steady...).nodes[0]
+	n, id := c.nodes[1], c.nodes[1].mustStatus().ClusterID
+	await(t, "the node to record its peers", func() error {
+		b, err := os.ReadFile(datadir.PeersFile(n.dir))
+		if err == nil && !strings.Contains(string(b), c.nodes[0].haddr) {
+			err = fmt.Errorf("got %s", b)
+		}
+		return err
+	})
+	kill9(n)
+	if found, r, _ := diagnosis(t, n.dir); r.ClusterID != id || !slices.Contains(found, "no-answer node1") || slices.Contains(found, "unchecked") {
+		t.Errorf("with one member up: got %q about cluster %s, want no-answer node1 about %s", found, r.ClusterID, id)
+	}
+	kill9(c.nodes[0])
+	for name, args := range map[string][]string{"a dead cluster": {n.dir}, "another cluster": {"-endpoints=" + other.haddr, n.dir}} {
+		if found, r, code := diagnosis(t, args...); code != 1 || !slices.Contains(found, "unchecked") || r.ClusterID != id {
+			t.Errorf("%s: got %q about cluster %s and exit code %d, want unchecked about %s and 1", name, found, r.ClusterID, code, id)
+		}
 	}
 }
 
