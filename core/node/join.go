@@ -79,9 +79,9 @@ func (n *Node) checkJoin(r JoinRequest) error {
 	case len(r.PeerURLs) > MaxURLs || len(r.ClientURLs) > MaxURLs:
 		return refuse(RefusedInvalid, "a list of URLs must be at most %d bytes", MaxURLs)
 	case n.state().Removed(r.Incarnation): // also from the cluster that this one was recovered from
-		return refuse(RefusedRemoved, "node %s was removed from the cluster: give it an empty data directory to join again", r.ID)
+		return refuse(RefusedRemoved, "node %s was removed from the cluster: to join again, run keyval rejoin DIR on it", r.ID)
 	case r.ClusterID != "" && r.ClusterID != n.cfg.ClusterID:
-		return refuse(RefusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: give it an empty data directory to join here", r.ID, r.ClusterID, n.cfg.ClusterID)
+		return refuse(RefusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: to join here, stop it and run keyval rejoin -join ADDR DIR", r.ID, r.ClusterID, n.cfg.ClusterID)
 	case r.CommandVersion < n.state().MinVersion():
 		return refuse(RefusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", n.state().MinVersion(), r.ID, r.CommandVersion)
 	}

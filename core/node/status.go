@@ -525,7 +525,7 @@ func (n *Node) CompareStates(others map[string]map[uint64]uint64) {
 		}
 		n.compared.with[id] = c
 		if c.ours != c.theirs {
-			n.log.Error("the states of two nodes differ after the same log entries: stop the one that differs from the majority, empty its data directory and let it join again",
+			n.log.Error("the states of two nodes differ after the same log entries: stop the one that differs from the majority, and run keyval rejoin DIR on it",
 				"node", n.cfg.ID, "other", id, "index", c.index,
 				"checksum", fmt.Sprintf("%016x", c.ours), "other_checksum", fmt.Sprintf("%016x", c.theirs))
 		}
@@ -560,7 +560,7 @@ func (n *Node) divergence() (from []string, reason string) {
 	case len(from) == 0 || 2*same > voters:
 		return from, ""
 	case 2*other > voters:
-		return from, fmt.Sprintf("this node's state differs from that of the majority (%s): stop it, empty its data directory and let it join again", names)
+		return from, fmt.Sprintf("this node's state differs from that of the majority (%s): stop it, run keyval rejoin DIR, and start it again", names)
 	}
-	return from, fmt.Sprintf("this node's state differs from that of %s, and there is no majority to decide which is correct: compare the output of keyval export on each node, and rejoin the wrong one with an empty data directory", names)
+	return from, fmt.Sprintf("this node's state differs from that of %s, and there is no majority to decide which is correct: compare the output of keyval export on each node, then stop the wrong one and run keyval rejoin DIR on it", names)
 }

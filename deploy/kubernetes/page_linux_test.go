@@ -42,7 +42,7 @@ func (r *reader) follow(heading string) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		for line := range strings.Lines(block[1]) {
-			line = strings.TrimSpace(line)
+			line = strings.TrimSuffix(strings.TrimSpace(line), " &&") // a failure ends the test anyway
 			if want, is := strings.CutPrefix(line, "# => "); is {
 				pattern := strings.ReplaceAll(regexp.QuoteMeta(want), `\.\.\.`, "(?s:.*)")
 				if !regexp.MustCompile("^" + pattern + "$").MatchString(strings.TrimSpace(r.said)) {

@@ -51,7 +51,7 @@ func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 // remedy tells the operator how to recover from a log that lost data.
-const remedy = "join again as a new member with an empty directory; if no other member is left, restore a backup into a new cluster"
+const remedy = "run keyval rejoin DIR to join again as a new member; if no other member is left, save what is readable with keyval log backup, or restore a backup into a new cluster"
 
 // damageError reports an entry that differs from what was stored.
 type damageError struct {

@@ -104,10 +104,10 @@ const (
 
 // Reasons why a credential has ended.
 var (
-	ErrRemoved = errors.New("it was removed from the cluster: give it an empty data directory to join again")
+	ErrRemoved = errors.New("it was removed from the cluster: to join again, run keyval rejoin DIR on it")
 
 	ErrOtherKey = errors.New("its certificate has a different key from the one that the cluster recorded: " +
-		"restore its security directory, or join again with an empty data directory")
+		"restore its security directory, or stop it and run keyval rejoin DIR")
 
 	ErrTokenEnded = errors.New("its join token has expired or was revoked: create another with keyval token join")
 )

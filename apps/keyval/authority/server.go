@@ -131,7 +131,7 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 	}
 	caller, expired, isNode := s.Caller(r)
 	if isNode && s.WasRemoved(caller.Incarnation) {
-		return nil, refuse(http.StatusGone, "removed", "this node was removed from the cluster: give it an empty data directory to join again")
+		return nil, refuse(http.StatusGone, "removed", "this node was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	}
 	if r.URL.Path == CertificatePath {
 		return s.issue(r, body, authority)
@@ -200,7 +200,7 @@ var (
 // certificate, also one that has expired, and for the same key only. All others need a join token.
 func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, node nodecert.Node, authority *Authority) (Origin, error) {
 	if s.WasRemoved(node.Incarnation) {
-		return Origin{}, refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: give it an empty data directory to join again")
+		return Origin{}, refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	}
 	if member, _ := s.IsMember(node); !member {
 		return s.checkToken(r)
@@ -214,7 +214,7 @@ func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, no
 	case !isNode || caller.ID != node.ID || caller.Incarnation != node.Incarnation,
 		leaf != nil && !bytes.Equal(leaf.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo):
 		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized",
-			"node "+node.ID+" is a member, and renews its certificate only with the certificate and the key that it has: if they are lost, join again with an empty data directory")
+			"node "+node.ID+" is a member, and renews its certificate only with the certificate and the key that it has: if they are lost, stop it and run keyval rejoin DIR")
 	case signedByOther(leaf, authority):
 		return Origin{}, errOtherAuthority
 	case leaf != nil && s.IsJoining != nil && s.IsJoining(node): // the join may still fail

@@ -164,7 +164,7 @@ func memberCommands() []*command {
 		changeCommand("demote", "make a voter a nonvoter", demoteAbout, api.MemberChange{Votes: new(false)}),
 		{
 			name: "members remove", args: "NODE", summary: "remove a member from the cluster", formats: formats,
-			about:    "The node shuts down by itself. It can rejoin with an empty data directory.\n",
+			about:    "The node shuts down by itself. It can join again after keyval rejoin DIR.\n",
 			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "remove the member even if too few other members respond", Parse: cmdline.Bool(&force)}},
 			run: func(ctx context.Context, s *session) error {
 				if err := cmdline.CheckID(s.args[0]); err != nil {

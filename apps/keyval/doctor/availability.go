@@ -101,7 +101,7 @@ func addOtherCluster(r *Report, name string, m *Member) {
 	other, _ := errors.AsType[otherClusterError](m.Err)
 	_, addr, _ := strings.Cut(m.URL, "://") // a node's URLs for its peers begin with http, even over TLS
 	r.add("state", name, "the node at %s belongs to another cluster, %s, and not to %s", addr, other.id, r.ClusterID)
-	r.last().Remedy = "if the address is wrong, correct it; otherwise decide which cluster to keep, stop the nodes of the other, and rejoin them with empty data directories"
+	r.last().Remedy = "if the address is wrong, correct it; otherwise decide which cluster to keep, stop the nodes of the other, and run keyval rejoin -join ADDR DIR on each"
 }
 
 // ifLost ends the remedy for a member that does not respond. The member's ID follows.

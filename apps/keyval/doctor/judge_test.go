@@ -44,6 +44,16 @@ func healthy(n int) *Examination {
 	return x
 }
 
+func TestAdviceOfAnOlderReleaseIsReplaced(t *testing.T) {
+	x := healthy(3)
+	x.Members[1].Status.DivergedFrom = []string{"node0", "node2"}
+	x.Members[1].Readiness.Checks = []api.Check{{Name: "state", Reason: "this node's state differs from that of the majority (node0, node2): stop it, empty its data directory"}}
+	r := NewReport()
+	if x.Diagnose(r); len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Remedy, "keyval rejoin DIR") || strings.Contains(fmt.Sprint(r.Findings), "empty") {
+		t.Errorf("got %v, want the advice to rejoin", r.Findings)
+	}
+}
+
 // Behind a load balancer, a follower may answer, which does not know who is up.
 func TestSharedAddressWithoutContacts(t *testing.T) {
 	for leader, want := range map[string]int{"node0": 0, "": 1} {

@@ -83,6 +83,9 @@ func (m *Member) judgeReadiness(r *Report) {
 			case c.OK || c.Name == "leader": // reported for the cluster as a whole
 			case c.Name == "member" && m.Joining:
 			case c.Name == "state" && len(m.Status.DivergedFrom) > 0:
+				if !strings.Contains(c.Reason, "keyval rejoin") { // the advice of an older release may destroy data
+					c.Reason, _, _ = strings.Cut(c.Reason, ": ")
+				}
 				r.advise("state", m.ID, c.Reason)
 			case c.Name == "state":
 				r.add("state", m.ID, "%s", c.Reason)

@@ -165,10 +165,10 @@ func (m *migration) span(ctx context.Context, from logstore.Store, marker datadi
 	newest := all.NewestGood()
 	switch {
 	case span.Len() == 0 && marker.Member && newest == 0:
-		return span, fmt.Errorf("%s belongs to a member of cluster %s, but its Raft log is gone: move it back (never an older copy), or let the node join again with an empty directory",
+		return span, fmt.Errorf("%s belongs to a member of cluster %s, but its Raft log is gone: move it back (never an older copy), or run keyval rejoin %[1]s",
 			m.dir.Path(), marker.ClusterID)
 	case span.Len() > 0 && span.First > newest+1:
-		return span, fmt.Errorf("%s is unchanged: entries %d to %d are missing: the log begins at %d and no readable snapshot reaches it: restore the snapshots, or let the node join again with an empty directory",
+		return span, fmt.Errorf("%s is unchanged: entries %d to %d are missing: the log begins at %d and no readable snapshot reaches it: restore the snapshots, or run keyval rejoin %[1]s",
 			m.dir.Path(), newest+1, span.First-1, span.First)
 	}
 	return span, nil

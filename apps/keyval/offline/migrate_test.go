@@ -134,7 +134,7 @@ func TestMigrateRefusesDamage(t *testing.T) {
 		path := member(t, "bolt", filled(t, 25))
 		mustDo(t, os.RemoveAll(filepath.Join(path, "log")))
 		untouched(t, path, func() {
-			wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "its Raft log is gone", "join again with an empty directory")
+			wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "its Raft log is gone", "keyval rejoin "+path)
 		})
 	})
 	t.Run("a damaged snapshot that the log needs", func(t *testing.T) {

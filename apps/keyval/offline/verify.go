@@ -25,12 +25,12 @@ import (
 
 // Fixes for the problems that verify finds.
 const (
-	fixRejoin  = "let this node join again with an empty data directory; if no other member is left, use keyval restore in a new cluster"
+	fixRejoin  = "run keyval rejoin DIR to join again; if no other member is left, save what is readable with keyval log backup, and use keyval restore in a new cluster"
 	fixUpgrade = "upgrade keyval"
 )
 
 // guardAdvice ends the guard's errors about damage. A finding omits it, because its fix says the same.
-const guardAdvice = ": join again as a new member with an empty directory; if no other member is left, restore a backup into a new cluster"
+const guardAdvice = ": run keyval rejoin DIR to join again as a new member; if no other member is left, save what is readable with keyval log backup, or restore a backup into a new cluster"
 
 // verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
 // exit code tells whether any of them is damage.

@@ -92,7 +92,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 			"a gap", func(t *testing.T, path string) {
 				inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(11, 14)) })
 			},
-			[]string{"problem: log entries 11 to 14: they are missing, and no readable snapshot", "join again with an empty data directory"},
+			[]string{"problem: log entries 11 to 14: they are missing, and no readable snapshot", "keyval rejoin DIR"},
 		},
 		{
 			"the head missing", func(t *testing.T, path string) {

@@ -164,5 +164,5 @@ func (s *server) checkContested() error {
 func (s *server) contestedFile() string { return filepath.Join(s.id.dir.Path(), contestedName) }
 
 func (s *server) contestedError(why string) error {
-	return fmt.Errorf("%s: to join that cluster, run keyval rejoin %s and start again; to keep the new cluster, delete %s", why, s.cfg.Dir, s.contestedFile())
+	return fmt.Errorf("%s: to join that cluster, run keyval rejoin -join ADDR %s with the client address of one of its nodes, and start again; to keep the new cluster, delete %s", why, s.cfg.Dir, s.contestedFile())
 }

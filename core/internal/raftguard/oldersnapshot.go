@@ -123,10 +123,10 @@ func (s storedState) checkSnapshots(log *slog.Logger, checked *checkedSnapshots)
 		lost = max(lost, m.Index)
 	}
 	if errs != nil && !s.logHas(good+1, lost) {
-		return fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or let this node join again with an empty data directory: %w", s.first, s.last, good, errs)
+		return fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or run keyval rejoin DIR to join again: %w", s.first, s.last, good, errs)
 	}
 	if s.first > good+1 {
-		return fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or let this node join again with an empty data directory", good+1, s.first-1, s.first)
+		return fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or run keyval rejoin DIR to join again", good+1, s.first-1, s.first)
 	}
 	return nil
 }

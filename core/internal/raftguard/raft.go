@@ -143,7 +143,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
 		}
-		return fmt.Errorf("the newest snapshot cannot be restored: restore it, or let this node join again with an empty data directory: %w", *refused)
+		return fmt.Errorf("the newest snapshot cannot be restored: restore it, or run keyval rejoin DIR to join again: %w", *refused)
 	}
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)

@@ -65,7 +65,7 @@ func (c *clusterCA) usesTokenCA() bool {
 }
 
 // otherCAAdvice is for a node whose CA is neither its cluster's nor from its token.
-const otherCAAdvice = "this node keeps the certificates that were in its data directory: start it with an empty one, and with the cluster's secret or a token from keyval token join"
+const otherCAAdvice = "this node keeps the certificates that were in its data directory: stop it, and run keyval rejoin -join ADDR -join-token-file FILE DIR with the cluster's secret or a token from keyval token join"
 
 // authAdvice explains why a cluster refuses the certificate that this node joins with.
 func (c *clusterCA) authAdvice() string {
@@ -171,7 +171,7 @@ func (c *clusterCA) lostKey() bool {
 func (c *clusterCA) checkNewKey() error {
 	members, err := node.StoredMembers(c.id.Store, c.id.Snapshots)
 	if err == nil && len(members) > 1 {
-		return fmt.Errorf("%s is missing, and the cluster knows this node by that key: restore it, or join again with an empty data directory and a join token", c.folder.Key())
+		return fmt.Errorf("%s is missing, and the cluster knows this node by that key: restore it, or join again with keyval rejoin DIR", c.folder.Key())
 	}
 	return err
 }

@@ -166,14 +166,14 @@ func (c *clusterCA) checkNode(r *http.Request) *api.Problem {
 	}
 	switch {
 	case errors.Is(err, authority.ErrRemoved):
-		return reply.NewProblem(http.StatusGone, "removed", "node "+peer.ID+" was removed from the cluster: give it an empty data directory to join again")
+		return reply.NewProblem(http.StatusGone, "removed", "node "+peer.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	case !c.Required() || expired || standing == authority.Member || r.URL.Path != statusPath && r.URL.Path != joinPath:
 		return nil
 	case err != nil:
 		return reply.NewProblem(http.StatusUnauthorized, "certificate_refused", err.Error())
 	case r.URL.Path == joinPath && (standing < authority.Invited || !asksFor(r, peer.Node)):
 		return reply.NewProblem(http.StatusUnauthorized, "certificate_refused",
-			"the certificate of node "+peer.ID+" does not allow this join: start the node with an empty data directory and -join-token-file")
+			"the certificate of node "+peer.ID+" does not allow this join: stop the node, and run keyval rejoin -join-token-file FILE DIR")
 	case r.URL.Path == joinPath && c.bindOwnKey(r.Context()) != nil:
 		return noLeader()
 	}

@@ -69,7 +69,7 @@ func (s *steps) checkNeverSecured() error {
 	if p, _ := f.Progress(); cert == nil || p.Step < sent || f.Exists() {
 		return nil
 	}
-	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or join again with an empty data directory", f.CA())
+	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or run keyval rejoin %s", f.CA(), s.id.Dir)
 }
 
 // usesCAKey is the key in the stable store that says whether the node uses the cluster's CA. Unlike
@@ -291,7 +291,7 @@ func (s *steps) change(to pb.Encryption) error {
 		return nil
 	}
 	if to != plain && s.https() == nil {
-		return errors.New("this node has no certificate from the cluster's CA: start it with -secure, or with an empty directory, -join and a token")
+		return errors.New("this node has no certificate from the cluster's CA: start it with -secure, or stop it and run keyval rejoin -join-token-file FILE DIR")
 	}
 	if err := s.switchTransport(to); err != nil {
 		return err

@@ -37,7 +37,7 @@ export const confirmRemove = (id, voters, up) => openDialog(`Remove ${id} from t
     action: `Remove ${id}`,
     danger: true,
     body: [
-      el('p', null, 'The node will stop, and can rejoin only with an empty data directory.'),
+      el('p', null, 'The node will stop, and can join again only after keyval rejoin has set its data aside.'),
       el('p', null, remaining(voters, up)),
     ],
     submit: async () => {
