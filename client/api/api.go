@@ -110,6 +110,9 @@ type Usage struct {
 	// EtcdBytes is the size of the files that etcd left in the data directory before a conversion.
 	// A purge does not reach them.
 	EtcdBytes uint64 `json:"etcd_bytes,omitempty"`
+	// SetAsideBytes is the size of the files that keyval rejoin has set aside in the data directory.
+	// A purge does not reach them either.
+	SetAsideBytes uint64 `json:"set_aside_bytes,omitempty"`
 	// OpenFiles includes connections, and is absent if unknown. OpenFilesLimit is absent if
 	// there is no limit.
 	OpenFiles      uint64 `json:"open_files,omitempty"`

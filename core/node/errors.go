@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
 var (
@@ -18,6 +20,10 @@ var (
 	// ErrBusy means that the node is overloaded: the request would have been answered too late, or
 	// it timed out. It was definitely not proposed.
 	ErrBusy = errors.New("the node is overloaded")
+
+	// ErrDamaged matches the error of [Open] if the readable snapshots and the log together lack
+	// entries. That error also wraps the reason why a snapshot cannot be read.
+	ErrDamaged = raftguard.ErrDamaged
 
 	// ErrClosed means that the node is shutting down; nothing was proposed.
 	ErrClosed = errors.New("the node is shutting down")

@@ -188,8 +188,9 @@ func StoredMembers(logs raft.LogStore, snapshots raft.SnapshotStore) (members []
 	if err != nil {
 		return nil, err
 	}
+	var covered uint64 // after a recovery, the log up to here names the old cluster's members
 	if len(list) > 0 {
-		members = list[0].Configuration.Servers
+		members, covered = list[0].Configuration.Servers, list[0].Index
 	}
 	first, err := logs.FirstIndex()
 	if err != nil {
@@ -199,7 +200,7 @@ func StoredMembers(logs raft.LogStore, snapshots raft.SnapshotStore) (members []
 	if err != nil {
 		return nil, err
 	}
-	for i := last; i >= max(first, 1); i-- {
+	for i := last; i >= max(first, covered+1); i-- {
 		var l raft.Log
 		if err := logs.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
 			break

@@ -141,7 +141,7 @@ func decodeRecord(b []byte, numbers int) (r record, number uint64, ok bool) {
 
 // damagedMark returns the error for an unreadable mark, including the remedy.
 func damagedMark(what string) error {
-	return fmt.Errorf("is damaged: %s: restore it, or remove it and open the store once with the guard off to continue without checking for lost entries", what)
+	return lossError{fmt.Errorf("is damaged: %s: restore it, or remove it and open the store once with the guard off to continue without checking for lost entries", what)}
 }
 
 // foundMark is the decoded content of a mark file.

@@ -34,6 +34,10 @@ type Options struct {
 	// verified only when Raft reads them.
 	Snapshot uint64
 
+	// Salvage lets a read-only open succeed although entries or votes that the mark records are missing.
+	// Reads still verify checksums.
+	Salvage bool
+
 	// Disk stores the mark; nil means the operating system's file system.
 	Disk Disk
 
@@ -144,7 +148,7 @@ func (o *opening) explain(err error) error {
 	if !errors.As(err, new(*panicError)) || errors.As(err, new(*damageError)) {
 		return err
 	}
-	return fmt.Errorf("log store in %s is damaged: %w: %s", o.dir, err, remedy)
+	return lossError{fmt.Errorf("log store in %s is damaged: %w: %s", o.dir, err, remedy)}
 }
 
 func (o *opening) prepare(l *checkedLog) (err error) {
@@ -197,6 +201,9 @@ func (o *opening) check(l *checkedLog) error {
 		if l.detached, err = o.loadSums(); err != nil {
 			return err
 		}
+	}
+	if o.Salvage && o.readOnly {
+		return nil
 	}
 	if err := l.checkBounds(rec, first, last); err != nil {
 		return err
@@ -453,7 +460,7 @@ func (l *checkedLog) checkBounds(rec record, first, last uint64) error {
 	if from == to {
 		gone = fmt.Sprintf("log entry %d", from)
 	}
-	return fmt.Errorf("%s had been acknowledged, but the log in %s %s: %s", gone, l.dir, end, remedy)
+	return lossError{fmt.Errorf("%s had been acknowledged, but the log in %s %s: %s", gone, l.dir, end, remedy)}
 }
 
 // checkLastTerm returns an error unless the last acknowledged entry has the recorded term. A

@@ -198,14 +198,14 @@ func checkTerms(dir string, s raft.StableStore, rec record) error {
 	for _, k := range termKeys {
 		_, authoritative, err := k.read(s)
 		if err != nil {
-			return fmt.Errorf("log store in %s is damaged: %w: %s", dir, err, remedy)
+			return lossError{fmt.Errorf("log store in %s is damaged: %w: %s", dir, err, remedy)}
 		}
 		got, err := k.term(s)
 		if err != nil && !stable.IsNotFound(err) {
 			return err
 		}
 		if want := *k.markField(&rec); got < want {
-			return fmt.Errorf("%s %d had been saved, but the log store in %s has %d: %s", k.plain, want, dir, got, remedy)
+			return lossError{fmt.Errorf("%s %d had been saved, but the log store in %s has %d: %s", k.plain, want, dir, got, remedy)}
 		}
 		if rec.owned && !authoritative && got != 0 {
 			return fmt.Errorf("%s is %d in %s, which the guard did not save: if a program has used the store without its guard, "+

@@ -45,6 +45,9 @@ func (s *session) awaitPurge(ctx context.Context) {
 			if errs[i] == nil && a.Usage != nil && a.Usage.EtcdBytes > 0 {
 				s.note("%s still has etcd's files, which may hold the purged versions: delete member/etcd in its data directory", c.Members[i].ID)
 			}
+			if errs[i] == nil && a.Usage != nil && a.Usage.SetAsideBytes > 0 {
+				s.note("%s has files that keyval rejoin set aside, which may hold the purged versions: delete the folder set-aside, which keyval doctor DIR locates, once you need nothing from it", c.Members[i].ID)
+			}
 		}
 		if len(unfinished) > 0 {
 			s.note("the purged versions may still be in the files of %s: each member removes them on its own when it can; %s", strings.Join(unfinished, ", "), check)

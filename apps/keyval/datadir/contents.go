@@ -18,7 +18,6 @@ const (
 	timelineName  = "timeline"
 	securityName  = "security"
 	encryptedName = "encrypted"
-	recoveredName = "recovered"
 	tempSuffix    = ".tmp"
 
 	// originalLog is the log file of the program that keyval grew out of.

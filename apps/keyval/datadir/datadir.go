@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -81,22 +80,10 @@ func (d *Dir) SetCluster(id string) error {
 // Recover records that the node is the only member of a new cluster. Its snapshots must already
 // belong to that cluster.
 func (d *Dir) Recover(clusterID string) error {
-	if d.readOnly {
-		return ErrReadOnly
-	}
-	if err := WriteFile(d.file(recoveredName), []byte(clusterID)); err != nil {
-		return d.explain("cannot write to", err)
-	}
 	return d.change(func(m *Marker) error {
 		m.ClusterID, m.Member, m.Joining = clusterID, true, false
 		return nil
 	})
-}
-
-// Recovered reports whether the node's cluster was made from this directory by [Dir.Recover].
-func (d *Dir) Recovered() bool {
-	id, err := os.ReadFile(d.file(recoveredName))
-	return err == nil && string(id) == d.Marker().ClusterID
 }
 
 // SetMember records whether the node is a member of its cluster, which must be set.

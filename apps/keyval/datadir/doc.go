@@ -8,7 +8,7 @@
 //	DIR/snapshots/      managed by hashicorp/raft's FileSnapshotStore
 //	DIR/security/       certificates and keys of a secured cluster's node, see package authority
 //	DIR/peers.json      how to reach the other members, for keyval rejoin
-//	DIR/recovered       names the cluster that keyval recover made from this directory
+//	DIR/recovered       the log entry from which keyval recover made the node's cluster
 //	DIR/set-aside/TIME/ the data that keyval rejoin has moved, as a data directory of its own
 //	DIR/rejoin.json     describes an unfinished move
 //

@@ -28,6 +28,7 @@ const (
 	rejoinName    = "rejoin.json"
 	peersName     = "peers.json"
 	contestedName = "contested" // package server writes it
+	recoveredName = "recovered" // package rejoin writes it
 
 	// unknown stands in a marker for a node ID or log store that was lost with the previous marker. The
 	// next start replaces it.
@@ -140,6 +141,9 @@ func (d *Dir) checkNotRejoining() error {
 
 // SetAsideDir returns the directory that holds one folder for each [Dir.SetAside]. It may not exist.
 func (d *Dir) SetAsideDir() string { return d.file(setAsideName) }
+
+// IsSetAside reports whether the directory is one of the [Dir.SetAsideFolders] of another.
+func (d *Dir) IsSetAside() bool { return filepath.Base(filepath.Dir(d.path)) == setAsideName }
 
 // SetAsideFolders returns the folders that [Dir.SetAside] has made, oldest first.
 func (d *Dir) SetAsideFolders() (folders []string) {

@@ -199,6 +199,7 @@ func faults() []fault {
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
 		{"etcd-files", 3, func(x *Examination) { x.Members[2].Status.Usage.EtcdBytes = 1 << 30 }, "take 1GiB"},
+		{"set-aside", 3, func(x *Examination) { x.Members[2].Status.Usage.SetAsideBytes = 1 << 30 }, "take 1GiB"},
 		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "is only 1024"},
 		{"quota-over-memory", 3, func(x *Examination) { x.Members[2].Status.Usage.QuotaBytes = 4 << 30 }, "the quota is 4GiB"},
 	}

@@ -73,6 +73,9 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		if kept := d.KeptEtcd(); kept != "" && !d.Converting() {
 			r.add("etcd-files", ThisMachine, "%s holds etcd's files from before the conversion", kept)
 		}
+		for _, folder := range d.SetAsideFolders() {
+			r.add("set-aside", ThisMachine, "%s holds the files that keyval rejoin has set aside", folder)
+		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.IsDataDir(m.Dir) {
 		r.missing("the data directory's node ID", err.Error())

@@ -122,6 +122,9 @@ func (m *Member) judgeUsage(r *Report) {
 	if u.EtcdBytes > 0 {
 		r.add("etcd-files", m.ID, "etcd's files from before the conversion take %s", size(u.EtcdBytes))
 	}
+	if u.SetAsideBytes > 0 {
+		r.add("set-aside", m.ID, "the files that keyval rejoin has set aside take %s", size(u.SetAsideBytes))
+	}
 	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < minOpenFiles {
 		r.add("few-files", m.ID, "the open file limit, which includes connections, is only %d", u.OpenFilesLimit)
 	}

@@ -72,6 +72,8 @@ type Refusal struct {
 	at   string // host:port that answered
 	code string
 	why  string
+
+	node, cluster string // that answered, if known
 }
 
 // Error implements error.
@@ -209,7 +211,7 @@ func problem(addr string, resp *http.Response, body []byte) error {
 	case resp.StatusCode >= 500:
 		return fmt.Errorf("%s: %s", addr, p.Detail)
 	}
-	return &Refusal{at: addr, code: p.Code, why: p.Detail}
+	return &Refusal{at: addr, code: p.Code, why: p.Detail, node: resp.Header.Get(api.HeaderNode), cluster: resp.Header.Get(api.HeaderCluster)}
 }
 
 // isGatewayError reports whether a load balancer returns this status when no node is up behind it.
@@ -296,6 +298,8 @@ type Report struct {
 	// Removed means that the only answer was that this node has been removed from its cluster.
 	Removed bool
 	api.Status
+
+	refusal error // set with Removed
 }
 
 // Peek queries all addresses concurrently, and returns the reports that arrive in time.
@@ -310,7 +314,7 @@ func (c *Client) Peek(ctx context.Context, addrs []string, within time.Duration)
 			var s api.Status
 			err := c.Call(ctx, within, http.MethodGet, addr, "/status", nil, &s)
 			if err == nil && s.ClusterID != "" || WasRemoved(err) {
-				answers[i] = &Report{At: addr, Removed: err != nil, Status: s}
+				answers[i] = &Report{At: addr, Removed: err != nil, Status: s, refusal: err}
 			}
 		})
 	}

@@ -25,6 +25,13 @@ type Keeper struct {
 	LeaderTimeout time.Duration // how long to go without a leader before asking the others
 	Restarted     bool          // the node was a member before it started
 
+	// OnRival is called in place of [node.Node.MarkRemoved] when a [Rival] claims that this node was
+	// removed. It may be nil.
+	OnRival func(Rival)
+	// Recovered means that the node's cluster was recovered from this node.
+	Recovered bool
+	rivals    sync.Map // when each cluster first made that claim
+
 	// Deprecated: Use LeaderTimeout.
 	Patience time.Duration
 
@@ -102,11 +109,9 @@ const returnWatch = time.Minute
 // also be starting.
 func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 	self := k.Node.Record()
-	self.Announce = true
 	for begun := time.Now(); time.Since(begun) < returnWatch; {
 		for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
-			if r.Removed || r.ClusterID != self.ClusterID && WasRemoved(k.Client.Join(ctx, r.At, self)) {
-				k.Node.MarkRemoved()
+			if k.removedBy(k.Client.askIfRemoved(ctx, r, self)) {
 				return
 			}
 		}
@@ -161,8 +166,7 @@ func (k *Keeper) ask(ctx context.Context) {
 		switch {
 		case err == nil:
 			return
-		case WasRemoved(err):
-			k.Node.MarkRemoved()
+		case k.removedBy(err):
 			return
 		case errors.As(err, &refused) && refused.code == "certificate_refused":
 			k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -34,7 +35,8 @@ func (p program) backupCommand(c *cli.Context, t target) error {
 			return cmdline.Usagef("-until %s: %w: keyval log inspect -entries lists the entries", c.String("until"), err)
 		}
 	}
-	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.backUp(dir, t.store, file, until) })
+	open := func(path string) (*datadir.Dir, error) { return datadir.OpenDamaged(path, true) }
+	return t.use(open, func(dir *datadir.Dir) error { return p.backUp(dir, t.store, file, until) })
 }
 
 // readForBackup reads a node's state up to an entry. It stops before a restore that does not fit in
@@ -58,15 +60,22 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 		return cmdline.Usagef("-file %s is in the data directory: choose another place", file)
 	}
 	m := dir.Marker()
-	stored, err := p.readForBackup(dir, given, until)
+	stored, damage, err := p.readUpToDamage(dir, given, until)
 	if err != nil {
 		return explainUnreadable(err, dir.Path())
 	}
-	if !slices.ContainsFunc(stored.Members, func(self node.Member) bool { return self.ID == m.NodeID && !self.Joining }) {
+	joined := slices.ContainsFunc(stored.Members, func(self node.Member) bool { return self.ID == m.NodeID && !self.Joining })
+	if aside := dir.SetAsideFolders(); !joined && len(aside) > 0 {
+		return fmt.Errorf("%s is not a member, so it lacks data: to read what keyval rejoin has set aside, name %s", m.NodeID, strings.Join(aside, " or "))
+	}
+	if !joined && damage == "" && (!dir.IsSetAside() || stored.Index == 0) {
 		return fmt.Errorf("%s has not finished joining a cluster, or was removed from it, so it lacks data: use another member's directory", m.NodeID)
 	}
 	if err := writeNew(file, stored); err != nil {
 		return err
+	}
+	if damage != "" {
+		p.warn("%s is damaged, so the backup ends at entry %d and may lack later writes: %s", dir.Path(), stored.Index, damage)
 	}
 	p.PrintLine("wrote %s: %s at revision %d", file, counted(int(stored.Keys), "key", "keys"), stored.Revision) //nolint:gosec // they fit in memory
 	for _, index := range stored.Restores {
@@ -78,12 +87,13 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 	} else {
 		p.PrintLine("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
 	}
-	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes. The file is not encrypted.", m.NodeID, stored.Index, stored.Term)
+	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes. The file is not encrypted.", cmp.Or(m.NodeID, "this node"), stored.Index, stored.Term)
 	return p.printJSON(struct {
 		File string `json:"file"`
 		storedView
 		Committed uint64 `json:"committed_revision"`
-	}{file, viewStored(m, stored), committed})
+		Damage    string `json:"damage,omitempty"`
+	}{file, viewStored(m, stored), committed, damage})
 }
 
 // storedView describes a stopped node's state in JSON output.
@@ -97,7 +107,7 @@ type storedView struct {
 }
 
 func viewStored(m datadir.Marker, s *node.StoredState) storedView {
-	return storedView{m.NodeID, m.ClusterID, s.Index, s.Term, s.Keys, s.Revision}
+	return storedView{m.NodeID, cmp.Or(m.ClusterID, s.ClusterID), s.Index, s.Term, s.Keys, s.Revision}
 }
 
 // committedRevision returns the newest revision of a stopped node that is known to be committed. Raft

@@ -61,7 +61,8 @@ owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if i
 
 backup saves the node's newest snapshot and its whole log, and says which revisions are not known
 to be committed. It stops before a restore that does not fit in memory, unless the node has applied
-it. To read the keys and their history, start keyval -inmem and run
+it. It reads a damaged directory, or a folder that keyval rejoin has set aside, up to the damage.
+To read the keys and their history, start keyval -inmem and run
 keyval restore -endpoints localhost:11000 FILE.
 `
 
@@ -77,7 +78,11 @@ type program struct {
 	cmdline.Process
 	plugs plugs.Table
 	json  io.Writer // standard output under -o json, when Stdout discards the text; otherwise nil
+
+	damaged bool // openLog returns what is left of the log
 }
+
+var errNoSuchStore = errors.New("which this binary does not have")
 
 // logCommand is keyval log.
 func (p program) logCommand() *cli.Command {
@@ -227,6 +232,9 @@ func (p program) durableNames() string {
 
 // openLog opens the log that the marker names, read-only. given is the value of -log-store.
 func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (logstore.Store, error) {
+	if p.damaged {
+		return p.openDamagedLog(dir, given), nil
+	}
 	m := dir.Marker()
 	if given.Name != "" && given.Name != m.LogStore {
 		return nil, cmdline.Usagef("%s uses the log store %s, but -log-store is %s: omit the flag, or use it for that store's settings",
@@ -246,7 +254,7 @@ func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (logstore.Store, 
 func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool) (logstore.Store, error) {
 	open, ok := p.durable()[what.Name]
 	if !ok {
-		return nil, fmt.Errorf("%s holds a log store %q, which this binary does not have", dir, what.Name)
+		return nil, fmt.Errorf("%s holds a log store %q, %w", dir, what.Name, errNoSuchStore)
 	}
 	store, _, err := wrapped.Open(open, dir,
 		logstore.Options{Arg: what.Arg, ReadOnly: readOnly, Logger: slog.New(slog.DiscardHandler)},

@@ -23,6 +23,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -121,6 +122,9 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}
 	p.printRemains(m, remains, self, result.OtherMembers)
+	if from, recovered := rejoin.ReadRecovery(dir); recovered {
+		p.PrintLine("\nThis node was recovered before, at entry %d of term %d.", from.Index, from.Term)
+	}
 	if result.DryRun {
 		if newCA {
 			p.warn("this node has no CA key, so recovery would create a new CA, which no client trusts yet: to keep the old one, first copy a voter's ca.key into %s",
@@ -223,6 +227,9 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 		return err
 	}
 	id := rand.Text()
+	if err := (rejoin.Recovery{ClusterID: id, Index: r.Index, Term: r.Term}).Write(dir); err != nil {
+		return err
+	}
 	if err := r.ForceNewCluster(id, survivor, to); err != nil {
 		return err
 	}

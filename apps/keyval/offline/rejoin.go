@@ -212,7 +212,7 @@ func (p program) confirm(ctx context.Context, r rejoin.Request, found *rejoin.Ta
 
 // storedAddrs returns the other members' addresses from the data of a node that kept no record of them.
 func (p program) storedAddrs(dir *datadir.Dir, given plugs.Choice) (addrs []string) {
-	stored, err := p.readRemains(dir, given, wholeLog)
+	stored, _, err := p.readUpToDamage(dir, given, wholeLog)
 	if err != nil {
 		return nil // -join names them
 	}

@@ -246,3 +246,134 @@ func TestRejoinWithEtcdFlags(t *testing.T) {
 	}
 	c.awaitKey("user1", "batman", n)
 }
+
+func TestAutoRejoin(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "bolt", 3, append([]string{"-auto-rejoin"}, fast...)...)
+	n, rest := c.nodes[0], c.nodes[1:]
+	damage := func(value string, nodes ...*node) {
+		t.Helper()
+		c.leader().put("user1", value)
+		c.awaitKey("user1", value, c.nodes...)
+		for _, n := range nodes {
+			n.awaitPeers(others(c.nodes, n)...)
+			n.term()
+			flipBit(t, filepath.Join(n.dir, "log"), value)
+		}
+	}
+	exits := func(n *node, reason string, flags ...string) {
+		t.Helper()
+		before := n.setAside()
+		got := run(t, n.args(flags...)...)
+		if got.code != 1 || !strings.Contains(got.stderr, "is damaged") || !strings.Contains(got.stderr, reason) || !slices.Equal(n.setAside(), before) {
+			t.Errorf("got exit code %d, the folders %q and\n%s\nwant 1, no new folder, and %q", got.code, n.setAside(), got.stderr, reason)
+		}
+	}
+
+	rest[0].put("user2", "robin")
+	damage("the first damaged value", n)
+	exits(n, "", "-auto-rejoin=false")
+	n.start()
+	c.members(c.nodes...)
+	c.awaitKey("user1", "the first damaged value", n)
+
+	folder := n.setAside()[0]
+	saved := succeedsIn(t, c.dir, "log", "backup", "-file", "saved", folder)
+	if !strings.Contains(saved.stdout, "1 key at revision 1") || !strings.Contains(saved.stderr, "is damaged") {
+		t.Errorf("got %+v, want the key from before the damage, and a warning", saved)
+	}
+	for _, args := range [][]string{{"doctor", n.dir}, {"doctor"}, {"purge", "-yes", "user1"}} {
+		await(t, args[0]+" to name the files", func() error {
+			if got := runIn(t, c.dir, append(args, "-endpoints", n.haddr)...); !strings.Contains(got.stdout+got.stderr, "set-aside") {
+				return fmt.Errorf("got %+v", got)
+			}
+			return nil
+		})
+	}
+
+	damage("the second damaged value", n)
+	exits(n, "files were set aside before")
+
+	hide(t, filepath.Join(n.dir, "set-aside"))
+	succeedsIn(t, c.dir, "members", "remove", "-endpoints", c.leader().haddr, n.id)
+	exits(n, "it was removed from the cluster")
+
+	// The others' files may hold the only copies of a write.
+	rest[0].awaitPeers(rest[1])
+	kill9(rest...)
+	overwrite(t, rest[0].dir, "keyval.json")
+	if got := run(t, rest[0].args()...); got.code != 1 || !strings.Contains(got.stderr, "no leader can be reached") || rest[0].setAside() != nil {
+		t.Errorf("without a leader, got %+v and the folders %q", got, rest[0].setAside())
+	}
+}
+
+func (n *node) setAside() []string {
+	folders, _ := filepath.Glob(filepath.Join(n.dir, "set-aside", "*")) // the pattern is valid
+	return folders
+}
+
+// Consul's runbook recovers every node. Here each of them then records the others as removed.
+func TestRecoveryOnEveryNode(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) *cluster{
+		"open":    func(t *testing.T) *cluster { return startCluster(t, "wal", 3, fast...) },
+		"secured": func(t *testing.T) *cluster { return startOwn(t, 3, fast...).cluster },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t)
+			c.nodes[0].put("user1", "batman")
+			c.awaitKey("user1", "batman", c.nodes...)
+			kill9(c.nodes...)
+			var addrs []string
+			for _, n := range c.nodes {
+				succeedsIn(t, c.dir, "recover", n.dir)
+				addrs = append(addrs, n.haddr)
+			}
+			c.flags = slices.Concat(c.flags, []string{"-join", strings.Join(addrs, ",")})
+			c.begin(c.nodes[:2]...)
+			await(t, "one node to exit", func() error {
+				if running := len(c.running()); running != 1 {
+					return fmt.Errorf("%d are running", running)
+				}
+				return nil
+			})
+			kept := c.running()[0]
+			kept.awaitReady()
+			c.begin(c.nodes[2]) // it gives way to one that already serves
+			for _, n := range others(c.nodes, kept) {
+				if code := n.code(t); code != 2 || !strings.Contains(n.stderr.String(), "were both recovered") {
+					t.Fatalf("%s exited with %d:\n%s", n.id, code, n.tail())
+				}
+			}
+			for _, n := range others(c.nodes, kept) {
+				n.rejoin("-yes", "-join", kept.haddr)
+				n.start()
+			}
+			c.members(c.nodes...)
+			c.awaitKey("user1", "batman", c.nodes...)
+		})
+	}
+}
+
+func TestSecuredNodeWithDamagedSnapshotRejoinsByItself(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, slices.Concat(fast, []string{"-auto-rejoin", "-snapshot-threshold=10", "-snapshot-interval=100ms", "-trailing-logs=1"})...)
+	n := o.nodes[0]
+	for i := range 30 {
+		n.put(fmt.Sprint("user", i), "batman")
+	}
+	awaitSnapshot(t, n)
+	n.awaitPeers(o.nodes[1:]...)
+	n.term()
+	states, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "*", "state.bin")) // the pattern is valid
+	for _, name := range states {
+		overwrite(t, name)
+	}
+	n.start("-secure")
+	o.members(o.nodes...)
+	o.awaitKey("user29", "batman", n)
+	if len(n.setAside()) != 1 {
+		t.Errorf("got the folders %q, want one", n.setAside())
+	}
+}

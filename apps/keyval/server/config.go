@@ -84,6 +84,10 @@ type Config struct {
 	// Nonvoter makes the node join as a non-voter.
 	Nonvoter bool
 
+	// AutoRejoin lets a node whose files are damaged set them aside and join again, as keyval rejoin
+	// does.
+	AutoRejoin bool
+
 	// LogStore is the requested log store. If its name is empty, the name comes from the marker, or
 	// is [plugs.Table.DefaultLogStore] if there is no marker.
 	LogStore  plugs.Choice

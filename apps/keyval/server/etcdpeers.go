@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
@@ -171,6 +172,9 @@ func (s *server) recoverAlone(ctx context.Context) error {
 		return err
 	}
 	id := rand.Text()
+	if err := (rejoin.Recovery{ClusterID: id, Index: state.Index, Term: state.Term}).Write(s.id.dir); err != nil {
+		return err
+	}
 	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.snapshots); err != nil {
 		return err
 	}

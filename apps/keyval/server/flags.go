@@ -134,6 +134,12 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 			Parse: cmdline.Bool(&f.cfg.Nonvoter),
 		},
 		{
+			Name: "auto-rejoin",
+			Usage: "if this node's files are damaged, set them aside and join again as keyval rejoin does; " +
+				"it needs a leader of the same cluster, disk space for a second copy, and no earlier files set aside",
+			Parse: cmdline.Bool(&f.cfg.AutoRejoin),
+		},
+		{
 			Name: "haddr-adv", Arg: "HOST:PORT",
 			Usage: "HTTP address to advertise to other nodes", Shown: "-haddr",
 			Parse: cmdline.Text(&f.cfg.HTTPAdvertise, address.CheckReachable),

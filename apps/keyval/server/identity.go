@@ -214,6 +214,9 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 	if hasCluster(reports, s.id.clusterID) {
 		return nil
 	}
+	if err := s.checkRivals(ctx, reports); err != nil {
+		return err
+	}
 	for _, r := range reports {
 		if r.Leader != nil { // a leaderless node may be left over from before a recovery
 			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[3]s %[1]s to leave the former for the latter",

@@ -136,9 +136,9 @@ const (
 // diskUse caches the sizes of the log and the snapshots. Measuring them walks their directories, so
 // it is done once per interval and not for each request.
 type diskUse struct {
-	log, snapshots, etcd atomic.Uint64
-	free                 atomic.Pointer[uint64] // nil if unknown
-	newest               atomic.Pointer[newestSnapshot]
+	log, snapshots, etcd, setAside atomic.Uint64
+	free                           atomic.Pointer[uint64] // nil if unknown
+	newest                         atomic.Pointer[newestSnapshot]
 }
 
 func (u *diskUse) measure(d *datadir.Dir) {
@@ -146,6 +146,7 @@ func (u *diskUse) measure(d *datadir.Dir) {
 		u.log.Store(sizeOf(d.LogDir()))
 		u.snapshots.Store(sizeOf(d.SnapshotsDir()))
 		u.etcd.Store(sizeOf(d.KeptEtcd()))
+		u.setAside.Store(sizeOf(d.SetAsideDir()))
 	}
 }
 
@@ -171,7 +172,7 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	u := &api.Usage{
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes, JournalBytes: state.JournalBytes,
 		HistoryLimitBytes: state.HistoryLimits.Bytes, HistoryLimitRevisions: state.HistoryLimits.Revisions, HistoryHeld: state.HistoryLimits.Held,
-		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(), EtcdBytes: s.disk.etcd.Load(),
+		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(), EtcdBytes: s.disk.etcd.Load(), SetAsideBytes: s.disk.setAside.Load(),
 		MemoryLimitBytes: state.MemoryBytes, OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
 	}
 	if ceiling := sizing.OpenFiles(); ceiling < math.MaxInt32 {

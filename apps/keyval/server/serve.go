@@ -45,6 +45,14 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 	timerslack.Relax()
 	for {
 		err := serveOnce(ctx, cfg, p, stdout, stderr)
+		if cfg.mayAutoRejoin(err) {
+			log := cfg.Logger(stderr)
+			refused := autoRejoin(ctx, cfg, p, log, err)
+			if refused == nil {
+				continue
+			}
+			log.Warn("this node is damaged, but cannot rejoin by itself", "reason", refused)
+		}
 		if !startsAgain(err) {
 			return err
 		}
@@ -73,7 +81,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 		s.etcdMetrics = etcdmetrics.New(cfg.ExtensiveMetrics)
 	}
 	defer func() {
-		if !startsAgain(err) { // systemd would kill the node after its stop timeout
+		if !startsAgain(err) && !cfg.mayAutoRejoin(err) { // systemd would kill the node after its stop timeout
 			notify("STOPPING=1")
 		}
 		s.failure = err
@@ -377,10 +385,11 @@ func (s *server) serveAPI(ctx context.Context) error {
 
 // startTasks starts the background tasks: membership, state comparison, usage and encryption steps.
 func (s *server) startTasks(context.Context) error {
+	_, recovered := rejoin.ReadRecovery(s.id.dir)
 	k := &membership.Keeper{
 		Node: s.node, Client: s.peers, Addrs: s.joinAddrs(),
 		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
-		Restarted:     s.id.stateful,
+		Restarted:     s.id.stateful, Recovered: recovered, OnRival: s.onRival,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -38,6 +38,8 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.destroy(node3, "/var/lib/keyval")
 	s.follow(recovery, section(t, recovery, "## One node is dead"))
 	do(node1, countVoters, "3")
+	s.follow(recovery, section(t, recovery, "## One node is damaged"))
+	do(node1, countVoters, "3")
 	do(program, "keyval put app/color green")
 	do(node1, "keyval get -endpoints 192.168.0.1:11000 app/color", "green") // so the survivor has it
 

@@ -30,7 +30,9 @@ func repairStoredState(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.L
 		return nil, err
 	}
 	checked := &checkedSnapshots{SnapshotStore: snaps, damaged: make(map[string]bool)}
-	if err = h.checkSnapshots(log, checked); err == nil {
+	if err = h.checkSnapshots(log, checked); err != nil {
+		err = damageError{err}
+	} else {
 		err = h.dropCovered(log, checked.damaged)
 	}
 	if err != nil {
@@ -39,6 +41,14 @@ func repairStoredState(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.L
 	}
 	return checked, nil
 }
+
+// ErrDamaged matches the error of a start that lacks entries.
+var ErrDamaged = errors.New("the snapshots and the log lack entries")
+
+type damageError struct{ error }
+
+func (e damageError) Unwrap() error        { return e.error }
+func (e damageError) Is(target error) bool { return target == ErrDamaged }
 
 // checkedSnapshots is a snapshot store that hides its damaged snapshots. Opening a snapshot reads
 // all of it, so Raft gets the one that was opened for the check.

@@ -88,6 +88,10 @@ spec:
                 keyval-0.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-1.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-2.keyval-peers.$(POD_NAMESPACE).svc:11000"
+            # Let a node whose files are damaged set them aside, and join its cluster again.
+            # The volume needs room for a second copy of the data.
+            # - name: KEYVAL_AUTO_REJOIN
+            #   value: "true"
             # A quarter of the memory limit. It applies to a new cluster; change that of a
             # running one with keyval settings quota_bytes=SIZE.
             - name: KEYVAL_INITIAL_QUOTA

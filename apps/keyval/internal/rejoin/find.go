@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,9 @@ type Request struct {
 
 	Join  []string     // HTTP addresses to ask in place of the recorded ones
 	Token pinned.Token // a join token; the zero value means none
+
+	// IfMember makes Find fail if the cluster has removed the node.
+	IfMember bool
 
 	// These replace the link in Record.
 	Plain     bool        // use no TLS, although the node has certificates
@@ -108,7 +112,7 @@ func (s *search) try(ctx context.Context, with credential) (*Target, error) {
 		return nil, err
 	}
 	addrs := slices.Clone(s.httpAddrs())
-	if c.Locate != nil {
+	if c.Locate != nil && len(s.Record.RaftAddrs) > 0 {
 		addrs = nil // the HTTP addresses of etcd's members may all be localhost
 		for _, addr := range s.Record.RaftAddrs {
 			addrs = append(addrs, membership.RaftScheme+addr)
@@ -124,7 +128,24 @@ func (s *search) try(ctx context.Context, with credential) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.IfMember && leader.ClusterID == s.ClusterID() && s.wasRemoved(ctx, c, with, leader.At) {
+		return nil, errors.New("it was removed from the cluster")
+	}
 	return &Target{Leader: leader.Status, request: s.Request, with: with, reports: append([]membership.Report{leader}, reports...)}, nil
+}
+
+// wasRemoved asks the leader about the node. A secured cluster tells that only to the node's own certificate.
+func (s *search) wasRemoved(ctx context.Context, c *membership.Client, with credential, leader string) bool {
+	if with != byLink {
+		own, err := s.connect(ctx, byCertificate)
+		if err == nil {
+			_, err = own.Status(ctx, leader)
+		}
+		return membership.WasRemoved(err)
+	}
+	var cluster api.Cluster
+	err := c.Call(ctx, membership.RequestTimeout, http.MethodGet, leader, "/cluster", nil, &cluster)
+	return err == nil && !slices.ContainsFunc(cluster.Members, func(m api.Member) bool { return m.ID == s.nodeID() })
 }
 
 // ask returns the reports of the nodes at addrs, and adds the reasons of the others to failed.

@@ -1,0 +1,15 @@
+package guard
+
+import "errors"
+
+// ErrDamaged matches, with [errors.Is], the errors that say that a log has lost or changed what was stored in
+// it. Such an error may also wrap the error of a failed read.
+var ErrDamaged = errors.New("the log is damaged")
+
+// A lossError is damage that is not tied to one entry.
+type lossError struct{ error }
+
+func (e lossError) Unwrap() error        { return e.error }
+func (e lossError) Is(target error) bool { return target == ErrDamaged }
+
+func (e *damageError) Is(target error) bool { return target == ErrDamaged }
