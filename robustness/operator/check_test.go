@@ -4,10 +4,11 @@ package operator
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -173,11 +174,10 @@ func (c *cluster) surroundings() (s surroundings) {
 	kv, ctx := c.connect(), c.t.Context()
 	defer kv.Close()
 	c.await("the settings, quotas and leases", func() error {
-		quotas, quotasErr := kv.Quotas(ctx) // linearizable, so the node then has the current settings too
-		settings, settingsErr := kv.Settings(ctx)
+		settings, settingsErr := c.settings()
+		quotas, quotasErr := kv.Quotas(ctx)
 		leases, leasesErr := kv.Leases(ctx)
-		text, err := json.Marshal(settings)
-		s.limits = string(text)
+		s.limits = settings
 		for _, q := range quotas {
 			s.limits += fmt.Sprintf(", quota of %s %+v", q.Prefix, q.QuotaLimits)
 		}
@@ -186,8 +186,23 @@ func (c *cluster) surroundings() (s surroundings) {
 				s.limits += ", lease " + l.ID
 			}
 		}
-		return errors.Join(quotasErr, settingsErr, leasesErr, err)
+		return errors.Join(quotasErr, settingsErr, leasesErr)
 	})
 	s.answered = c.checkPast(kv)
 	return s
+}
+
+// settings returns the current settings. [client.Client.Settings] may return those of a node that lags.
+func (c *cluster) settings() (string, error) {
+	web := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := web.Get("http://" + c.nodes[0].http + "/settings?consistency=linearizable")
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close() //nolint:errcheck // it is only read
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", resp.Status, body)
+	}
+	return string(bytes.TrimSpace(body)), err
 }

@@ -121,7 +121,7 @@ func (n *node) exited() bool {
 	}
 }
 
-// lastWords waits for the node to exit by itself, and returns its last line.
+// lastWords waits for the node to exit by itself, and returns its last lines.
 func (c *cluster) lastWords(n *node) string {
 	c.await(n.id+" to exit", func() error {
 		if !n.exited() {
@@ -130,9 +130,10 @@ func (c *cluster) lastWords(n *node) string {
 		return nil
 	})
 	n.process = nil
-	line := find(`(.+)\n`, n.output())
-	c.record("%s has exited: %s", n.id, line)
-	return line
+	lines := strings.SplitAfter(n.output(), "\n")
+	words := strings.Join(lines[max(0, len(lines)-20):], "")
+	c.record("%s has exited:\n%s", n.id, words)
+	return words
 }
 
 func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*fleet.Process).Kill, nodes) }

@@ -95,8 +95,8 @@ func find(pattern, text string) string {
 	return all[len(all)-1][1]
 }
 
-// revision returns the number that pattern finds in a command's output.
-func (c *cluster) revision(pattern string, r result) uint64 {
+// number returns the number that pattern finds in a command's output.
+func (c *cluster) number(pattern string, r result) uint64 {
 	n, err := strconv.ParseUint(find(pattern, r.output), 10, 64)
 	if err != nil {
 		c.fail("want output that matches %s, but %v", pattern, r)

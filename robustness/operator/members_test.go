@@ -5,6 +5,8 @@ package operator
 // This file has the procedures that concern nodes and their directories.
 
 import (
+	"errors"
+	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -26,13 +28,70 @@ func wipeOne(c *cluster) {
 	c.wipe(n)
 }
 
+// vanish deletes the directories of running nodes, and returns what each then recommends.
+func (c *cluster) vanish(nodes ...*node) (reports []string) {
+	for _, n := range nodes {
+		c.record("%s loses its directory while it runs", n.id)
+		c.await("the deletion of "+n.data, func() error { return os.RemoveAll(n.data) })
+	}
+	for _, n := range nodes {
+		c.await(n.id+" to notice", func() error {
+			report := find(`(.*has vanished \(/.*)\n`, n.output())
+			if n.exited() {
+				c.fail("%s exited without its directory: %s", n.id, c.lastWords(n))
+			} else if report == "" {
+				return errors.New("it has reported nothing")
+			}
+			reports = append(reports, report)
+			return nil
+		})
+	}
+	return reports
+}
+
+func vanishOne(c *cluster) {
+	n, _ := c.split()
+	c.vanish(n)
+	c.awaitWrites()
+	c.wipe(n)
+}
+
+// vanishAll leaves the last copy in the nodes' memory. The newest of their backups must have every write.
+func vanishAll(c *cluster) {
+	reports := c.vanish(c.nodes...)
+	c.pause()
+	newest, revision := "", uint64(0)
+	for _, report := range reports {
+		if line, path := advice("backup", report), c.newPath("backup"); line != "" {
+			r := c.succeed("%s", strings.Replace(line, "FILE", path, 1))
+			if at := c.number(`at revision (\d+)`, r); at > revision {
+				newest, revision = path, at
+			}
+		}
+	}
+	if newest == "" {
+		c.fail("no node says how to take a backup: %q", reports)
+	}
+	f := c.backedUp(newest, c.acknowledged())
+	c.lose(f)
+	c.rebuild(f)
+}
+
 // joinOther gives a member the other cluster's -join. The operator then corrects the flag.
 func joinOther(c *cluster) {
 	n, _ := c.split()
 	c.stop(n)
 	c.launch(n, c.other())
-	if words := c.lastWords(n); !strings.Contains(words, "-join") {
-		c.fail("%s exited without naming -join: %s", n.id, words)
+	c.await(n.id+" to exit or serve", func() error {
+		if n.exited() {
+			return nil
+		}
+		return c.serving(c.nodes) // a member does not wait for the answers of a busy machine
+	})
+	if !n.exited() {
+		c.stop(n)
+	} else if words := c.lastWords(n); !strings.Contains(words, "omit -join") {
+		c.fail("%s exited without advising to omit -join: %s", n.id, words)
 	}
 }
 
@@ -119,7 +178,7 @@ func rejoinAll(c *cluster) {
 func (c *cluster) recover(n *node) (lacks []string) {
 	line := advice("recover", c.succeed("keyval recover -dry-run %s", n.data).output)
 	r := c.succeed("%s", line)
-	return c.discard(c.revision(`(?m)^state .* at revision (\d+)`, r)+1, math.MaxUint64)
+	return c.discard(c.number(`(?m)^state .* at revision (\d+)`, r)+1, math.MaxUint64)
 }
 
 func recoverSurvivor(c *cluster) {
@@ -144,6 +203,50 @@ func recoverStale(c *cluster) {
 		for _, other := range rest {
 			c.rejoin(other, "keyval rejoin DIR")
 		}
+	}
+}
+
+// recoverAll recovers every node, as other stores' runbooks have it, and resolves the conflict as the
+// nodes say. One of them lacks writes, and none may be lost.
+func recoverAll(c *cluster) {
+	stale, rest := c.split()
+	c.stop(stale)
+	c.awaitWrites()
+	c.pause()
+	c.kill(rest...)
+	newest := map[*node][]uint64{}
+	for _, n := range c.nodes {
+		r := c.succeed("keyval recover %s", n.data)
+		newest[n] = []uint64{c.number(`(?m)^newest .* term (\d+)`, r), c.number(`(?m)^newest +entry (\d+)`, r)}
+	}
+	c.start(c.nodes...)
+	var running []*node
+	c.await("all but one node to exit", func() error {
+		if running = slices.DeleteFunc(slices.Clone(c.nodes), (*node).exited); len(running) > 1 {
+			return fmt.Errorf("%d run", len(running))
+		}
+		return nil
+	})
+	if len(running) == 0 {
+		c.fail("all recovered nodes have exited")
+	}
+	c.await(running[0].id+" to serve", func() error { return c.serving(running) })
+	var line string
+	for _, n := range c.nodes {
+		if n == running[0] {
+			continue
+		}
+		words := c.lastWords(n)
+		if line = advice("rejoin", words); line == "" || !strings.Contains(words, "highest term") {
+			c.fail("%s exited without saying how to choose: %s", n.id, words)
+		}
+	}
+	best := slices.MaxFunc(c.nodes, func(a, b *node) int { return slices.Compare(newest[a], newest[b]) })
+	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == best })
+	c.stop(others...)
+	c.bringUp(best)
+	for _, n := range others {
+		c.rejoin(n, strings.Replace(line, "ADDR", best.http, 1))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -88,7 +89,7 @@ func (c *cluster) replace(keys []string, kill bool, format string) undo {
 		c.fail("want a command that returns to the saved state, but %v", r)
 	}
 	u.saved = c.backedUp(saved, floor)
-	c.replaced(keys, c.revision(restoredAt, r))
+	c.replaced(keys, c.number(restoredAt, r))
 	c.undos = append(c.undos, u)
 	return u
 }
@@ -99,7 +100,7 @@ func (c *cluster) restore(f *file, kill bool) undo {
 
 // undo runs the printed command, which discards all later writes.
 func (c *cluster) undo(u undo) {
-	c.replaced(u.saved.keys, c.revision(restoredAt, c.succeed("%s", u.line)))
+	c.replaced(u.saved.keys, c.number(restoredAt, c.succeed("%s", u.line)))
 	now := c.surroundings()
 	if now.limits != u.limits {
 		c.fail("the undo was not exact: %s has\n%s, want\n%s", c.name, now.limits, u.limits)
@@ -216,10 +217,24 @@ func (c *cluster) lose(f *file) {
 	c.bringUp(c.nodes...)
 }
 
+// rebuild restores a backup into the empty cluster.
+func (c *cluster) rebuild(f *file) {
+	c.replaced(f.keys, c.number(restoredAt, c.succeed("keyval restore %s", f.path)))
+}
+
+// rebuildFromBackup lets the nightly backup, which keeps one file, also run on the empty cluster.
 func rebuildFromBackup(c *cluster) {
-	f := c.anyBackup()
+	script, err := filepath.Abs("../../scripts/backup.sh")
+	c.must(err)
+	dir, floor := c.newPath("nightly"), c.acknowledged()
+	c.must(os.Mkdir(dir, 0o700))
+	nightly := func() string {
+		return filepath.Join(dir, find(`(?m)^wrote (\S+):`, c.succeed("sh '%s' %s 1", script, dir).output))
+	}
+	f := pick(c.rand, c.backedUp(nightly(), floor), c.anyBackup())
 	c.lose(f)
-	c.replaced(f.keys, c.revision(restoredAt, c.succeed("keyval restore %s", f.path)))
+	nightly()
+	c.rebuild(f)
 }
 
 // rebuildFromSnapshot has only a file of etcdctl snapshot save, which restore cannot read.
@@ -231,7 +246,14 @@ func rebuildFromSnapshot(c *cluster) {
 	c.check()
 	c.lose(f)
 	line := advice("import", c.refuse("keyval import", "keyval restore %s", path).output)
-	c.replaced(f.keys, c.revision(restoredAt, c.succeed("%s", strings.Replace(line, "FILE", path, 1))))
+	line = strings.Replace(line, "FILE", path, 1)
+	c.replaced(f.keys, c.number(restoredAt, c.retry("success", func() (result, bool) {
+		r := c.run("%s", line)
+		if strings.Contains(r.output, "-replace") { // an attempt had an unknown outcome
+			r = c.run("%s -replace", line)
+		}
+		return r, r.code == 0
+	})))
 }
 
 // saveSnapshot does what etcdctl snapshot save does, after a read that makes the node catch up.
