@@ -138,7 +138,7 @@ func removeOne(c *cluster) {
 	}
 	c.retry("success", func() (result, bool) {
 		r := c.run("keyval members remove %s", n.id)
-		return r, r.code == 0 || strings.Contains(r.output, "not a member")
+		return r, r.code == 0 || strings.Contains(r.output, "no member has") // an attempt had an unknown outcome
 	})
 }
 

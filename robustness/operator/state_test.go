@@ -202,9 +202,9 @@ func (c *cluster) largeCluster() *largeCluster {
 
 func restoreTooLarge(c *cluster) {
 	large := c.largeCluster()
-	for _, line := range []string{"restore %s " + large.backup, "import %s -replace -from-etcd " + large.Endpoints()[0]} {
-		c.refuse("memory", "keyval "+line, pick(c.rand, "-dry-run", "-save "+c.newPath("unused")))
-	}
+	c.refuse("memory", "keyval restore -dry-run %s", large.backup)
+	c.refuse("memory", "keyval restore %s", large.backup)
+	c.refuse("memory", "keyval import %s -replace -from-etcd %s", pick(c.rand, "-dry-run", "-no-save"), large.Endpoints()[0])
 }
 
 // lose destroys all disks, which loses the writes since the last copy, and starts an empty cluster.
