@@ -124,7 +124,7 @@ type Condition struct {
 
 // Conditions lists every kind of finding, most severe first, and causes before their effects.
 var Conditions = []Condition{
-	{"directory-vanished", Critical, "a member's data directory was deleted, replaced or unmounted while it ran", "if there is no leader, save the data in the memory of NODE with keyval backup -stale before it stops; then see keyval rejoin -h"},
+	{"directory-vanished", Critical, "a member's data directory was deleted, replaced or unmounted while it ran", "if there is no leader, save the data in the memory of NODE with keyval backup -stale before it stops"},
 	{"unchecked", Critical, "the cluster that the data directory belongs to cannot be checked", "run the command as the directory's owner; start the cluster's nodes, or specify running ones with -endpoints"},
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, differs from other members' after the same writes, or is that of another cluster", "if the other members agree with each other, stop NODE, run keyval rejoin DIR there, and start it again; otherwise first compare the output of keyval export on each"},

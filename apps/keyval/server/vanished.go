@@ -79,7 +79,8 @@ func (s *server) dirVanished() bool {
 }
 
 func (s *server) vanishedAdvice() string {
-	const repair = "stop it, and put its files back if they were only moved or unmounted; otherwise see keyval rejoin -h"
+	const repair = "stop it, and put its files back if they were only moved or unmounted; " +
+		"otherwise start it with -join as a new member, after keyval rejoin DIR if any files are left"
 	if !s.node.CaughtUp() {
 		return "it had not caught up with a leader, so it cannot write a backup; " + repair
 	}
