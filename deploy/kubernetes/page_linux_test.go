@@ -195,7 +195,7 @@ func (r *reader) checkBackups() {
 	}
 	for i := range 20 {
 		old := filepath.Join(dir, fmt.Sprintf("keyval-backup-%d.backup", i))
-		if err := errors.Join(os.WriteFile(old, backup, 0o600), os.Chtimes(old, time.Time{}, time.Now().Add(-time.Hour))); err != nil {
+		if err := errors.Join(os.WriteFile(old, backup, 0o644), os.Chtimes(old, time.Time{}, time.Now().Add(-time.Hour))); err != nil {
 			t.Fatal(err)
 		}
 	}
