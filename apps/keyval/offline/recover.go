@@ -71,6 +71,9 @@ func (p program) recoverCommand() *cli.Command {
 		if err != nil {
 			return err
 		}
+		if err := checkNotSetAside(t.path); err != nil {
+			return err
+		}
 		if err := askAsNode(peers, t.path); err != nil {
 			return err
 		}
@@ -83,6 +86,18 @@ func (p program) recoverCommand() *cli.Command {
 	cmd.Usage, cmd.HideHelp = "restore service from one node after losing the quorum", true
 	cmd.OnUsageError = p.ExplainUsage("keyval recover -h", recoverHelp)
 	return cmd
+}
+
+// checkNotSetAside fails if the node's data is in a folder that keyval rejoin has made.
+func checkNotSetAside(path string) error {
+	dir, err := datadir.Inspect(path)
+	if err != nil {
+		return err
+	}
+	if aside := dir.SetAsideFolders(); !dir.Marker().Member && len(aside) > 0 {
+		return fmt.Errorf("%s has not joined a cluster since keyval rejoin: recover its earlier data with keyval recover %s, and start the node on that directory", dir.Path(), aside[len(aside)-1])
+	}
+	return nil
 }
 
 // recovery is the JSON output of keyval recover. Its storedView is the state before the recovery.

@@ -162,7 +162,7 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 	if r.Token.Secret == "" {
 		r.Token = r.Record.SavedToken()
 	}
-	if len(r.Join)+len(r.Record.HTTPAddrs) == 0 && r.Record.ClusterID == "" {
+	if len(r.Join)+len(r.Record.HTTPAddrs) == 0 {
 		r.Record.HTTPAddrs = p.storedAddrs(dir, t.store)
 	}
 	found, err := rejoin.Find(ctx, r)

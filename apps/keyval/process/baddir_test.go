@@ -40,7 +40,7 @@ func TestDirectoryRejectsMismatchedSettings(t *testing.T) {
 		write(t, file, strings.Replace(right, `"format": 1`, `"format": 1000`, 1))
 		run(t, with()...).expect(t, 1, file, "format 1000", "upgrade")
 		write(t, file, right[:len(right)/2])
-		run(t, with()...).expect(t, 1, file, "restore it", "empty directory")
+		run(t, with()...).expect(t, 1, file, "restore it", "keyval rejoin")
 		write(t, file, right)
 	})
 }
@@ -93,7 +93,7 @@ func TestRejectsForeignDirectories(t *testing.T) {
 		words []string
 	}{
 		{original, []string{"original keyval", "another directory", "GET and POST"}},
-		{other, []string{"not a keyval data directory", "thesis.tex", "an empty or a new directory"}},
+		{other, []string{"not a keyval data directory", "thesis.tex", "use another directory"}},
 		{file, []string{"is a file", "name a directory"}},
 	} {
 		untouched(t, tt.dir)
@@ -155,7 +155,7 @@ func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 
 		before := marker(t, other.dir)
 		run(t, errorsOnly, "-haddr", other.haddr, "-raddr", other.raddr, "-join", n.haddr, other.dir).
-			expect(t, 1, other.dir, n.mustStatus().ClusterID, "-join", "empty directory")
+			expect(t, 1, other.dir, n.mustStatus().ClusterID, "keyval rejoin -join")
 		if after := marker(t, other.dir); after != before {
 			t.Errorf("the marker is %s, and was %s", after, before)
 		}

@@ -138,3 +138,30 @@ func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	do("backup verify encrypted </dev/null", "is encrypted", "code=1")
 	do("restore -yes -no-save -identity key.txt encrypted", "restored 1 key", "code=0")
 }
+
+// The directory is that of an etcd member which took no part in the conversion.
+func TestRejoinPromptsAtTerminal(t *testing.T) {
+	t.Parallel()
+	c := etcdCluster(t, "wal", "http")
+	first := c.found()
+	first.put("user1", "batman")
+	n := c.node()
+	for _, name := range []string{"snap/db", "wal/0000000000000000-0000000000000000.wal"} {
+		name = filepath.Join(n.dir, "member", name)
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		overwrite(t, name)
+	}
+	term := openTerminal(t, c)
+	for _, step := range []struct{ answer, want string }{{"no\n", "code=2"}, {"yes\n", "code=0"}} {
+		term.shows("ready> ")
+		term.types(`"$KEYVAL" rejoin -join ` + first.haddr + " " + n.dir + "; echo code=$?\n")
+		term.shows("it holds etcd's data")
+		term.shows("(yes/no): ")
+		term.types(step.answer)
+		term.shows(step.want)
+	}
+	n.start()
+	c.awaitKey("user1", "batman", n)
+}

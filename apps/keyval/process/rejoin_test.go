@@ -15,6 +15,8 @@ import (
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/credentials"
 )
 
 // rejoin runs keyval rejoin on the stopped node, and returns the folder that it made.
@@ -376,4 +378,61 @@ func TestSecuredNodeWithDamagedSnapshotRejoinsByItself(t *testing.T) {
 	if len(n.setAside()) != 1 {
 		t.Errorf("got the folders %q, want one", n.setAside())
 	}
+}
+
+// The flags name the certificates relative to the node's working directory.
+func TestRejoinUsesTheNodesCertificateFiles(t *testing.T) {
+	t.Parallel()
+	s := newSecuredCluster(t, fast...)
+	s.start(t)
+	n := s.nodes[0]
+	n.awaitPeers(s.nodes[1:]...)
+	n.term()
+	n.rejoin()
+	n.start()
+	s.members(s.nodes...)
+}
+
+func TestSecuredNonvoterRejoins(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, fast...)
+	first := o.nodes[0]
+	n := o.node("-nonvoter", "-join", first.haddr, "-join-token-file", o.join)
+	n.start()
+	first.put("user1", "batman")
+	n.awaitPeers(first)
+	n.term()
+	runIn(t, o.dir, "rejoin", n.dir).expect(t, 0, "needs a valid join token")
+
+	// A token that was saved, and has become invalid since, does not hide the one in the flags.
+	n.rejoin("-join-token-file", o.join)
+	saved, err := pinned.Parse(readFile(t, o.join))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, _, _ := credentials.ParseToken(saved.Secret)
+	if a := first.ask(http.MethodDelete, fmt.Sprint("/tokens/", id), ""); a.status/100 != 2 {
+		t.Fatalf("revoke the token: %v", a)
+	}
+	o.admit(first, 0)
+	n.start()
+	o.awaitKey("user1", "batman", n)
+}
+
+// The cluster is lost between keyval rejoin and the node's next start.
+func TestRecoveryFromDataThatWasSetAside(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, fast...)
+	n := o.nodes[0]
+	n.put("user1", "batman")
+	n.awaitPeers(o.nodes[1:]...)
+	n.term()
+	folder := n.rejoin()
+	kill9(o.nodes[1:]...)
+	runIn(t, o.dir, "log", "backup", "-file", "saved", n.dir).expect(t, 1, folder)
+	runIn(t, o.dir, "recover", n.dir).expect(t, 1, "keyval recover "+folder)
+	succeedsIn(t, o.dir, "recover", folder)
+	n.dir = folder
+	n.start()
+	o.awaitKey("user1", "batman", n)
 }
