@@ -74,9 +74,6 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 	if err := writeNew(file, stored); err != nil {
 		return err
 	}
-	if damage != "" {
-		p.warn("%s is damaged, so the backup ends at entry %d and may lack later writes: %s", dir.Path(), stored.Index, damage)
-	}
 	p.PrintLine("wrote %s: %s at revision %d", file, counted(int(stored.Keys), "key", "keys"), stored.Revision) //nolint:gosec // they fit in memory
 	for _, index := range stored.Restores {
 		p.PrintLine("Entry %d restored a backup. To save the data from before it, add -until %d.", index, index-1)
@@ -88,12 +85,21 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 		p.PrintLine("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
 	}
 	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes. The file is not encrypted.", cmp.Or(m.NodeID, "this node"), stored.Index, stored.Term)
-	return p.printJSON(struct {
+	err = p.printJSON(struct {
 		File string `json:"file"`
 		storedView
 		Committed uint64 `json:"committed_revision"`
 		Damage    string `json:"damage,omitempty"`
 	}{file, viewStored(m, stored), committed, damage})
+	if err != nil || damage == "" {
+		return err
+	}
+	err = fmt.Errorf("%s is damaged, so the backup ends at entry %d and may lack later writes: %s", dir.Path(), stored.Index, damage)
+	if !dir.IsSetAside() { // a script must not take the file for all of a member's data
+		return err
+	}
+	p.warn("%v", err)
+	return nil
 }
 
 // storedView describes a stopped node's state in JSON output.

@@ -61,7 +61,8 @@ owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if i
 
 backup saves the node's newest snapshot and its whole log, and says which revisions are not known
 to be committed. It stops before a restore that does not fit in memory, unless the node has applied
-it. It reads a damaged directory, or a folder that keyval rejoin has set aside, up to the damage.
+it. It reads a folder that keyval rejoin has set aside up to any damage. It does the same with a
+damaged data directory, but then exits with 1.
 To read the keys and their history, start keyval -inmem and run
 keyval restore -endpoints localhost:11000 FILE.
 `

@@ -43,8 +43,8 @@ func TestBackupReadsUpToDamage(t *testing.T) {
 				c.damage(t, path)
 				untouched(t, path, func() {
 					got := keyval("log", "backup", "-file", filepath.Join(t.TempDir(), "saved"), path)
-					if got.code != 0 || !strings.Contains(got.stdout, c.want) || !strings.Contains(got.stderr, "may lack later writes") {
-						t.Errorf("got %+v, want %s and a warning", got, c.want)
+					if got.code != cmdline.ExitFailure || !strings.Contains(got.stdout, c.want) || !strings.Contains(got.stderr, "may lack later writes") {
+						t.Errorf("got %+v, want %s and exit code 1", got, c.want)
 					}
 				})
 			})

@@ -20,6 +20,5 @@
 //   - The data directory is marked only while files are shared. Older releases refuse it then.
 //
 // A damaged file affects all snapshots that share it. A node reads the whole snapshot at each
-// start. If its log does not reach back to before the damaged snapshots, it must rejoin with an
-// empty directory.
+// start. If its log does not reach back to before the damaged snapshots, it must rejoin the cluster.
 package snapshots
