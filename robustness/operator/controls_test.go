@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// The round that CI runs fails when a rule is switched off, and says why.
+// A round with each procedure fails when a rule is switched off, and says why.
 func TestOperatorDetectsBrokenRule(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "keyval")
 	if err := fleet.Build(program, "", "-tags=keyval_unsafe", keyvalPackage); err != nil {

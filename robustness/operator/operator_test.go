@@ -19,7 +19,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "the seed of the first round")
 	hours     = flag.Float64("hours", 0, "start rounds with the following seeds for this long")
-	times     = flag.Int("times", 1, "how often a round runs each procedure")
+	times     = flag.Int("times", 0, "how often a round runs each procedure; 0 runs each once in one of two rounds, and ignores -hours and -only")
 	only      = flag.String("only", "", "run only the procedures whose names contain this text")
 )
 
@@ -28,21 +28,40 @@ func TestOperator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := slices.Repeat(named(t, *only), *times)
-	end := time.Now().Add(time.Duration(*hours * float64(time.Hour)))
-	for seed := *firstSeed; seed == *firstSeed || time.Now().Before(end); seed++ {
-		dir, err := os.MkdirTemp("", "keyval-operator-")
-		if err != nil {
-			t.Fatal(err)
+	if *times > 0 {
+		steps := slices.Repeat(named(t, *only), *times)
+		end := time.Now().Add(time.Duration(*hours * float64(time.Hour)))
+		for seed := *firstSeed; seed == *firstSeed || time.Now().Before(end); seed++ {
+			playRound(t, program, seed, steps, fmt.Sprintf("make operator HOURS=0 SEED=%d TIMES=%d ONLY='%s'", seed, *times, *only))
 		}
-		r := &round{t: t, program: program, dir: dir, seed: seed}
-		if err := r.play(steps); err != nil {
-			t.Fatalf("%v\n%s has the nodes' files and output, and all commands in transcript.txt\nto repeat: make operator HOURS=0 SEED=%d TIMES=%d ONLY='%s'",
-				err, dir, seed, *times, *only)
-		}
-		if err := os.RemoveAll(dir); err != nil {
-			t.Fatal(err)
-		}
+		return
+	}
+	// A round mostly waits for elections and timeouts, so two that share the table take half the time.
+	var halves [2][]procedure
+	for i, p := range procedures {
+		halves[i%2] = append(halves[i%2], p)
+	}
+	for i, steps := range halves {
+		t.Run(fmt.Sprint("half ", i+1), func(t *testing.T) {
+			t.Parallel()
+			playRound(t, program, *firstSeed, steps, "go test -tags long ./robustness/operator")
+		})
+	}
+}
+
+// playRound keeps the files of a round that fails, and prints the command that repeats it.
+func playRound(t *testing.T, program string, seed uint64, steps []procedure, repeat string) {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "keyval-operator-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &round{t: t, program: program, dir: dir, seed: seed}
+	if err := r.play(steps); err != nil {
+		t.Fatalf("%v\n%s has the nodes' files and output, and all commands in transcript.txt\nto repeat: %s", err, dir, repeat)
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
 	}
 }
 
