@@ -19,7 +19,8 @@ type Composer struct {
 	state    *State // everything except the keys
 	keys     recordWriter
 	last     string
-	attached map[uint64]struct{} // leases that have keys attached
+	changed  uint64         // the revision of the last change, or the oldest one
+	attached map[uint64]int // the number of keys of each lease that has any
 }
 
 // MaxTTL is the longest TTL of a lease.
@@ -43,7 +44,7 @@ func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rule
 // ComposeRebuild is like [ComposeWithAccess] for data that a keyval cluster once had, which may have
 // gone on to later revisions. The backup has o's quotas. A cluster that restores it skips revisions and
 // ids as for any backup of another cluster, so o.ClusterID must not be empty, or that cluster's id.
-// It ignores o.Index and o.Term.
+// It ignores o.Index, o.Term and o.Revisions.
 func ComposeRebuild(w io.Writer, o Origin) (*Composer, error) {
 	s := New()
 	if err := s.loadOrigin(o); err != nil {
@@ -72,6 +73,7 @@ type Origin struct {
 	ClusterID   string
 	Index, Term uint64 // of the snapshot in Raft's log
 	Revision    uint64
+	Revisions   uint64       // how many revisions up to Revision are added with [Composer.Change]
 	Settings    *pb.Settings // those that are present count as set explicitly
 	Quotas      []*pb.Quota  // ascending by prefix
 	Access      access.Records
@@ -91,7 +93,7 @@ func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
 		return nil, err
 	}
 	s.index, s.term = o.Index, o.Term
-	s.revision, s.history.oldest = o.Revision, o.Revision
+	s.revision, s.history.oldest = o.Revision, o.Revision-min(o.Revisions, o.Revision)
 	s.upgradeTo(newest)
 	for i := range s.journal.lost { // any key may have been deleted before
 		s.journal.lost[i] = o.Revision
@@ -126,35 +128,80 @@ func compose(w io.Writer, s *State) (*Composer, error) {
 	}
 	top := s.Snapshot()
 	defer top.Release()
-	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, attached: map[uint64]struct{}{}},
+	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, changed: s.history.oldest, attached: map[uint64]int{}},
 		b.message(blockSnapshotHeader, top.header(top.Summary()))
 }
 
 // Add adds a key. Keys must be added in ascending order, and must not have been written after the
-// backup's revision.
+// backup's revision. In an [Origin] with Revisions, they are the keys from before those revisions.
 func (c *Composer) Add(kv KeyValue) error {
 	switch {
-	case kv.Key <= c.last:
+	case kv.Key <= c.last || c.keys.kind != blockKeys:
 		return fmt.Errorf("key %q is out of order", kv.Key)
 	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
 		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
-	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.revision || kv.Version == 0:
+	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.history.oldest || kv.Version == 0:
 		return fmt.Errorf("key %q has impossible revisions", kv.Key)
 	}
-	if kv.Lease != 0 {
-		c.attached[kv.Lease] = struct{}{}
-	}
+	c.attach(kv.Lease, 1)
 	rec := kv.record()
 	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
 	c.last = rec.key()
 	return c.keys.write(rec)
 }
 
+func (c *Composer) attach(lease uint64, keys int) {
+	if c.attached[lease] += keys; lease == 0 || c.attached[lease] == 0 {
+		delete(c.attached, lease)
+	}
+}
+
+// Change adds the change of a key to the history, after all keys were added. before is the key's
+// current version, or nil if it has none, and after is nil for a deletion. Each of the [Origin]'s
+// Revisions must have a change, in ascending order.
+func (c *Composer) Change(revision uint64, before, after *KeyValue) error {
+	s := c.state
+	if revision <= s.history.oldest || revision < c.changed || revision > min(c.changed+1, s.revision) || before == nil && after == nil {
+		return fmt.Errorf("the change at revision %d is out of order", revision)
+	}
+	if c.keys.kind == blockKeys {
+		if err := c.keys.flush(); err != nil {
+			return err
+		}
+		c.keys.kind = blockChangeLog
+	}
+	var old, rec record
+	var was uint64
+	if before != nil {
+		old, rec = before.record(), newTombstone(before.Key, revision)
+		was = xxhash.Sum64String(string(old))
+		s.keys, s.size, s.sum = s.keys-1, s.size-keyBytes-uint64(len(old)), s.sum-was
+		c.attach(before.Lease, -1)
+	}
+	if after != nil {
+		rec = after.record()
+		c.attach(after.Lease, 1)
+	}
+	is := xxhash.Sum64String(string(rec))
+	if after != nil {
+		s.countLive(rec, is)
+	}
+	c.changed = revision
+	s.history.add(change{revision: revision}, changeBytes+uint64(len(old)), changeSum(is, was)) // only its sums are needed
+	return c.keys.write(rec)
+}
+
+// HistorySize returns the bytes that the changes count toward the limit of the history.
+func (c *Composer) HistorySize() uint64 { return c.state.history.bytes() }
+
 // Size returns the bytes that count toward the quota, of all that was added so far.
 func (c *Composer) Size() uint64 { return c.state.size }
 
 // End completes the backup. leases must list every lease, with its id, TTL and any owner.
 func (c *Composer) End(leases []Lease) error {
+	if c.changed != c.state.revision {
+		return fmt.Errorf("the changes end at revision %d, not %d", c.changed, c.state.revision)
+	}
 	for _, l := range leases {
 		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
 			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -34,5 +35,45 @@ func TestComposeOrigin(t *testing.T) {
 	checkInside(t, s)
 	if r := applyNewest(s, put("a", "1")); r.Err != nil || r.Revision != 1001 {
 		t.Errorf("the next write got %+v, want revision 1001", r)
+	}
+}
+
+// A composed history equals that of a state that has applied the same changes.
+func TestComposeOriginWithHistory(t *testing.T) {
+	var snapshot bytes.Buffer
+	c, err := ComposeOrigin(&snapshot, Origin{ClusterID: "new", Index: 1, Term: 1, Revision: 12, Revisions: 2, Settings: new(pb.Settings)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a1 := &KeyValue{Key: "a", Value: []byte("1"), CreateRevision: 2, ModRevision: 2, Version: 1, Lease: 9} // of a lease that has ended
+	a2 := &KeyValue{Key: "a", Value: []byte("2"), CreateRevision: 2, ModRevision: 11, Version: 2}
+	b := &KeyValue{Key: "b", CreateRevision: 11, ModRevision: 11, Version: 1}
+	if err := errors.Join(c.Add(*a1), c.Change(11, a1, a2), c.Change(11, nil, b)); err != nil {
+		t.Fatal(err)
+	}
+	if c.End(nil) == nil || c.Change(13, b, nil) == nil || c.Add(KeyValue{Key: "c", CreateRevision: 1, ModRevision: 1, Version: 1}) == nil {
+		t.Fatal("a missing revision, a future one or a late key is accepted")
+	}
+	if err := errors.Join(c.Change(12, b, nil), c.End(nil)); err != nil {
+		t.Fatal(err)
+	}
+	s, err := Restore(&snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkInside(t, s)
+	if s.Size() != c.Size() || s.HistorySize() != c.HistorySize() {
+		t.Errorf("got the sizes %d and %d, want %d and %d", s.Size(), s.HistorySize(), c.Size(), c.HistorySize())
+	}
+	applyNewest(s, put("c", "1"))
+	for revision, want := range map[uint64]string{10: "a=1 ", 11: "a=2 b= ", 12: "a=2 "} {
+		page, err := s.List(Query{Revision: revision})
+		got := ""
+		for _, kv := range page.Items {
+			got += kv.Key + "=" + string(kv.Value) + " "
+		}
+		if got != want || err != nil {
+			t.Errorf("revision %d: got %q, %v, want %q", revision, got, err, want)
+		}
 	}
 }
