@@ -96,6 +96,10 @@ type Config struct {
 	// keeps a leader from retaining its log for a member that is behind. It may be nil.
 	CheckLogSpace func(bytes uint64) error
 
+	// HoldLeases reports whether clients may be unable to renew their leases. The leader asks several
+	// times per second, and stops the leases' timers meanwhile. It may be nil.
+	HoldLeases func() bool
+
 	// OnStored is called on the leader when a member has stored the log up to index: for the leader
 	// when its own write completes, and for the others when they acknowledge it. It must not block.
 	// It may be nil.

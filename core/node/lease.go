@@ -83,7 +83,7 @@ func (n *Node) expireLeases(ctx context.Context) {
 	defer ticking.Wait()
 	ticking.Go(func() {
 		for await.Sleep(ctx, expiryInterval) {
-			c.tick(n.batcher.stalledFor() >= maxEntryWait && excusesStalls())
+			c.tick(n.batcher.stalledFor() >= maxEntryWait && excusesStalls() || n.cfg.HoldLeases != nil && n.cfg.HoldLeases())
 		}
 	})
 	c.add(n.state().Leases())

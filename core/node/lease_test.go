@@ -344,3 +344,20 @@ func TestManyLeasesExpireOnTime(t *testing.T) {
 		}
 	})
 }
+
+// A lease does not expire while it is held, and lasts for the rest of its TTL afterwards.
+func TestHoldLeases(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		const ttl = 3 * time.Second
+		released := time.Now().Add(time.Minute)
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.HoldLeases = true, func() bool { return time.Now().Before(released) }
+		n := net.start(cfg)
+		net.await("the node to lead", n.CaughtUp)
+		net.grant(n, ttl)
+		time.Sleep(time.Until(released))
+		if got := net.lasts(released); got < ttl-time.Second || got > ttl+time.Second {
+			t.Errorf("it lasted %v after the hold, want %v", got, ttl)
+		}
+	})
+}
