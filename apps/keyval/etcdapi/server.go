@@ -94,6 +94,9 @@ type Config struct {
 	// CheckDisk returns an error while the node's disk hangs, for the health checks. It may be nil.
 	CheckDisk func() error
 
+	// CertificateLogins means that the name in a client certificate counts as a user.
+	CertificateLogins bool
+
 	// HoldWrites reports whether writes must wait, as they do for a leader. It may be nil.
 	HoldWrites func() bool
 	// OnLostWrite is as in [httpapi.Options]. It may be nil.
@@ -129,7 +132,7 @@ type Server struct {
 
 	caughtUp atomic.Bool // see hasCaughtUp
 
-	saving chan struct{} // holds a value while a snapshot is being sent
+	saving chan struct{} // holds a value for each snapshot that is being sent
 
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer
@@ -176,7 +179,7 @@ func New(c Config) *Server {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID)}
-	s.source, s.saving = c.Node.Status().Source(), make(chan struct{}, 1)
+	s.source, s.saving = c.Node.Status().Source(), make(chan struct{}, maxSnapshots)
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
 	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
 	s.newGRPCServers()

@@ -26,12 +26,17 @@ const (
 	snapshotPiece = 32 << 10
 	// snapshotStall is how long a client may leave a message unread before its snapshot is given up.
 	snapshotStall = 30 * time.Second
+	// maxSnapshots is how many snapshots a node sends at once, because each needs memory for every key.
+	maxSnapshots = 2
+	// snapshotWait is how long a further one waits for its turn. That outlasts a client that has stalled.
+	snapshotWait = snapshotStall + 5*time.Second
 	// quorumWait is how long a snapshot waits for an election before it does without a leader.
 	quorumWait = 3 * time.Second
 )
 
 var (
 	errSnapshotStalled = status.Errorf(codes.DeadlineExceeded, "the snapshot was given up, because the client read nothing for %v", snapshotStall)
+	errSnapshotsBusy   = status.Errorf(codes.FailedPrecondition, "this node is sending %d other snapshots, and none has finished within %v: try another member, or try again later", maxSnapshots, snapshotWait)
 	errRulesOutdated   = status.Error(codes.FailedPrecondition, "authentication is enabled, and this node has restarted or has had no leader for 30 seconds, so permissions may be outdated: start the other members, or stop this one and run keyval log backup")
 )
 
@@ -48,8 +53,7 @@ func (s *Server) admitSnapshot(ctx context.Context, method string) error {
 	return err
 }
 
-// Snapshot implements pb.MaintenanceServer. A node sends one snapshot at a time, because each needs
-// memory for every key.
+// Snapshot implements pb.MaintenanceServer.
 func (s *Server) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
 	if s.source == nil {
 		return status.Error(codes.Unimplemented, "this node does not support snapshots")
@@ -90,6 +94,9 @@ func (s *Server) writeSnapshot(ctx context.Context, to io.Writer, size chan<- ui
 	select {
 	case s.saving <- struct{}{}:
 		defer func() { <-s.saving }()
+	case <-time.After(snapshotWait):
+		s.Logger.Warn("refusing a snapshot, because others are still being sent", "user", callerIn(ctx).Name(""), "snapshots", maxSnapshots)
+		return errSnapshotsBusy
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -98,9 +105,16 @@ func (s *Server) writeSnapshot(ctx context.Context, to io.Writer, size chan<- ui
 		return err
 	}
 	defer view.Release()
-	snapshot, err := etcdsnap.New(ctx, view)
+	// etcd revokes expired leases as the user root. A user without a password admits no one, unless a
+	// certificate can name it.
+	root, hasRoot := view.Access.User(etcdsnap.RootUser)
+	addRoot := view.Access.Enforced() && !hasRoot && !s.CertificateLogins
+	snapshot, err := etcdsnap.New(ctx, view, addRoot)
 	if err != nil {
 		return err
+	}
+	if view.Access.Enforced() && !addRoot && (!hasRoot || !root.IsRoot()) {
+		s.Logger.Warn("an etcd that is restored from this snapshot expires no lease with keys until it has a user named root with the role root: add it with etcdctl user add and user grant-role")
 	}
 	if locksOutRoot(view.Access) {
 		s.Logger.Warn("an etcd that is restored from this snapshot accepts no password of a user with the role root: set one with etcdctl user passwd, or use a client certificate")

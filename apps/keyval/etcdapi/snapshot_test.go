@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,8 +21,12 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // saveSnapshot does what etcdctl snapshot save does, and opens the file.
@@ -156,6 +161,29 @@ func TestSnapshotNeedsRecentPermissions(t *testing.T) {
 	})
 }
 
+// etcd revokes expired leases as the user root, which keyval does not need.
+func TestSnapshotHasRootUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &virtualCluster{t: t, secured: true}
+		w.start("n0", true)
+		n := w.leader()
+		for _, c := range []*commandpb.Command{
+			command.AddUser(&commandpb.User{Name: "zoe", Roles: []string{"root"}, Password: string(must[[]byte](t)(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)))}),
+			command.Enforce(true),
+		} {
+			if r := must[fsm.Result](t)(n.Propose(t.Context(), c)); r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+		token := must[*pb.AuthenticateResponse](t)(pb.NewAuthClient(n.conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "zoe", Password: "pw"})).Token
+		source := must[etcdsource.Source](t)(saveSnapshot(metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, token), t, n.conn))
+		users := must[etcdsource.Access](t)(source.Access(t.Context())).Users
+		if got, want := fmt.Sprint(len(users), users[0]), "2 {root [root]  true}"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
 // A client that stops reading, or leaves, delays neither writes nor the next snapshot for long.
 func TestStalledSnapshot(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
@@ -176,8 +204,12 @@ func TestStalledSnapshot(t *testing.T) {
 		began := time.Now()
 		stalled := begin(t.Context())
 		must[any](t)(n.Put(t.Context(), &pb.PutRequest{Key: []byte("meanwhile")}))
+		wantSnapshot(t.Context(), t, n.conn, 5)
 		if took := time.Since(began); took > time.Second {
-			t.Errorf("a snapshot began, and a write ended, after %v", took)
+			t.Errorf("a write and another snapshot ended after %v", took)
+		}
+		for range maxSnapshots - 1 {
+			begin(t.Context())
 		}
 		wantSnapshot(t.Context(), t, n.conn, 5)
 		if took := time.Since(began); took < snapshotStall || took > snapshotStall+time.Second {
@@ -188,6 +220,22 @@ func TestStalledSnapshot(t *testing.T) {
 			_, err = stalled.Recv()
 		}
 		wantError(t, "the stalled snapshot", err, errSnapshotStalled)
+
+		time.Sleep(snapshotStall)
+		var slow sync.WaitGroup
+		defer slow.Wait()
+		ctx, leave = context.WithCancel(t.Context())
+		defer leave()
+		for range maxSnapshots {
+			stream := begin(ctx)
+			slow.Go(func() {
+				for tick.Wait(ctx, snapshotStall/6) {
+					_, _ = stream.Recv()
+				}
+			})
+		}
+		_, err = saveSnapshot(t.Context(), t, n.conn)
+		wantError(t, "a snapshot beside slow ones", err, errSnapshotsBusy)
 	})
 }
 

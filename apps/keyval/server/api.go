@@ -37,6 +37,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	etcd := etcdapi.New(etcdapi.Config{
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,
 		Observe: s.etcdCall, Meter: s.etcdMeter(), OnLostWrite: s.noteLostWrite, HoldWrites: s.lacksCopies, Logger: s.log,
+		CertificateLogins: s.cfg.HTTPS.Clients != "" && !s.cfg.HTTPS.IgnoreNames,
 	})
 	s.etcd.Store(etcd)
 	served := etcd.Handler(h)

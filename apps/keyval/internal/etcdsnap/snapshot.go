@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
@@ -22,16 +23,21 @@ import (
 
 // Snapshot is a state in etcd's format.
 type Snapshot struct {
-	view   *fsm.View
-	layout layout
-	buffer []byte // of the last message that was encoded
-	err    error  // of the first message that could not be encoded
+	view    *fsm.View
+	addRoot bool
+	layout  layout
+	buffer  []byte // of the last message that was encoded
+	err     error  // of the first message that could not be encoded
 }
 
+// RootUser is the user as which etcd makes its own requests.
+const RootUser = "root"
+
 // New prepares a snapshot of a view, which must not be released until the snapshot is written. It
-// reads all keys, because the first page depends on the size of the others.
-func New(ctx context.Context, view *fsm.View) (*Snapshot, error) {
-	s := &Snapshot{view: view}
+// reads all keys, because the first page depends on the size of the others. With addRoot, the snapshot
+// has a [RootUser] without a password, which the view must lack.
+func New(ctx context.Context, view *fsm.View, addRoot bool) (*Snapshot, error) {
+	s := &Snapshot{view: view, addRoot: addRoot}
 	var err error
 	s.layout, err = writeBuckets(discard{ctx}, s.buckets())
 	return s, cmp.Or(s.err, err)
@@ -206,11 +212,19 @@ func (s *Snapshot) roles(put func(key, value []byte) bool) {
 // users puts the users. etcd rejects every password for an argon2id hash, but keeps the hash, so that
 // the password works again in keyval.
 func (s *Snapshot) users(put func(key, value []byte) bool) {
+	var all []*authpb.User
+	if s.addRoot {
+		all = append(all, &authpb.User{Name: []byte(RootUser), Roles: []string{access.Root}, Options: &authpb.UserAddOptions{NoPassword: true}})
+	}
 	for _, u := range s.view.Access.Records().Users {
-		put([]byte(u.GetName()), s.encode(&authpb.User{
+		all = append(all, &authpb.User{
 			Name: []byte(u.GetName()), Password: []byte(cmp.Or(u.GetEtcdPassword(), u.GetPassword())), Roles: u.GetRoles(),
 			Options: &authpb.UserAddOptions{},
-		}))
+		})
+	}
+	slices.SortFunc(all, func(a, b *authpb.User) int { return bytes.Compare(a.GetName(), b.GetName()) })
+	for _, u := range all {
+		put(u.GetName(), s.encode(u))
 	}
 }
 

@@ -33,7 +33,7 @@ func save(t *testing.T, commands ...*pb.Command) (*fsm.State, *bbolt.DB) {
 	}
 	view := state.View()
 	defer view.Release()
-	s, err := New(t.Context(), view)
+	s, err := New(t.Context(), view, false)
 	if err != nil {
 		t.Fatal(err)
 	}
