@@ -20,6 +20,8 @@ type Config struct {
 
 	// Data is what the node has from etcd. Either all nodes have some, or none.
 	Data Data
+	// Contradicts reports whether the node's keys differed from another member's. It may be nil.
+	Contradicts func(Checkpoint) bool
 
 	// Promised is the last value passed to Keep, in this or an earlier run.
 	Promised string
@@ -38,21 +40,23 @@ type Meet = GreetFunc
 
 // A Node is a node without a cluster. It is safe for concurrent use.
 type Node struct {
-	self Greeting // without a promise
-	keep func(cluster string) error
+	self        Greeting // without a promise
+	keep        func(cluster string) error
+	contradicts func(Checkpoint) bool
 
 	mu       sync.Mutex
 	promised string
 	changes  int             // counts updates of promised, including renewals
 	met      map[string]bool // nodes seen, keyed by the cluster that each would found
 	settled  bool            // it is founding or joining, and makes no more promises
+	objects  string          // why it does not found the cluster, although it takes precedence
 }
 
 // New returns the node that c describes.
 func New(c Config) *Node {
 	n := &Node{
 		self: Greeting{ID: c.ID, Incarnation: fmt.Sprintf("%016x", c.Incarnation), Expect: c.Expect, Token: c.Token, Data: c.Data},
-		keep: c.Keep,
+		keep: c.Keep, contradicts: c.Contradicts,
 	}
 	// Ignore a cluster that this protocol did not create, and one from a data directory that this
 	// node has lost: neither is a promise.
@@ -112,10 +116,22 @@ func (n *Node) round(ctx context.Context, meet GreetFunc) (o Outcome, why string
 	if why := disagreement(greeting, all, answers); why != "" {
 		return o, why, nil
 	}
-	if first := all[0].ID; first != n.self.ID {
-		return o, "waiting for node " + first + " to found the cluster", n.yield()
+	if first := all[0]; first.ID != n.self.ID {
+		return o, cmp.Or(first.Objection, "waiting for node "+first.ID+" to found the cluster"), n.yield()
+	}
+	if why := n.object(all); why != "" {
+		return o, why, nil
 	}
 	return n.claim(ctx, meet)
+}
+
+// object returns the node's objection, and tells it to those that greet it from now on.
+func (n *Node) object(all []Greeting) string {
+	why := n.objection(all)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.objects = why
+	return why
 }
 
 func (n *Node) greeting() (g Greeting, changes int) {
@@ -245,7 +261,7 @@ func (n *Node) Greet(g Greeting) (Greeting, error) {
 		}
 	}
 	answer := n.self
-	answer.Promised = n.promised
+	answer.Promised, answer.Objection = n.promised, n.objects
 	return answer, nil
 }
 
@@ -263,6 +279,9 @@ type Greeting struct {
 
 	// Promised is the cluster that the node is bound to join; empty for none.
 	Promised string `json:"promised,omitempty"`
+
+	// Objection is why the node does not found the cluster from its data.
+	Objection string `json:"objection,omitempty"`
 
 	// Claim asks for the promise to join the cluster that the sender founds.
 	Claim bool `json:"claim,omitempty"`
@@ -343,6 +362,17 @@ func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 			return fmt.Sprintf("waiting for the node at %s: %s", a.From, a.Err)
 		}
 	}
+	if why := mismatch(self, all); why != "" {
+		return why
+	}
+	if len(all) < self.Expect {
+		return fmt.Sprintf("-join leads to %d nodes, including this one, but -bootstrap-expect is %d: list all of them", len(all), self.Expect)
+	}
+	return ""
+}
+
+// mismatch returns why some of the nodes cannot be in one cluster with self, or "".
+func mismatch(self Greeting, all []Greeting) string {
 	if why := conflicts(all); why != "" {
 		return why
 	}
@@ -358,9 +388,6 @@ func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 		if !self.sameToken(g) {
 			return fmt.Sprintf("node %s is configured for another cluster: its token is %q and this node's is %q", g.ID, g.Token, self.Token)
 		}
-	}
-	if len(all) < self.Expect {
-		return fmt.Sprintf("-join leads to %d nodes, including this one, but -bootstrap-expect is %d: list all of them", len(all), self.Expect)
 	}
 	return ""
 }

@@ -3,6 +3,8 @@ package bootstrap
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // Data describes what a node has from the etcd member that it replaces.
@@ -12,6 +14,27 @@ type Data struct {
 	Index    uint64 `json:"index"`
 	Checksum uint64 `json:"checksum"` // of the keys, the users and the revision as of that entry
 	Learner  bool   `json:"learner,omitempty"`
+
+	// The other fields are zero if the node runs an earlier release.
+
+	Voters    int        `json:"voters,omitempty"` // of the members that take part
+	Committed Checkpoint `json:"committed,omitzero"`
+	// AccessChecksum covers the users and roles after AccessRevision changes.
+	AccessRevision uint64 `json:"access_revision,omitempty"`
+	AccessChecksum uint64 `json:"access_checksum,omitempty"`
+}
+
+// A Checkpoint describes a member's keys after an entry of etcd's log that is committed.
+type Checkpoint struct {
+	Index    uint64 `json:"index"`
+	Revision uint64 `json:"revision"`
+	Checksum uint64 `json:"checksum"`
+}
+
+// Supersedes reports whether d has entries that other lacks, of the same run of the same cluster.
+func (d Data) Supersedes(other Data) bool {
+	related := d.Cluster == other.Cluster && other.Term != restoredTerm
+	return related && cmp.Or(cmp.Compare(d.Term, other.Term), cmp.Compare(d.Index, other.Index)) > 0
 }
 
 // restoredTerm is the term of a directory that was restored from a snapshot, until etcd elects a
@@ -48,6 +71,8 @@ func conflict(a, b Greeting) string {
 		return fmt.Sprintf("only one of nodes %s and %s was just restored from a snapshot: %s%s", a.ID, b.ID, restoreAll, orForce)
 	case x.Term == y.Term && x.Index == y.Index && x.Checksum != y.Checksum:
 		return fmt.Sprintf("nodes %s and %s have different keys or users after the same entry of etcd's log: %s%s", a.ID, b.ID, restoreAll, orForce)
+	case x.AccessRevision != 0 && x.AccessRevision == y.AccessRevision && x.AccessChecksum != y.AccessChecksum:
+		return fmt.Sprintf("nodes %s and %s have different users or roles after the same number of changes: %s%s", a.ID, b.ID, restoreAll, orForce)
 	}
 	return ""
 }
@@ -62,4 +87,41 @@ func conflicts(all []Greeting) string {
 		}
 	}
 	return ""
+}
+
+// objection returns why the node must not found a cluster from its data, or "". all are the nodes by
+// precedence, and the node is the first. Only it can compare itself with the others, since only its log
+// has all their committed entries.
+func (n *Node) objection(all []Greeting) string {
+	var differ []string
+	voters := 0
+	for _, g := range all {
+		if c := g.Data.Committed; n.contradicts != nil && c != (Checkpoint{}) && g.ID != n.self.ID && n.contradicts(c) {
+			differ = append(differ, g.ID)
+		}
+		if !g.Data.Learner {
+			voters++
+		}
+	}
+	switch {
+	case len(differ) > 0:
+		return fmt.Sprintf("the members have diverged: node %s has the newest log, but its keys differ from those of %s at a revision that they share: "+
+			"start etcd on all members once more, and replace the one that etcdctl endpoint hashkv --cluster shows to differ from the majority",
+			n.self.ID, strings.Join(differ, " and "))
+	case len(all) == n.self.Expect && voters < n.self.Data.Voters:
+		return "a member has missed that it was promoted: start etcd on all members once more, until they are up to date"
+	}
+	return ""
+}
+
+// Predict returns the index of the node that would found a cluster of the given ones, and the reason
+// why they would wait instead, if there is one. It does not mind that some expected nodes are missing.
+func Predict(nodes []Config) (first int, why string) {
+	var all []Greeting
+	for _, c := range nodes {
+		all = append(all, New(c).self)
+	}
+	first = slices.Index(all, slices.MinFunc(all, precedence))
+	slices.SortStableFunc(all, precedence)
+	return first, cmp.Or(mismatch(all[0], all), New(nodes[first]).objection(all))
 }

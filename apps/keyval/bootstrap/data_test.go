@@ -52,6 +52,38 @@ func TestConflictingDataFormsNoCluster(t *testing.T) {
 	}
 }
 
+// Only the newest node can notice these, but all report them, and Predict agrees.
+func TestNewestNodeObjects(t *testing.T) {
+	with := func(index uint64, change func(*Data)) Data {
+		d := Data{Cluster: 1, Term: 2, Index: index, Voters: 3, Committed: Checkpoint{Index: 5, Checksum: 1}, AccessRevision: 4}
+		change(&d)
+		return d
+	}
+	same := func(*Data) {}
+	for want, data := range map[string][]Data{
+		"differ from those of a and b": {with(7, same), with(7, same), with(8, func(d *Data) { d.Committed.Checksum = 2 })},
+		"different users or roles":     {with(7, same), with(6, same), with(8, func(d *Data) { d.AccessChecksum = 2 })},
+		"missed that it was promoted":  {with(6, func(d *Data) { d.Learner = true }), with(7, same), with(8, same)},
+	} {
+		play(t, 0, func(w *world) {
+			w.calm = true
+			withData(w, data...)
+			w.startAll()
+			time.Sleep(time.Minute)
+			if got := strings.Join(w.waiting(), "\n"); len(w.clusters()) > 0 || strings.Count(got, want) != 3 {
+				t.Errorf("got %d clusters and the reasons %q, want none and %q", len(w.clusters()), got, want)
+			}
+		})
+		var nodes []Config
+		for i, d := range data {
+			nodes = append(nodes, Config{ID: "abc"[i : i+1], Expect: 3, Data: d, Contradicts: func(c Checkpoint) bool { return c != d.Committed }})
+		}
+		if first, why := Predict(nodes); first != 2 || !strings.Contains(why, want) {
+			t.Errorf("Predict = %d, %q, want 2, %q", first, why, want)
+		}
+	}
+}
+
 // A snapshot that was restored on one member must not be replaced by the others' data.
 func TestDataJoinsNoOtherCluster(t *testing.T) {
 	play(t, 0, func(w *world) {

@@ -19,7 +19,8 @@
 // temporary one until then.
 //
 // Nodes that replace the members of an etcd cluster have [Data]. The one with the newest data then
-// takes the place of the smallest ID, and they join no cluster but its own.
+// takes the place of the smallest ID, and they join no cluster but its own. It founds none if its keys
+// were not those of the others at their checkpoints.
 //
 // The package does no I/O: the caller sends the greetings and stores the promise.
 package bootstrap

@@ -126,7 +126,8 @@ func (m *machine) start() {
 func (m *machine) nodeLocked(p *process) *Node {
 	return New(Config{
 		ID: m.id, Incarnation: m.disk.incarnation, Expect: m.expect, Token: m.token, Data: m.data, Promised: m.disk.promised,
-		Keep: func(cluster string) error { return m.write(p, func(d *disk) { d.promised = cluster }) },
+		Contradicts: func(c Checkpoint) bool { return c.Checksum != m.data.Committed.Checksum },
+		Keep:        func(cluster string) error { return m.write(p, func(d *disk) { d.promised = cluster }) },
 	})
 }
 

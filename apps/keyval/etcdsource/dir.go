@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 
@@ -17,10 +17,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 var (
 	bucketMembers = []byte("members")
+	bucketRemoved = []byte("members_removed")
 	bucketAlarms  = []byte("alarm")
 
 	keyApplied        = []byte("consistent_index")
@@ -41,15 +43,14 @@ type Dir struct {
 	Others      []Member // ascending by id
 	Term, Index uint64   // of the newest entry
 
-	Extras *etcdsnap.Extras // nil unless the data descends from a snapshot that keyval wrote
-}
+	Committed Checkpoint // the newest
+	// AccessRevision counts the changes of users and roles.
+	AccessRevision uint64
 
-// A Member is a member of an etcd cluster.
-type Member struct {
-	ID       uint64   `json:"id"`
-	Name     string   `json:"name"` // empty if it has never started
-	PeerURLs []string `json:"peerURLs"`
-	Learner  bool     `json:"isLearner"`
+	Extras *etcdsnap.Extras // nil unless the data descends from a snapshot that keyval wrote
+
+	saved   *saved
+	changes []change
 }
 
 // restartEtcd is the remedy for files that only etcd can make sense of.
@@ -95,7 +96,11 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 			return nil, fmt.Errorf("%s is of etcd %s, and keyval reads those up to 3.7: copy the keys with keyval import -from-etcd", database, version)
 		}
 	}
-	d, err := f.readDir(ctx, logs)
+	extras, err := f.Extras()
+	if err != nil {
+		return nil, err
+	}
+	d, err := f.readDir(ctx, logs, extras)
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
@@ -104,38 +109,62 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, restartEtcd)
 	}
-	if d.Extras, err = f.Extras(); err != nil {
-		return nil, err
-	}
 	return d, nil
 }
 
-func (f *file) readDir(ctx context.Context, logs []string) (*Dir, error) {
+func (f *file) readDir(ctx context.Context, logs []string, extras *etcdsnap.Extras) (*Dir, error) {
 	w, err := readWAL(logs, f.number(bucketMeta, keyApplied))
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", err, errDamaged)
 	}
-	d := &Dir{Source: f, Cluster: w.cluster, Term: w.last.term, Index: w.last.index}
-	if w.applied > d.Index { // a follower applies committed entries while it stores them
-		d.Term, d.Index = max(d.Term, f.number(bucketMeta, keyAppliedTerm)), w.applied
-	}
-	contents, err := f.newest(ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	members, err := f.members(w)
+	// An interrupted conversion may have moved the .snap files along with the log.
+	members, err := f.members(w, []string{filepath.Dir(f.db.Path()), filepath.Join(filepath.Dir(logs[0]), "..", "snap")})
 	if err != nil {
 		return nil, fmt.Errorf("its members cannot be read: %w", err)
 	}
-	if err := contents.replay(ctx, w.requests, members); err != nil {
-		return nil, err
-	}
-	d.Contents, d.Self = contents, members[w.member]
-	if d.Self.ID == 0 {
+	self, found := members[w.member]
+	if !found {
 		return nil, fmt.Errorf("member %x %w", w.member, errRemoved)
 	}
+	d, err := f.readKeys(ctx, w, extras)
+	if err != nil {
+		return nil, err
+	}
 	delete(members, w.member)
-	d.Others = slices.SortedFunc(maps.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	d.Self, d.Others = self, slices.SortedFunc(maps.Values(members), byID)
+	return d, nil
+}
+
+func byID(a, b Member) int { return cmp.Compare(a.ID, b.ID) }
+
+// readKeys returns all of a Dir but its members.
+func (f *file) readKeys(ctx context.Context, w *wal, extras *etcdsnap.Extras) (*Dir, error) {
+	limits := fsm.New().Settings()
+	h := &history{maxRevisions: limits.GetHistoryRevisions(), maxBytes: limits.GetHistoryBytes()}
+	if extras != nil { // keyval applies lower limits itself
+		h.maxRevisions, h.maxBytes = max(h.maxRevisions, extras.Settings.GetHistoryRevisions()), max(h.maxBytes, extras.Settings.GetHistoryBytes())
+	}
+	s, err := f.newest(ctx, "", h)
+	if err != nil {
+		return nil, err
+	}
+	committed, err := s.replay(ctx, w.requests, w.commit)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range s.keys {
+		s.checksum += l.row.hash()
+	}
+	d := &Dir{
+		Source: f, Contents: s, Cluster: w.cluster, Term: w.last.term, Index: w.last.index,
+		AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras, saved: s, changes: w.changes,
+	}
+	if w.applied > d.Index { // a follower applies committed entries while it stores them
+		d.Term, d.Index = max(d.Term, f.number(bucketMeta, keyAppliedTerm)), w.applied
+	}
+	if committed >= h.oldest {
+		d.Committed = Checkpoint{max(w.commit, w.applied), keyvalRevision(committed), s.checksumAt(committed)}
+	}
 	return d, nil
 }
 
@@ -177,84 +206,4 @@ func (f *file) alarms() (map[alarm]bool, error) {
 		all[alarm{a.GetMemberID(), a.GetAlarm()}] = true
 		return err
 	})
-}
-
-// members returns the members as of the newest entry, by id. The log takes precedence: before etcd
-// 3.6, the database can list members of the cluster that it was restored from, and promoted learners
-// as learners.
-func (f *file) members(w *wal) (map[uint64]Member, error) {
-	stored := map[uint64]Member{}
-	err := f.each(bucketMembers, func(_, value []byte) error {
-		var m Member
-		err := json.Unmarshal(value, &m)
-		stored[m.ID] = m
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	members, after := map[uint64]Member{}, uint64(0)
-	switch s := w.snapshot(); {
-	case !w.hasGap:
-	case len(s.voters) == 0:
-		members, after = maps.Clone(stored), s.index
-	default:
-		after = s.index
-		for _, id := range slices.Concat(s.voters, s.learners) {
-			members[id] = Member{ID: id, PeerURLs: stored[id].PeerURLs, Learner: slices.Contains(s.learners, id)}
-		}
-	}
-	for _, e := range w.changes {
-		if e.index > after {
-			if err := changeMembers(members, e.data); err != nil {
-				return nil, fmt.Errorf("entry %d: %w", e.index, err)
-			}
-		}
-	}
-	for id, m := range members {
-		if m.Name = cmp.Or(stored[id].Name, m.Name); len(m.PeerURLs) == 0 {
-			return nil, fmt.Errorf("member %x has no peer URL", id)
-		}
-		members[id] = m
-	}
-	return members, nil
-}
-
-// changeMembers applies a membership change, unless etcd rejects it.
-func changeMembers(members map[uint64]Member, data []byte) error {
-	const add, remove, update, addLearner = 0, 1, 2, 3
-	change, err := parseMessage(data)
-	if err != nil {
-		return err
-	}
-	kind, id := change.number(2), change.number(3)
-	if kind == remove {
-		delete(members, id)
-		return nil
-	}
-	var given struct {
-		Member
-		Promote bool `json:"isPromote"`
-	}
-	if err := json.Unmarshal(change.bytes[4], &given); err != nil {
-		return err
-	}
-	for _, other := range members {
-		if other.ID != id && slices.ContainsFunc(given.PeerURLs, func(url string) bool { return slices.Contains(other.PeerURLs, url) }) {
-			return nil
-		}
-	}
-	m, known := members[id]
-	switch {
-	case known && given.Promote:
-		m.Learner = false
-	case known && kind == update:
-		m.PeerURLs = given.PeerURLs
-	case !known && !given.Promote && (kind == add || kind == addLearner):
-		m = Member{ID: id, Name: given.Name, PeerURLs: given.PeerURLs, Learner: kind == addLearner}
-	default:
-		return nil
-	}
-	members[id] = m
-	return nil
 }

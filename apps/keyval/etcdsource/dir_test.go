@@ -73,14 +73,20 @@ func TestReplayOfAlarmsAndUsers(t *testing.T) {
 		"1 revisions":     {noSpace(pb.AlarmRequest_ACTIVATE), {Put: put}, noSpace(pb.AlarmRequest_DEACTIVATE), {Put: put}},
 		"only etcd knows": {noSpace(pb.AlarmRequest_ACTIVATE), {Txn: nested}},
 		"alarm CORRUPT":   {{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}}},
-		"changes users":   {{AuthUserDelete: &pb.AuthUserDeleteRequest{Name: "root"}}},
+		"changes users":   {{AuthUserAdd: &pb.AuthUserAddRequest{Name: "new"}}},
+		"0 revisions, <nil>": { // etcd refused these
+			{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root"}},
+			{AuthUserDelete: &pb.AuthUserDeleteRequest{Name: "new"}},
+			{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "new"}},
+			{AuthRoleDelete: &pb.AuthRoleDeleteRequest{Role: "new"}},
+		},
 	} {
 		database, _ := restored(t)
 		f, err := openDatabase(database)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := f.newest(t.Context(), "")
+		s, err := f.newest(t.Context(), "", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +100,7 @@ func TestReplayOfAlarmsAndUsers(t *testing.T) {
 			entries = append(entries, entry{data: data})
 		}
 		before := s.revision
-		err = s.replay(t.Context(), entries, nil)
+		_, err = s.replay(t.Context(), entries, 0)
 		if got := fmt.Sprint(s.revision-before, " revisions, ", errors.Join(err, f.Close())); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

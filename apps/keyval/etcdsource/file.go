@@ -2,6 +2,7 @@ package etcdsource
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -18,7 +19,6 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/fsm"
@@ -158,17 +158,29 @@ func (f *file) Access(context.Context) (a Access, err error) {
 
 // Newest implements [Source]. It returns the newest revision of each key.
 func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
-	s, err := f.newest(ctx, prefix)
+	s, err := f.newest(ctx, prefix, nil)
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-func (f *file) newest(ctx context.Context, prefix string) (*saved, error) {
-	s := &saved{file: f, all: prefix == "", leases: map[int64]int64{}, revision: 1}
-	newest := map[string][]byte{}
+// newest reads the keys, and records in h what etcd has not compacted. h may be nil.
+func (f *file) newest(ctx context.Context, prefix string, h *history) (*saved, error) {
+	s := &saved{file: f, all: prefix == "", leases: map[int64]int64{}, revision: 1, history: h}
+	for _, name := range keysCompacted {
+		if at := f.tx.Bucket(bucketMeta).Get(name); at != nil {
+			main, _, err := parseRevision(at)
+			if err != nil {
+				return nil, err
+			}
+			s.revision, s.compacted = max(s.revision, main), max(s.compacted, main)
+		}
+	}
+	h.forget(s.revision)
+	newest := map[string]row{}
 	n := 0
+	var kv mvccpb.KeyValue
 	err := f.tx.Bucket(bucketKeys).ForEach(func(at, value []byte) error {
 		if n++; n%1000 == 0 && ctx.Err() != nil {
 			return ctx.Err()
@@ -179,36 +191,30 @@ func (f *file) newest(ctx context.Context, prefix string) (*saved, error) {
 		}
 		s.revision = max(s.revision, main)
 		if len(value) == 0 { // the mark of etcdutl snapshot restore --bump-revision
+			h.forget(main)
 			return nil
 		}
-		key, err := keyIn(value)
-		switch {
-		case err != nil:
+		if err := row(value).decode(&kv); err != nil || !strings.HasPrefix(string(kv.GetKey()), prefix) {
 			return err
-		case !strings.HasPrefix(string(key), prefix):
-		case deleted:
-			delete(newest, string(key))
-		default:
-			newest[string(key)] = at // valid for the life of the transaction
+		}
+		if h != nil {
+			h.add(event{main, newest[string(kv.GetKey())], value})
+			h.trim()
+		}
+		if deleted {
+			delete(newest, string(kv.GetKey()))
+		} else {
+			newest[string(kv.GetKey())] = value // valid for the life of the transaction
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	for key, at := range newest {
-		s.keys = append(s.keys, location{key: key, at: at})
+	for key, r := range newest {
+		s.keys = append(s.keys, location{key: key, row: r})
 	}
 	slices.SortFunc(s.keys, byKey)
-	for _, name := range keysCompacted {
-		if at := f.tx.Bucket(bucketMeta).Get(name); at != nil {
-			main, _, err := parseRevision(at)
-			if err != nil {
-				return nil, err
-			}
-			s.revision, s.compacted = max(s.revision, main), max(s.compacted, main)
-		}
-	}
 	return s, s.readLeases()
 }
 
@@ -223,57 +229,17 @@ func parseRevision(b []byte) (main int64, deleted bool, err error) {
 	return int64(binary.BigEndian.Uint64(b)), deleted, nil //nolint:gosec // it was compared
 }
 
-// keyIn extracts the key from an encoded mvccpb.KeyValue without decoding its value, which may
-// be large.
-func keyIn(message []byte) ([]byte, error) {
-	const fieldKey = 1
-	for len(message) > 0 {
-		field, kind, n := protowire.ConsumeTag(message)
-		if n < 0 {
-			return nil, fmt.Errorf("%w: %w", ErrFile, protowire.ParseError(n))
-		}
-		if field == fieldKey && kind == protowire.BytesType {
-			key, n := protowire.ConsumeBytes(message[n:])
-			return key, parseError(n)
-		}
-		m := protowire.ConsumeFieldValue(field, kind, message[n:])
-		if m < 0 {
-			return nil, parseError(m)
-		}
-		message = message[n+m:]
-	}
-	return nil, fmt.Errorf("%w: there is a value without a key", ErrFile)
-}
-
-// parseError returns the error for a length that protowire returned, or nil if it is valid.
-func parseError(n int) error {
-	if n >= 0 {
-		return nil
-	}
-	return fmt.Errorf("%w: %w", ErrFile, protowire.ParseError(n))
-}
-
-// location is where the database stores a key's newest version.
+// location is a key with its newest version.
 type location struct {
 	key string
-	at  []byte
+	row row
 
 	// Set only while a log is replayed.
-	newer   *mvccpb.KeyValue // replaces the database's version
 	lease   int64
 	deleted bool
 }
 
 func byKey(a, b location) int { return strings.Compare(a.key, b.key) }
-
-// version returns the key's newest version. The caller may change its fields.
-func (f *file) version(l *location) (*mvccpb.KeyValue, error) {
-	if l.newer != nil {
-		return proto.CloneOf(l.newer), nil
-	}
-	kv := new(mvccpb.KeyValue)
-	return kv, proto.Unmarshal(f.tx.Bucket(bucketKeys).Get(l.at), kv)
-}
 
 // saved are the contents of a snapshot.
 type saved struct {
@@ -284,6 +250,10 @@ type saved struct {
 	keys      []location
 	leases    map[int64]int64 // seconds
 	used      map[int64]int64 // the subset that keys are attached to
+
+	// Set only for a data directory.
+	history  *history
+	checksum uint64 // of keys
 }
 
 func (s *saved) Revision() uint64 { return keyvalRevision(s.revision) }
@@ -295,11 +265,8 @@ func (s *saved) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 	return func(yield func(fsm.KeyValue, error) bool) {
 		s.used = map[int64]int64{}
 		for i := range s.keys {
-			kv, err := s.version(&s.keys[i])
-			if err == nil {
-				err = ctx.Err()
-			}
-			if err != nil {
+			kv := new(mvccpb.KeyValue)
+			if err := cmp.Or(proto.Unmarshal(s.keys[i].row, kv), ctx.Err()); err != nil { // the caller may keep the copy
 				yield(fsm.KeyValue{}, err)
 				return
 			}

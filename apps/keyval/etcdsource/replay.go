@@ -11,9 +11,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 )
 
@@ -23,9 +25,9 @@ type replay struct {
 	*saved
 	added   []location // keys that the database lacks, ascending
 	changed bool       // the current request has changed a key
-	members map[uint64]Member
 	alarms  map[alarm]bool
 
+	users        Access
 	rules        *access.Rules // nil without authentication
 	authRevision uint64
 }
@@ -33,51 +35,50 @@ type replay struct {
 // errUncertain is the error for a request whose result depends on etcd's release.
 var errUncertain = errors.New("only etcd knows whether it succeeded")
 
-// replay applies requests to s, and the names that they announce to members.
-func (s *saved) replay(ctx context.Context, requests []entry, members map[uint64]Member) (err error) {
-	r := &replay{saved: s, members: members, authRevision: s.number(bucketAuth, keyAuthRevision)}
+// replay applies requests to s. It returns the revision after those up to the index commit.
+func (s *saved) replay(ctx context.Context, requests []entry, commit uint64) (committed int64, err error) {
+	r := &replay{saved: s, authRevision: s.number(bucketAuth, keyAuthRevision)}
 	if r.alarms, err = s.alarms(); err != nil {
-		return err
+		return 0, err
 	}
 	if slices.ContainsFunc(requests, func(e entry) bool { return len(e.data) > 0 }) {
 		if err := r.prepare(ctx); err != nil {
-			return err
+			return 0, err
 		}
 	}
+	committed = s.revision
 	for _, e := range requests {
 		if err := cmp.Or(ctx.Err(), r.apply(e.data)); err != nil {
-			return fmt.Errorf("entry %d of the log is not in the database yet, and %w", e.index, err)
+			return 0, fmt.Errorf("entry %d of the log is not in the database yet, and %w", e.index, err)
 		}
 		if r.changed {
 			s.revision, r.changed = s.revision+1, false
 		}
+		if e.index <= commit {
+			committed = s.revision
+		}
 	}
 	if r.hasAlarm(pb.AlarmType_CORRUPT) {
-		return errCorrupt
+		return 0, errCorrupt
 	}
 	s.keys = slices.DeleteFunc(append(s.keys, r.added...), func(l location) bool { return l.deleted })
 	slices.SortFunc(s.keys, byKey)
-	return nil
+	return committed, nil
 }
 
 // prepare reads the keys' leases and the permissions.
-func (r *replay) prepare(ctx context.Context) error {
+func (r *replay) prepare(ctx context.Context) (err error) {
 	for i := range r.keys {
-		kv, err := r.version(&r.keys[i])
-		if err != nil {
-			return err
-		}
-		r.keys[i].lease = kv.GetLease()
+		r.keys[i].lease = r.keys[i].row.fields().GetLease()
 	}
-	a, err := r.Access(ctx)
-	if err == nil && a.Enforced {
-		r.rules, _, err = a.Rules(0)
+	if r.users, err = r.Access(ctx); err == nil && r.users.Enforced {
+		r.rules, _, err = r.users.Rules(0)
 	}
 	return err
 }
 
 func (r *replay) apply(data []byte) error {
-	const fieldV2 = 2 // etcd 3.5 announces members and versions through its v2 API
+	const fieldV2 = 2 // etcd 3.5 announces versions through its v2 API
 	if m, err := parseMessage(data); len(data) == 0 || err == nil && m.bytes[fieldV2] != nil {
 		return nil
 	}
@@ -105,12 +106,7 @@ func (r *replay) apply(data []byte) error {
 		if action := q.Alarm.GetAction(); action != pb.AlarmRequest_GET {
 			r.alarms[alarm{q.Alarm.GetMemberID(), q.Alarm.GetAlarm()}] = action == pb.AlarmRequest_ACTIVATE
 		}
-	case q.ClusterMemberAttrSet != nil:
-		if m, found := r.members[q.ClusterMemberAttrSet.GetMember_ID()]; found {
-			m.Name = q.ClusterMemberAttrSet.GetMemberAttributes().GetName()
-			r.members[m.ID] = m
-		}
-	case !isHarmless(&q):
+	case !isHarmless(&q) && !r.users.ignores(&q):
 		return errors.New("it changes users or roles, or is of an unknown kind")
 	}
 	return nil
@@ -125,6 +121,50 @@ func isHarmless(q *pb.InternalRaftRequest) bool {
 		"range", "lease_checkpoint", "authenticate", "auth_status", "auth_user_get", "auth_user_list", "auth_role_get", "auth_role_list",
 		"cluster_version_set", "downgrade_info_set",
 	}, func(name protoreflect.Name) bool { return m.Has(m.Descriptor().Fields().ByName(name)) })
+}
+
+// ignores reports whether a request is a change of users or roles that has no effect on a, in every
+// release of etcd. Such a request can stay outside the database for long, since it writes nothing.
+func (a Access) ignores(q *pb.InternalRaftRequest) bool {
+	user := func(name string) (u User, found bool) {
+		i := slices.IndexFunc(a.Users, func(u User) bool { return u.Name == name })
+		if i < 0 {
+			return User{}, false
+		}
+		return a.Users[i], true
+	}
+	hasUser := func(name string) bool { _, found := user(name); return found }
+	holds := func(name, role string) bool { u, _ := user(name); return slices.Contains(u.Roles, role) }
+	listed := func(role string) bool {
+		return slices.ContainsFunc(a.Roles, func(r api.Role) bool { return r.Name == role })
+	}
+	lacksRole := func(role string) bool { return role != roleRoot && !listed(role) } // a does not say whether root exists
+	switch {
+	case q.AuthEnable != nil:
+		return a.Enforced || !holds("root", roleRoot)
+	case q.AuthDisable != nil:
+		return !a.Enforced
+	case q.AuthUserAdd != nil:
+		return hasUser(q.AuthUserAdd.GetName())
+	case q.AuthUserDelete != nil:
+		return !hasUser(q.AuthUserDelete.GetName()) || a.Enforced && q.AuthUserDelete.GetName() == "root"
+	case q.AuthUserChangePassword != nil:
+		return !hasUser(q.AuthUserChangePassword.GetName())
+	case q.AuthUserGrantRole != nil:
+		g := q.AuthUserGrantRole
+		return !hasUser(g.GetUser()) || lacksRole(g.GetRole()) || holds(g.GetUser(), g.GetRole())
+	case q.AuthUserRevokeRole != nil:
+		return !holds(q.AuthUserRevokeRole.GetName(), q.AuthUserRevokeRole.GetRole())
+	case q.AuthRoleAdd != nil:
+		return listed(q.AuthRoleAdd.GetName()) || q.AuthRoleAdd.GetName() == roleRoot // keyval always has root
+	case q.AuthRoleDelete != nil:
+		return lacksRole(q.AuthRoleDelete.GetRole())
+	case q.AuthRoleGrantPermission != nil:
+		return !listed(q.AuthRoleGrantPermission.GetName()) // root has all permissions anyway
+	case q.AuthRoleRevokePermission != nil:
+		return !listed(q.AuthRoleRevokePermission.GetRole())
+	}
+	return false
 }
 
 func (r *replay) hasAlarm(kind pb.AlarmType) bool {
@@ -170,21 +210,27 @@ func (r *replay) attached(lease int64) (keys []*location) {
 }
 
 // find returns a key's newest version, or nil.
-func (r *replay) find(key []byte) (*mvccpb.KeyValue, error) {
+func (r *replay) find(key []byte) row {
 	for l := range r.inRange(key, nil) {
-		return r.version(l)
+		return l.row
 	}
-	return nil, nil //nolint:nilnil // the key does not exist
+	return nil
+}
+
+// delete deletes keys, in the order in which etcd reports that.
+func (r *replay) delete(keys []*location) {
+	slices.SortFunc(keys, func(a, b *location) int { return byKey(*a, *b) })
+	for _, l := range keys {
+		tombstone := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), l.key)
+		r.history.add(event{r.revision + 1, l.row, tombstone})
+		l.deleted, r.changed = true, true
+	}
 }
 
 // write applies a transaction. Comparisons and checks see the keys as they were before it, even in a
 // nested one.
 func (r *replay) write(by *pb.RequestHeader, t *pb.TxnRequest) error {
-	ops, err := r.choose(t)
-	if err != nil {
-		return err
-	}
-	writes := false
+	ops, writes := r.choose(t), false
 	for _, op := range ops {
 		if ok, err := r.isValid(op); !ok {
 			return err
@@ -204,46 +250,37 @@ func (r *replay) write(by *pb.RequestHeader, t *pb.TxnRequest) error {
 			}
 		}
 		if d := op.GetRequestDeleteRange(); d != nil {
-			for l := range r.inRange(d.GetKey(), d.GetRangeEnd()) {
-				l.deleted, r.changed = true, true
-			}
+			r.delete(slices.Collect(r.inRange(d.GetKey(), d.GetRangeEnd())))
 		}
 	}
 	return nil
 }
 
 // choose returns the operations that a transaction's comparisons select.
-func (r *replay) choose(t *pb.TxnRequest) (ops []*pb.RequestOp, err error) {
+func (r *replay) choose(t *pb.TxnRequest) (ops []*pb.RequestOp) {
 	branch := t.GetSuccess()
-	for _, c := range t.GetCompare() {
-		if ok, err := r.holds(c); err != nil {
-			return nil, err
-		} else if !ok {
-			branch = t.GetFailure()
-		}
+	if slices.ContainsFunc(t.GetCompare(), func(c *pb.Compare) bool { return !r.holds(c) }) {
+		branch = t.GetFailure()
 	}
 	for _, op := range branch {
-		chosen := []*pb.RequestOp{op}
 		if nested := op.GetRequestTxn(); nested != nil {
-			if chosen, err = r.choose(nested); err != nil {
-				return nil, err
-			}
+			ops = append(ops, r.choose(nested)...)
+		} else {
+			ops = append(ops, op)
 		}
-		ops = append(ops, chosen...)
 	}
-	return ops, nil
+	return ops
 }
 
-func (r *replay) holds(c *pb.Compare) (bool, error) {
+func (r *replay) holds(c *pb.Compare) bool {
 	empty := true
 	for l := range r.inRange(c.GetKey(), c.GetRangeEnd()) {
-		kv, err := r.version(l)
-		if err != nil || !matches(c, kv) {
-			return false, err
+		if !matches(c, l.row.fields()) {
+			return false
 		}
 		empty = false
 	}
-	return !empty || c.GetTarget() != pb.Compare_VALUE && matches(c, nil), nil
+	return !empty || c.GetTarget() != pb.Compare_VALUE && matches(c, nil)
 }
 
 func matches(c *pb.Compare, kv *mvccpb.KeyValue) bool {
@@ -279,17 +316,14 @@ func (r *replay) isValid(op *pb.RequestOp) (bool, error) {
 		return false, nil
 	}
 	if p.GetIgnoreValue() || p.GetIgnoreLease() {
-		before, err := r.find(p.GetKey())
-		return err == nil && before != nil, err
+		return r.find(p.GetKey()) != nil, nil
 	}
 	return true, nil
 }
 
 func (r *replay) put(p *pb.PutRequest) error {
-	before, err := r.find(p.GetKey())
-	if err != nil {
-		return err
-	}
+	old := r.find(p.GetKey())
+	before := old.fields()
 	kv := &mvccpb.KeyValue{
 		Key: p.GetKey(), Value: p.GetValue(), Lease: p.GetLease(),
 		CreateRevision: cmp.Or(before.GetCreateRevision(), r.revision+1), ModRevision: r.revision + 1, Version: before.GetVersion() + 1,
@@ -300,7 +334,12 @@ func (r *replay) put(p *pb.PutRequest) error {
 	if p.GetIgnoreLease() {
 		kv.Lease = before.GetLease()
 	}
-	l := location{key: string(kv.Key), newer: kv, lease: kv.Lease}
+	encoded, err := proto.Marshal(kv)
+	if err != nil {
+		return err
+	}
+	r.history.add(event{r.revision + 1, old, encoded})
+	l := location{key: string(kv.Key), row: encoded, lease: kv.Lease}
 	if i, found := slices.BinarySearchFunc(r.keys, l, byKey); found {
 		r.keys[i] = l
 	} else if i, found := slices.BinarySearchFunc(r.added, l, byKey); found {
@@ -323,9 +362,7 @@ func (r *replay) revoke(by *pb.RequestHeader, lease int64) error {
 	if r.hasAlarm(pb.AlarmType_CORRUPT) || !r.mayUse(by, lease) {
 		return nil
 	}
-	for _, l := range r.attached(lease) {
-		l.deleted, r.changed = true, true
-	}
+	r.delete(r.attached(lease))
 	delete(r.leases, lease)
 	return nil
 }

@@ -82,23 +82,17 @@ type wal struct {
 	member, cluster uint64
 	last            position
 	commit          uint64
-	snapshots       []walSnapshot
-	requests        []entry // all entries after applied, without the data of membership changes
-	changes         []entry // all membership changes
-	hasGap          bool    // the log does not reach back to the first entry
+	first           uint64     // the log has all entries from this one on
+	snapshots       []position // the database included the entries up to each
+	requests        []entry    // all entries after applied, without the data of changes
+	changes         []change
 
 	checksum uint32
 }
 
-// A walSnapshot records that the database includes the entries up to a position.
-type walSnapshot struct {
-	position
-	voters, learners []uint64 // empty before etcd 3.5
-}
-
 // readWAL reads the files of a log, oldest first, given the last entry that the database includes.
 func readWAL(files []string, applied uint64) (*wal, error) {
-	w := &wal{applied: applied}
+	w := &wal{applied: applied, first: 1}
 	for i, name := range files {
 		if err := w.readFile(name, i == len(files)-1); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -110,7 +104,7 @@ func readWAL(files []string, applied uint64) (*wal, error) {
 	}
 	if w.last.index < snapshot.index || w.last.term < snapshot.term { // the leader's snapshot replaced the log
 		w.truncate(snapshot.index + 1)
-		w.last, w.hasGap = snapshot.position, true
+		w.last, w.first = snapshot, snapshot.index+1
 	}
 	switch end := max(w.last.index, applied); {
 	case w.member == 0:
@@ -124,13 +118,13 @@ func readWAL(files []string, applied uint64) (*wal, error) {
 }
 
 // snapshot returns the newest snapshot that is known to be committed.
-func (w *wal) snapshot() walSnapshot {
+func (w *wal) snapshot() position {
 	for _, s := range slices.Backward(w.snapshots) {
 		if s.index <= w.commit {
 			return s
 		}
 	}
-	return walSnapshot{}
+	return position{}
 }
 
 func (w *wal) readFile(name string, isLast bool) error {
@@ -223,9 +217,7 @@ func (w *wal) add(raw []byte) error {
 	case recordEntry:
 		return w.append(m.number(1), entry{position{term: m.number(2), index: m.number(3)}, m.bytes[4]})
 	case recordSnapshot:
-		members, err := parseMessage(m.bytes[3])
-		w.snapshots = append(w.snapshots, walSnapshot{position{term: m.number(2), index: m.number(1)}, members.numbers[1], members.numbers[2]})
-		return err
+		w.snapshots = append(w.snapshots, position{term: m.number(2), index: m.number(1)})
 	default:
 		return fmt.Errorf("its kind %d is unknown", kind)
 	}
@@ -234,16 +226,20 @@ func (w *wal) add(raw []byte) error {
 
 // append adds an entry, which replaces any with the same or a higher index.
 func (w *wal) append(kind uint64, e entry) error {
-	w.hasGap = w.hasGap || e.index > w.last.index+1
+	if kind != entryRequest && kind != entryMembers {
+		return fmt.Errorf("its entry is of the unknown kind %d", kind)
+	}
+	c, isChange, err := parseChange(kind, e)
+	if err != nil {
+		return err
+	}
+	if e.index > w.last.index+1 || e.index < w.first {
+		w.first = e.index
+	}
 	w.truncate(e.index)
 	w.last = e.position
-	switch kind {
-	case entryRequest:
-	case entryMembers:
-		w.changes = append(w.changes, entry{e.position, bytes.Clone(e.data)})
-		e.data = nil
-	default:
-		return fmt.Errorf("its entry is of the unknown kind %d", kind)
+	if isChange {
+		w.changes, e.data = append(w.changes, c), nil
 	}
 	if e.index > w.applied {
 		w.requests = append(w.requests, entry{e.position, bytes.Clone(e.data)})
@@ -253,9 +249,10 @@ func (w *wal) append(kind uint64, e entry) error {
 
 // truncate drops the entries from an index on.
 func (w *wal) truncate(index uint64) {
-	for _, list := range []*[]entry{&w.requests, &w.changes} {
-		for n := len(*list); n > 0 && (*list)[n-1].index >= index; n-- {
-			*list = (*list)[:n-1]
-		}
+	for n := len(w.requests); n > 0 && w.requests[n-1].index >= index; n-- {
+		w.requests = w.requests[:n-1]
+	}
+	for n := len(w.changes); n > 0 && w.changes[n-1].index >= index; n-- {
+		w.changes = w.changes[:n-1]
 	}
 }

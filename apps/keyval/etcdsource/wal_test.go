@@ -88,27 +88,3 @@ func TestReadWAL(t *testing.T) {
 		})
 	}
 }
-
-func TestChangeMembers(t *testing.T) {
-	members := map[uint64]Member{}
-	for _, c := range []struct {
-		kind, id int
-		context  string
-	}{
-		{0, 1, `{"name":"a","peerURLs":["http://a:1"]}`},
-		{0, 2, `{"peerURLs":["http://a:1"]}`}, // the URL is taken
-		{3, 3, `{"peerURLs":["http://c:1"]}`},
-		{3, 4, `{"peerURLs":["http://d:1"]}`},
-		{0, 5, `{"peerURLs":["http://e:1"]}`},
-		{0, 3, `{"isPromote":true}`},
-		{2, 1, `{"peerURLs":["http://a:2"]}`},
-		{1, 5, ``},
-	} {
-		if err := changeMembers(members, encode(0, c.kind, c.id, []byte(c.context))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, want := fmt.Sprint(members), "map[1:{1 a [http://a:2] false} 3:{3  [http://c:1] false} 4:{4  [http://d:1] true}]"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}

@@ -47,7 +47,7 @@ func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, e
 		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.dir.SetCluster
 	}
 	if s.conversion != nil {
-		c.Data = s.conversion.data
+		c.Data, c.Contradicts = s.conversion.data, s.conversion.contradicts
 		c.Keep = func(cluster string) error {
 			if err := id.dir.KeepEtcd(); err != nil {
 				s.fail(err)

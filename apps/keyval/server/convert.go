@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -22,6 +24,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -41,20 +44,30 @@ type conversion struct {
 	leases []fsm.Lease
 	data   bootstrap.Data
 	size   uint64 // of the state
+	past   uint64 // the size of its history
 
-	voters int         // of etcd that take part
-	copied atomic.Bool // see lacksCopies
+	others  []etcdsource.Member // those that take part
+	leftOut []etcdsource.Member
+	join    []string // what -join was, before --force-new-cluster overrode it
+
+	opened   atomic.Bool // server.node is set
+	copied   atomic.Bool // see lacksCopies
+	complete atomic.Bool // all members have caught up
 }
+
+// startEtcdAgain is the remedy for members that are too far apart.
+const startEtcdAgain = "start etcd on all members once more, until they are up to date"
+
+const missedChange = "the members' data name different members, because one has missed a change: " + startEtcdAgain
 
 // conversionAdvice puts a reason of the bootstrap protocol into the terms of a conversion.
 func conversionAdvice(why string) string {
-	const again = "start etcd on all members once more, until they are up to date"
 	switch {
 	case strings.HasPrefix(why, "waiting for the node at "):
-		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + again +
+		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + startEtcdAgain +
 			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, then add the others again, and run keyval rejoin DIR on each"
 	case strings.Contains(why, "-bootstrap-expect"):
-		return "the members' data name different members, because one has missed a change: " + again
+		return missedChange
 	}
 	return strings.Replace(why, "its own -id", "its own --name", 1)
 }
@@ -69,17 +82,12 @@ func (s *server) readEtcdData(ctx context.Context) error {
 		return err
 	}
 	s.log.Info("reading etcd's data", "database", files.Database)
-	c := new(conversion)
-	c.from, err = etcdsource.OpenDir(ctx, files.Database, files.Logs)
-	s.onClose(c.close)
-	if err == nil {
-		err = c.prepare(ctx, s.cfg.Settings)
-	}
+	c, err := s.openConversion(ctx, files)
 	if err == nil {
 		err = s.takeEtcdMembers(c)
 	}
 	if err == nil && !files.Moved {
-		err = s.checkCapacity(c.size)
+		err = s.checkCapacity(c)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot start from etcd's data in %s: %w", s.cfg.Dir, err)
@@ -87,6 +95,16 @@ func (s *server) readEtcdData(ctx context.Context) error {
 	s.log.Info("read etcd's data", "etcd_term", c.from.Term, "etcd_index", c.from.Index, "keys", c.from.Keys())
 	s.conversion = c
 	return nil
+}
+
+// openConversion reads and checks a member's files. It changes none of them.
+func (s *server) openConversion(ctx context.Context, files *datadir.EtcdFiles) (c *conversion, err error) {
+	c = new(conversion)
+	if c.from, err = etcdsource.OpenDir(ctx, files.Database, files.Logs); err != nil {
+		return nil, err
+	}
+	s.onClose(c.close)
+	return c, c.prepare(ctx, s.cfg.Settings)
 }
 
 func (c *conversion) close() error {
@@ -100,36 +118,44 @@ func (c *conversion) close() error {
 // prepare checks that keyval can hold all of etcd's data, by composing the snapshot without storing it.
 func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) error {
 	// The snapshot takes the place of the entry with which Raft bootstraps a cluster.
-	c.origin = fsm.Origin{Index: 1, Term: 1, Revision: c.from.Revision(), Settings: new(commandpb.Settings)}
+	c.origin = fsm.Origin{Index: 1, Term: 1, Revision: c.from.Revision(), Revisions: c.from.Revisions(), Settings: new(commandpb.Settings)}
 	proto.Merge(c.origin.Settings, settings)
 	if err := c.readAccessAndLeases(ctx); err != nil {
 		return err
 	}
+	users := xxhash.New()
+	hashUsers(users, c.origin.Access)
 	if own := c.from.Extras; own != nil {
 		c.restoreExtras(own)
+	}
+	err := c.compose(ctx, io.Discard)
+	if errors.Is(err, fsm.ErrTooLarge) {
+		return fmt.Errorf("%w: start etcd, and delete that key", err)
+	}
+	if err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w: restore a snapshot with etcdutl", err))
 	}
 	sum := xxhash.New()
 	var longestKey, longestValue uint64
 	var b []byte
-	size, err := c.compose(ctx, io.Discard, func(kv fsm.KeyValue) {
+	for kv, err := range c.from.All(ctx) {
+		if err != nil {
+			return err
+		}
 		longestKey, longestValue = max(longestKey, uint64(len(kv.Key))), max(longestValue, uint64(len(kv.Value)))
 		b = append(b[:0], kv.Key...)
 		for _, n := range []uint64{xxhash.Sum64(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
 			b = binary.BigEndian.AppendUint64(b, n)
 		}
 		_, _ = sum.Write(b) // never fails
-	})
-	if errors.Is(err, fsm.ErrTooLarge) {
-		return fmt.Errorf("%w: start etcd, and delete that key", err)
 	}
-	if err != nil {
-		return fmt.Errorf("%w: restore a snapshot with etcdutl", err)
-	}
-	c.size = size
-	hashAccess(sum, c.origin.Access)
+	_, _ = fmt.Fprintln(sum, c.origin.Access.Enforced)
+	hashUsers(sum, c.origin.Access)
 	c.data = bootstrap.Data{
 		Cluster: c.from.Cluster, Term: c.from.Term, Index: c.from.Index, Checksum: sum.Sum64() + c.from.Revision(), Learner: c.from.Self.Learner,
+		Committed: bootstrap.Checkpoint(c.from.Committed), AccessRevision: c.from.AccessRevision, AccessChecksum: users.Sum64(),
 	}
+	c.chooseMembers()
 	// Every key must remain writable.
 	const maxValueSetting = 32 << 20
 	limits := fsm.New().Settings()
@@ -142,9 +168,13 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 	return nil
 }
 
-// hashAccess writes who may do what. It omits passwords, which each member of etcd 3.4 salts itself.
-func hashAccess(w io.Writer, a access.Records) {
-	_, _ = fmt.Fprintln(w, a.Enforced) // a hash does not fail
+// contradicts implements [bootstrap.Config.Contradicts].
+func (c *conversion) contradicts(other bootstrap.Checkpoint) bool {
+	return c.from.Contradicts(etcdsource.Checkpoint(other))
+}
+
+// hashUsers writes who may do what. It omits passwords, which each member of etcd 3.4 salts itself.
+func hashUsers(w io.Writer, a access.Records) {
 	for _, u := range a.Users {
 		_, _ = fmt.Fprintf(w, "%q %q\n", u.GetName(), u.GetRoles())
 	}
@@ -187,32 +217,33 @@ func (c *conversion) restoreExtras(own *etcdsnap.Extras) {
 	}
 }
 
-// compose writes the snapshot, shows each key to visit, and returns the size of the state.
-func (c *conversion) compose(ctx context.Context, w io.Writer, visit func(fsm.KeyValue)) (size uint64, err error) {
+// compose writes the snapshot, and notes its size.
+func (c *conversion) compose(ctx context.Context, w io.Writer) error {
 	to, err := fsm.ComposeOrigin(w, c.origin)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	for kv, err := range c.from.All(ctx) {
-		if err == nil {
-			err = to.Add(kv)
-		}
-		if err != nil {
-			return 0, err
-		}
-		visit(kv)
+	if err := c.from.Compose(ctx, to); err != nil {
+		return err
 	}
 	err = to.End(c.leases)
-	return to.Size(), err
+	c.size, c.past = to.Size(), to.HistorySize()
+	return err
 }
 
-// checkCapacity returns an error if this machine cannot hold a state of the given size.
-func (s *server) checkCapacity(size uint64) error {
-	if memory := s.limits.total; memory != 0 && size > memory {
-		return fmt.Errorf("its keys and values take %s, and keyval keeps them in memory, of which it has %s: give it more", sizeText(size), sizeText(memory))
+// needs returns the memory and the disk space without which the conversion does not begin.
+func (c *conversion) needs() (memory, disk uint64) {
+	return c.size + c.past, c.size + c.past + purgeReserve
+}
+
+// checkCapacity returns an error if this machine cannot hold the converted state.
+func (s *server) checkCapacity(c *conversion) error {
+	memory, disk := c.needs()
+	if has := s.limits.total; has != 0 && memory > has {
+		return fmt.Errorf("its keys, values and recent revisions take %s, and keyval keeps them in memory, of which it has %s: give it more", sizeText(memory), sizeText(has))
 	}
-	if free, needed := datadir.Free(s.cfg.Dir), size+purgeReserve; free != nil && *free < needed {
-		return fmt.Errorf("the disk has %s left, but the conversion may need %s: free some space", sizeText(*free), sizeText(needed))
+	if free := datadir.Free(s.cfg.Dir); free != nil && *free < disk {
+		return fmt.Errorf("the disk has %s left, but the conversion may need %s: free some space", sizeText(*free), sizeText(disk))
 	}
 	return nil
 }
@@ -234,21 +265,26 @@ func (s *server) convert(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("convert etcd's data: %w", err)
 	}
-	if _, err := c.compose(ctx, sink, func(fsm.KeyValue) {}); err != nil {
+	if err := c.compose(ctx, sink); err != nil {
 		return errors.Join(fmt.Errorf("convert etcd's data: %w", err), sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("convert etcd's data: %w", err)
 	}
 	s.log.Info("converted etcd's data", "keys", c.from.Keys(), "leases", len(c.leases), "users", len(c.origin.Access.Users),
-		"authentication", c.origin.Access.Enforced, "etcd_revision", c.origin.Revision+1)
+		"authentication", c.origin.Access.Enforced, "etcd_revision", c.origin.Revision+1, "earlier_revisions", c.origin.Revisions)
+	s.warnOfLosses(c)
+	return c.close()
+}
+
+// warnOfLosses logs what works in etcd, but will not after the conversion.
+func (s *server) warnOfLosses(c *conversion) {
 	if own := c.from.Extras; own != nil && own.Access == nil {
 		s.log.Warn("keyval's rights and tokens are gone, because etcd has changed users or roles since keyval wrote them: grant and create them again")
 	}
 	if quota := c.origin.Settings.GetQuotaBytes(); quota != 0 && c.size > quota {
 		s.log.Warn("the data exceeds the quota, so writes that add data are refused: raise it with keyval settings quota_bytes=SIZE", "bytes", c.size, "quota", quota)
 	}
-	return c.close()
 }
 
 // lacksCopies reports whether a converted cluster has fewer voters than a majority of etcd's. A write
@@ -258,10 +294,36 @@ func (s *server) lacksCopies() bool {
 	if c == nil || c.copied.Load() {
 		return false
 	}
-	if s.voters() <= c.voters/2 {
+	if s.voters() <= c.data.Voters/2 {
 		return true
 	}
 	c.copied.Store(true)
+	return false
+}
+
+// holdsLeases reports whether the conversion may keep a client from renewing its lease: a majority has
+// not joined yet, or a member, which may be the only one that the client knows, is receiving the data.
+func (s *server) holdsLeases() bool {
+	const silence = 10 * time.Second // after which a member counts as down
+	c := s.conversion
+	if c == nil || c.complete.Load() {
+		return false
+	}
+	if !c.opened.Load() || s.lacksCopies() {
+		return true
+	}
+	members, joined := s.node.Cluster().Members, 0
+	for _, other := range c.others {
+		i := slices.IndexFunc(members, func(m node.Member) bool { return m.EtcdID == other.ID || m.ID == other.Name })
+		switch {
+		case i < 0:
+		case !members[i].Joining:
+			joined++
+		case members[i].SilentSince.IsZero() || time.Since(members[i].SilentSince) < silence:
+			return true
+		}
+	}
+	c.complete.Store(joined == len(c.others))
 	return false
 }
 
@@ -278,6 +340,9 @@ func (s *server) finishConversion(context.Context) error {
 
 // watchConversion ends a conversion that outlasts the node's start.
 func (s *server) watchConversion(ctx context.Context) {
+	if s.conversion != nil {
+		s.conversion.opened.Store(true)
+	}
 	select {
 	case <-s.served:
 	case <-ctx.Done():

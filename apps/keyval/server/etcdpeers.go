@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // peerAddr returns the address in a member's first peer URL.
@@ -28,6 +30,30 @@ func peerAddr(m etcdsource.Member) string {
 		return u.Host
 	}
 	return m.PeerURLs[0]
+}
+
+// chooseMembers decides which of etcd's members take part. One that has never started has no data, and
+// the others suffice if every quorum has one of them.
+func (c *conversion) chooseMembers() {
+	voters, unstarted := 0, 0
+	for _, m := range append(slices.Clone(c.from.Others), c.from.Self) {
+		if !m.Learner {
+			voters++
+		}
+		if !m.Learner && m.Name == "" && m.ID != c.from.Self.ID {
+			unstarted++
+		}
+	}
+	c.data.Voters = voters
+	for _, m := range c.from.Others {
+		if m.Name != "" || !m.Learner && unstarted > voters/2 {
+			c.others = append(c.others, m)
+			continue
+		}
+		if c.leftOut = append(c.leftOut, m); !m.Learner {
+			c.data.Voters--
+		}
+	}
 }
 
 // takeEtcdMembers replaces the members that the flags name with those in etcd's data. etcd ignores
@@ -39,36 +65,80 @@ func (s *server) takeEtcdMembers(to *conversion) error {
 		s.etcdPeers = append(s.etcdPeers, m.PeerURLs[0])
 	}
 	if c.ForceNewCluster || len(from.Others) == 0 {
-		c.Join, c.Nonvoter = nil, false
+		to.join, to.data.Voters, c.Join, c.Nonvoter = c.Join, 1, nil, false
+		to.complete.Store(true)
 		return nil
 	}
 	if own := peerAddr(from.Self); address.IsLoopback(c.peerRaftAddr()) && !address.IsLoopback(own) {
 		return fmt.Errorf("the other members know this one as %s: add --initial-advertise-peer-urls=%s", own, from.Self.PeerURLs[0])
 	}
-	// A member that has never started has no data. The others suffice if every quorum has one of them.
-	voters, unstarted := 0, 0
-	for _, m := range append(slices.Clone(from.Others), from.Self) {
-		if !m.Learner {
-			voters++
-		}
-		if !m.Learner && m.Name == "" && m.ID != from.Self.ID {
-			unstarted++
-		}
+	for _, m := range to.leftOut {
+		s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
 	}
-	c.BootstrapExpect, c.Nonvoter, to.voters = 1, from.Self.Learner, voters
-	for _, m := range from.Others {
-		if m.Name == "" && unstarted <= voters/2 {
-			s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
-			if !m.Learner {
-				to.voters--
-			}
-			continue
-		}
-		if c.BootstrapExpect++; len(c.Join) == 0 {
-			c.Peers = append(c.Peers, peerAddr(m))
-		}
+	if c.BootstrapExpect, c.Nonvoter = 1+len(to.others), from.Self.Learner; len(c.Join) == 0 {
+		c.Peers = peerAddrs(to.others)
 	}
 	return nil
+}
+
+func peerAddrs(members []etcdsource.Member) (addrs []string) {
+	for _, m := range members {
+		addrs = append(addrs, peerAddr(m))
+	}
+	return addrs
+}
+
+// forceGrace is how long a member with --force-new-cluster asks for the others, which may have been
+// started at the same time.
+const forceGrace = 3 * time.Second
+
+// refuseIfSuperseded fails if a member that --force-new-cluster would leave behind answers, and has
+// newer data or leads a cluster.
+func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
+	c := s.conversion
+	if len(c.from.Others) == 0 {
+		return nil
+	}
+	defer func() { s.cfg.Peers, s.cfg.Join, err = nil, nil, errors.Join(err, s.closeForPeers()) }()
+	if s.cfg.Join = c.join; len(c.join) == 0 {
+		s.cfg.Peers = peerAddrs(c.from.Others)
+	}
+	if err := s.listenForPeers(); err != nil {
+		return err
+	}
+	// Another member that has the flag too must be able to ask this one. This one promises nothing.
+	s.gate.form(bootstrap.New(bootstrap.Config{ID: s.id.nodeID, Data: c.data}))
+	var silent []string
+	for end := time.Now().Add(forceGrace); ; {
+		newest := bootstrap.Greeting{Data: c.data}
+		silent = nil
+		for _, a := range greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{}) {
+			if a.Err != nil {
+				silent = append(silent, a.From)
+			} else if a.Greeting.Data.Supersedes(newest.Data) {
+				newest = a.Greeting
+			}
+		}
+		if newest.ID != "" {
+			return fmt.Errorf("member %s has newer data than this one (entry %d of term %d, not %d of term %d): use the flag there instead, or stop %[1]s to give up the writes that only it has",
+				newest.ID, newest.Data.Index, newest.Data.Term, c.data.Index, c.data.Term)
+		}
+		if time.Now().After(end) {
+			break
+		}
+		if !tick.Wait(ctx, forceGrace/10) {
+			return ctx.Err()
+		}
+	}
+	for _, r := range s.peers.Peek(ctx, s.joinAddrs(), time.Second) {
+		if r.Leader != nil {
+			return fmt.Errorf("%s already leads a keyval cluster: start without the flag, or stop the other members first", r.Leader.ID)
+		}
+	}
+	if len(silent) > 0 {
+		s.log.Warn("continuing without members that do not answer: writes that only they have are lost", "members", silent)
+	}
+	return ctx.Err()
 }
 
 // etcdStopGrace is how long the other members may take to stop, when all are replaced at once.
@@ -136,9 +206,13 @@ func (s *server) forceNewCluster(ctx context.Context) error {
 		return nil
 	case !s.cfg.ForceNewCluster:
 		return dir.SetForced(false)
-	case dir.Forced():
+	case dir.Forced() && (s.conversion == nil || s.id.stateful):
 		s.log.Warn("ignoring --force-new-cluster, which has already taken effect: remove it")
 		return nil
+	case s.conversion != nil && !s.id.stateful:
+		if err := s.refuseIfSuperseded(ctx); err != nil {
+			return fmt.Errorf("--force-new-cluster: %w; %s is unchanged", err, s.cfg.Dir)
+		}
 	case s.id.stateful:
 		if err := s.recoverAlone(ctx); err != nil {
 			return fmt.Errorf("--force-new-cluster: %w", err)
