@@ -35,6 +35,9 @@ func (p program) etcdCommand(flags *server.Flags) *cli.Command {
 }
 
 func (p program) serveEtcd(ctx context.Context, flags *server.Flags, args []string) error {
+	if len(args) > 0 && args[0] == checkName {
+		return p.checkEtcd(ctx, flags, args[1:])
+	}
 	n, err := etcdflags.Read(args, p.Environ())
 	switch {
 	case errors.Is(err, etcdflags.ErrHelp):

@@ -18,6 +18,7 @@ Nodes:
   keyval [flags] DIR         run a node with the data directory DIR
   keyval serve [flags] DIR   same as above; keyval serve -h lists the flags
   keyval etcd [flags]        run a node with etcd's flags
+  keyval etcd check [flags]  check whether keyval can replace a member of etcd
   keyval ready               check or wait until a node is ready
   keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
   keyval recover DIR         recover from one node after losing the quorum

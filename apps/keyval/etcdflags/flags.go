@@ -81,6 +81,7 @@ const helpHead = `keyval etcd runs a node with etcd's flags. So does this progra
 
 Usage:
   keyval etcd [flags]
+  keyval etcd check [flags]   say whether keyval can replace the member with these flags
 
 A flag that is not given is read from the environment variable ETCD_ plus its name, such as
 ETCD_DATA_DIR. Other etcd flags are accepted and logged if they are safe to ignore.

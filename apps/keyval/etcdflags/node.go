@@ -42,17 +42,39 @@ func Read(args, environ []string) (*Node, error) {
 	if g.on("version") {
 		return &Node{Version: true}, nil
 	}
-	if err := g.refuse(); err != nil {
-		return nil, err
+	if refused := g.refuse(); len(refused) > 0 {
+		return nil, refused[0]
 	}
+	return g.node(func(dir string) bool {
+		etcds, _ := datadir.FindEtcd(dir) // the node reports the error
+		return etcds != nil || datadir.IsDataDir(dir)
+	})
+}
+
+// Inspect is like [Read] for a member that has data, which it leaves alone. It continues without the
+// flags that keyval refuses, and returns why it does. If keyval cannot use the other flags either, it
+// adds that reason, and the node is nil. err is for flags that cannot be parsed.
+func Inspect(args, environ []string) (n *Node, refused []error, err error) {
+	g, err := read(args, environ)
+	if err != nil {
+		return nil, nil, err
+	}
+	refused = g.refuse()
+	n, unusable := g.node(func(string) bool { return true })
+	if unusable != nil {
+		return nil, append(refused, unusable), nil
+	}
+	return n, refused, nil
+}
+
+func (g *given) node(hasData func(dir string) bool) (*Node, error) {
 	n := &Node{given: g, self: g.get("name", "default")}
 	n.dir = g.get("data-dir", n.self+".etcd")
 	all, err := g.members()
 	if err != nil {
 		return nil, err
 	}
-	etcds, _ := datadir.FindEtcd(n.dir) // the node reports the error
-	if n.bootstrap, err = g.bootstrap(n.self, all, etcds != nil || datadir.IsDataDir(n.dir)); err != nil {
+	if n.bootstrap, err = g.bootstrap(n.self, all, hasData(n.dir)); err != nil {
 		return nil, err
 	}
 	remote := slices.ContainsFunc(n.peers, func(addr string) bool { return !address.IsLoopback(addr) })
@@ -66,18 +88,20 @@ func Read(args, environ []string) (*Node, error) {
 	return n, err
 }
 
-// refuse rejects flags that would be unsafe or surprising to ignore.
-func (g *given) refuse() error {
+// refuse unsets the flags that would be unsafe or surprising to ignore, and returns an error for each.
+func (g *given) refuse() (all []error) {
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
 		if g.refuses(name) {
-			return cmdline.Usagef("%s: keyval does not have this: %s", g.label[name], refused[name].instead) // some are secrets
+			all = append(all, cmdline.Usagef("%s: keyval does not have this: %s", g.label[name], refused[name].instead)) // some are secrets
+			delete(g.text, name)
 		}
 	}
 	// Without a signing key, etcd accepts tokens that were signed elsewhere.
 	if kind := g.text["auth-token"]; strings.HasPrefix(kind, "jwt") && !strings.Contains(kind, "priv-key=") {
-		return cmdline.Usagef("%s: keyval accepts only its own tokens: clients must log in with a password", g.label["auth-token"])
+		all = append(all, cmdline.Usagef("%s: keyval accepts only its own tokens: clients must log in with a password", g.label["auth-token"]))
+		delete(g.text, "auth-token")
 	}
-	return nil
+	return all
 }
 
 func (g *given) refuses(name string) bool {

@@ -58,14 +58,19 @@ const restartEtcd = "start etcd on all members once more, write any key, and sto
 
 // These errors have remedies of their own.
 var (
-	errRemoved = errors.New("is not in its cluster, so its data may be outdated: once the others run keyval, add it again, and run keyval rejoin DIR")
+	errRemoved = errors.New("is not in its cluster, so its data may be outdated: once the others run keyval, add it again, and run keyval rejoin -join ADDR DIR")
 	errCorrupt = errors.New("etcd has raised the alarm CORRUPT, so its members differ: with etcd, replace the member that etcdctl alarm list names, and disarm the alarm")
 	errDamaged = errors.New("etcd might start, but drop what follows: continue from another member with --force-new-cluster, or restore a snapshot with etcdutl")
 )
 
 // OpenDir reads a member's database and the files of its log, oldest first. It changes none of them,
 // and fails if the result could lack a write.
-func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err error) {
+func OpenDir(ctx context.Context, database string, logs []string) (*Dir, error) {
+	return openChecked(ctx, database, func(f *file, extras *etcdsnap.Extras) (*Dir, error) { return f.readDir(ctx, logs, extras) })
+}
+
+// openChecked opens a database, reads it with read, and adds the remedy to any error.
+func openChecked(ctx context.Context, database string, read func(*file, *etcdsnap.Extras) (*Dir, error)) (_ *Dir, err error) {
 	var f *file
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -100,7 +105,7 @@ func OpenDir(ctx context.Context, database string, logs []string) (_ *Dir, err e
 	if err != nil {
 		return nil, err
 	}
-	d, err := f.readDir(ctx, logs, extras)
+	d, err := read(f, extras)
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -73,6 +73,14 @@ const dialTimeout = 5 * time.Second
 
 // Dial returns a source for a running etcd. It connects on first use.
 func Dial(c Config) (Source, error) {
+	s, err := newServer(c)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newServer(c Config) (*server, error) {
 	s := &server{patience: cmp.Or(c.RetryTimeout, c.Patience), user: c.User, password: c.Password}
 	members := manual.NewBuilderWithScheme("etcd")
 	var all resolver.State

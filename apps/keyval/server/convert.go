@@ -65,7 +65,7 @@ func conversionAdvice(why string) string {
 	switch {
 	case strings.HasPrefix(why, "waiting for the node at "):
 		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + startEtcdAgain +
-			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, then add the others again, and run keyval rejoin DIR on each"
+			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and run keyval rejoin -join ADDR DIR on the others"
 	case strings.Contains(why, "-bootstrap-expect"):
 		return missedChange
 	}
@@ -87,7 +87,7 @@ func (s *server) readEtcdData(ctx context.Context) error {
 		err = s.takeEtcdMembers(c)
 	}
 	if err == nil && !files.Moved {
-		err = s.checkCapacity(c)
+		err = s.checkCapacity(c, datadir.Free(s.cfg.Dir))
 	}
 	if err != nil {
 		return fmt.Errorf("cannot start from etcd's data in %s: %w", s.cfg.Dir, err)
@@ -236,13 +236,14 @@ func (c *conversion) needs() (memory, disk uint64) {
 	return c.size + c.past, c.size + c.past + purgeReserve
 }
 
-// checkCapacity returns an error if this machine cannot hold the converted state.
-func (s *server) checkCapacity(c *conversion) error {
+// checkCapacity returns an error if this machine cannot hold the converted state. free is the
+// space on its disk, or nil if that is unknown.
+func (s *server) checkCapacity(c *conversion, free *uint64) error {
 	memory, disk := c.needs()
 	if has := s.limits.total; has != 0 && memory > has {
 		return fmt.Errorf("its keys, values and recent revisions take %s, and keyval keeps them in memory, of which it has %s: give it more", sizeText(memory), sizeText(has))
 	}
-	if free := datadir.Free(s.cfg.Dir); free != nil && *free < disk {
+	if free != nil && *free < disk {
 		return fmt.Errorf("the disk has %s left, but the conversion may need %s: free some space", sizeText(*free), sizeText(disk))
 	}
 	return nil

@@ -124,7 +124,10 @@ func (s *server) openSecurity(context.Context) (err error) {
 	c := s.cfg
 	s.peers = membership.New(s.log)
 	s.peers.Heartbeat, s.peers.Locate, s.peers.AfterTry = c.Raft.HeartbeatTimeout, s.locate, s.joinFailed
-	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr(), s.listener.Addr().String()}, c.AlsoHTTP...)
+	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr()}, c.AlsoHTTP...)
+	if s.listener != nil { // a check does not listen
+		s.peers.Self = append(s.peers.Self, s.listener.Addr().String())
+	}
 	s.security, err = ports.Open(ports.Config{
 		Files:   c.files(),
 		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0, PeerPort: c.PeerPort,
