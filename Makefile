@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -180,6 +180,12 @@ etcd-checker: build ## judge keyval under faults with etcd's own robustness chec
 	cd robustness/etcd/checker && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
 
+etcd-conversion: SEEDS = 15
+etcd-conversion: build tools-etcd34 tools-etcd35 tools-etcd36 tools-etcd tools-etcdctl ## convert clusters of etcd 3.4 to 3.7 with a random past, on Debian 12: SEEDS=15 SEED=1
+	cd robustness && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) \
+		$(GO) test -tags long -count=1 -timeout 0 -v ./etcd/conversion -seed $(SEED) -seeds $(SEEDS) \
+		-etcd $(CURDIR)/bin/tools/etcd34,$(ETCD35_TOOLS),$(ETCD36_TOOLS) $(TESTFLAGS)
+
 MEGABYTES ?= 1000
 
 etcd-move: build tools-etcd tools-etcdctl tools-kubernetes ## move a control plane from etcd to keyval and back, and print the times: MEGABYTES=1000
@@ -311,6 +317,8 @@ tidy-check: ## check that each go.mod and go.sum is complete
 	cd tools/buf && GOWORK=off $(GO) mod tidy -diff
 	cd tools/test && GOWORK=off $(GO) mod tidy -diff
 	cd tools/etcd && GOWORK=off $(GO) mod tidy -diff
+	cd tools/etcd35 && GOWORK=off $(GO) mod tidy -diff
+	cd tools/etcd36 && GOWORK=off $(GO) mod tidy -diff
 	cd tools/etcdctl && GOWORK=off $(GO) mod tidy -diff
 	cd tools/kwok && GOWORK=off $(GO) mod tidy -diff
 	cd tools/promises && GOWORK=off $(GO) mod tidy -diff
@@ -366,6 +374,8 @@ LINT_TOOLS     := $(call tools,lint,lint)
 BUF_TOOLS      := $(call tools,buf,buf)
 TEST_TOOLS     := $(call tools,test,test)
 ETCD_TOOLS     := $(call tools,etcd,etcd)
+ETCD35_TOOLS   := $(call tools,etcd35,etcd35)
+ETCD36_TOOLS   := $(call tools,etcd36,etcd36)
 ETCDCTL_TOOLS  := $(call tools,etcdctl,etcdctl)
 KWOK_TOOLS     := $(call tools,kwok,kwok)
 PROMISES_TOOLS := $(call tools,promises,promises)
@@ -376,17 +386,24 @@ GENERATE_TOOLS := $(call tools,generate,.)
 tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests
 	@sh scripts/unpack.sh prometheus $(CURDIR)/bin/tools/prometheus
 
+.PHONY: tools-etcd34
+tools-etcd34: ## unpack Debian 12's etcd 3.4, for the tests of the conversion
+	@sh scripts/unpack.sh etcd-server $(CURDIR)/bin/tools/etcd34/server-package
+	@sh scripts/unpack.sh etcd-client $(CURDIR)/bin/tools/etcd34/client-package
+
 KUBERNETES := 1.34.3
 
 .PHONY: tools-kubernetes
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
-.PHONY: tools-lint tools-buf tools-test tools-etcd tools-etcdctl tools-kwok tools-promises tools-vuln tools-generate
+.PHONY: tools-lint tools-buf tools-test tools-etcd tools-etcd35 tools-etcd36 tools-etcdctl tools-kwok tools-promises tools-vuln tools-generate
 tools-lint:     $(LINT_TOOLS)
 tools-buf:      $(BUF_TOOLS)
 tools-test:     $(TEST_TOOLS)
 tools-etcd:     $(ETCD_TOOLS)
+tools-etcd35:   $(ETCD35_TOOLS)
+tools-etcd36:   $(ETCD36_TOOLS)
 tools-etcdctl:  $(ETCDCTL_TOOLS)
 tools-kwok:     $(KWOK_TOOLS)
 tools-promises: $(PROMISES_TOOLS)
@@ -397,12 +414,14 @@ $(LINT_TOOLS):     FROM = lint
 $(BUF_TOOLS):      FROM = buf
 $(TEST_TOOLS):     FROM = test
 $(ETCD_TOOLS):     FROM = etcd
+$(ETCD35_TOOLS):   FROM = etcd35
+$(ETCD36_TOOLS):   FROM = etcd36
 $(ETCDCTL_TOOLS):  FROM = etcdctl
 $(KWOK_TOOLS):     FROM = kwok
 $(PROMISES_TOOLS): FROM = promises
 $(VULN_TOOLS):     FROM = vuln
 $(GENERATE_TOOLS): FROM = .
-$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(ETCDCTL_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
+$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(ETCD35_TOOLS) $(ETCD36_TOOLS) $(ETCDCTL_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
 	@echo 'building $(@F), which takes a while the first time'
 	@rm -rf $(@D)/$(firstword $(subst -, ,$(@F)))-*
 	@cd tools/$(FROM) && GOWORK=off CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o $@.new/ tool
