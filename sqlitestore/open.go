@@ -65,6 +65,9 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if err == nil {
 		err = s.load()
 	}
+	if path := filepath.Join(dir, fileName); err == nil && !o.ReadOnly {
+		err = s.noteFiles(path, path+"-wal")
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open SQLite log store in %s: %w", dir, err), s.close())
 	}
@@ -99,10 +102,7 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 		return fmt.Errorf("this file system does not support a write-ahead log: journal_mode is %s", mode)
 	}
 	// SQLite has created the write-ahead log. It syncs the directory too, but ignores an error.
-	if err := syncFiles(dir); err != nil {
-		return err
-	}
-	return s.noteFiles(path, path+"-wal")
+	return syncFiles(dir)
 }
 
 // rewrite writes a file's contents back to it, if it exists. Pages that a sync failed to write stay

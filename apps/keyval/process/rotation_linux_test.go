@@ -28,7 +28,7 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 	nightly := func(now string, env ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "sh", "../../../scripts/backup.sh", backups, "1")
-		cmd.Env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "HOME="+c.dir, "NOW="+now, "KEYVAL_ENDPOINTS="+n.haddr)
+		cmd.Env = append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "NOW=" + now, "KEYVAL_ENDPOINTS=" + n.haddr}, env...)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
