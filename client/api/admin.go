@@ -108,6 +108,8 @@ const ExactRestoreVersion = 10
 type RestoreResponse struct {
 	// Revision is that of the restore, or the newest one in a dry run.
 	Revision uint64 `json:"revision"`
+	// Leases counts, in a dry run, the leases of all users that the restore would replace.
+	Leases *int `json:"leases,omitempty"`
 	// Warnings name members whose memory could not be checked, and an exceeded quota.
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -269,12 +269,12 @@ func (s *State) forgetRequests(answered uint64) {
 func (s *State) beginAfter(before *State, origin string, index uint64, n *note) {
 	revision, now := max(s.revision, before.revision)+1, before.clock.wall(before.clock.now)
 	s.lastID = max(s.lastID, before.lastID)
-	var discarded []period
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
 		revision, s.lastID = counterAbove(revision, now), counterAbove(s.lastID, now)
-		if s.since(version10) && !before.cluster.descendsFrom(origin, index) {
-			discarded = before.discardedBy(s)
-		}
+	}
+	var discarded []period
+	if s.since(version10) && origin != before.cluster.id && !before.cluster.descendsFrom(origin, index) {
+		discarded = before.discardedBy(s)
 	}
 	s.continueAt(revision, now, n, discarded)
 }

@@ -46,7 +46,7 @@ func (c *cluster) descendsFrom(id string, index uint64) bool {
 // a new id. Their histories then begin with the same mark, and part at a gap that only one has.
 func (s *State) discardedBy(backup *State) (all []period) {
 	own, other := &s.clock, &backup.clock
-	if s.revision == 0 || len(own.marks) == 0 || len(other.marks) == 0 {
+	if s.revision == 0 || len(own.marks) == 0 {
 		return nil
 	}
 	shared := 0
@@ -59,7 +59,7 @@ func (s *State) discardedBy(backup *State) (all []period) {
 	}
 	p := period{last: s.revision, until: own.wall(own.now)}
 	switch {
-	case own.marks[0] != other.marks[0], len(ownGaps)+len(otherGaps) == 0:
+	case len(other.marks) == 0, own.marks[0] != other.marks[0], len(ownGaps)+len(otherGaps) == 0:
 		if own.marks[0].revision == 0 { // otherwise the past precedes the clock
 			p.since = own.eras[0].start
 		}

@@ -144,7 +144,7 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 		return err
 	}
 	h.setWriteHeaders(w.Header(), s.Revision)
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Warnings: warnings})
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: new(len(h.node.Leases())), Warnings: warnings})
 }
 
 // memberMemory is a member's memory limit, or 0 if that is unknown.

@@ -124,8 +124,12 @@ func TestUndoIsExact(t *testing.T) {
 		before := state()
 		output := play(t, node,
 			step{mistake + " -save '" + filepath.Join(dir, name) + "'", "replaces the cluster's 1 key and 1 lease, and discards its whole history"})
-		play(t, node, step{"get -at r1 app/a", "(?s)(discarded this cluster's history|history begins at).*exit code 1"},
-			step{regexp.MustCompile(`(?m)^ +keyval (restore -exact -access .*)`).FindStringSubmatch(output)[1], "restored 1 key"})
+		undo := regexp.MustCompile(`(?m)^ +keyval (restore -exact -access -endpoints http://)localhost:11000( .*)`).FindStringSubmatch(output)
+		if undo == nil {
+			t.Fatalf("the %s printed no undo that names the cluster: %s", name, output)
+		}
+		play(t, node, step{"get -at r1 app/a", "(?s)discarded this cluster's history.*exit code 1"},
+			step{undo[1] + node.HTTPAddr + undo[2], "restored 1 key"}) // replay hides the real address
 		if after := state(); after != before {
 			t.Errorf("after the undo of the %s: got\n%s\nwant\n%s", name, after, before)
 		}
@@ -143,6 +147,7 @@ func TestImportRefusesToDiscard(t *testing.T) {
 	play(t, serveInMemory(t), step{"put invoice paid", ""},
 		step{from + " -replace -prefix ap/", `(?s)no key in etcd begins with "ap/".*exit code 2`},
 		step{from + " -replace -prefix ap/ -dry-run", `(?s)no key in etcd begins with "ap/".*exit code 2`},
+		step{"import -replace -from-etcd http://" + serveInMemory(t).HTTPAddr, `(?s)etcd has no keys.*exit code 2`},
 		step{"del invoice", ""},
 		step{from, "(?s)has the earlier versions of deleted keys.*exit code 2"},
 		step{"get -at r1 invoice", "paid"},

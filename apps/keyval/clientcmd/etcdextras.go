@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -34,11 +35,23 @@ func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 		return nil
 	}
 	e := &i.extras
-	if e.Extras, err = source.Extras(); e.Extras == nil || i.merge || i.prefix != "" {
+	if e.Extras, err = source.Extras(); e.Extras == nil || i.merge {
 		return err
 	}
-	e.settings, e.quotas = e.Settings, e.Quotas
-	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 {
+	recent := i.requireVersion(ctx, api.QuotaVersion) == nil
+	if !recent {
+		i.note("warning: while a member runs an older release, the import takes no quotas, and revisions and fencing tokens may repeat")
+	}
+	if i.prefix != "" {
+		return nil
+	}
+	if e.settings = e.Settings; recent {
+		e.quotas = e.Quotas
+	}
+	if err := i.noteOwnLimits(ctx); err != nil {
+		return err
+	}
+	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 || !recent {
 		return nil
 	}
 	roles, users, err := i.present(ctx)
@@ -47,6 +60,20 @@ func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 	}
 	e.rules, err = access.Load(*e.Access, e.LastID)
 	return err
+}
+
+// noteOwnLimits names the settings and quotas that those of the snapshot replace.
+func (i *etcdImport) noteOwnLimits(ctx context.Context) error {
+	limits, err := i.readLimits(ctx)
+	if err != nil {
+		return err
+	}
+	own := fsm.Description{Settings: i.extras.settings}
+	for _, q := range i.extras.quotas {
+		own.Quotas = append(own.Quotas, fsm.Quota{Prefix: string(q.GetPrefix()), MaxBytes: int64(q.GetMaxBytes()), MaxKeys: int64(q.GetMaxKeys())}) //nolint:gosec // sizes
+	}
+	i.noteLimitChanges(limits, limits.after(own, false), "import")
+	return nil
 }
 
 // over returns the cluster's settings with those of the snapshot.

@@ -69,8 +69,8 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 	}
 	for attempt := 1; ; attempt++ {
 		contents, err := source.Newest(ctx, f.prefix)
-		if err == nil && f.replace && f.prefix != "" && contents.Keys() == 0 {
-			return cmdline.Usagef("no key in etcd begins with %q, so -replace would only delete all of the cluster's keys: correct -prefix; nothing was changed", f.prefix)
+		if err == nil {
+			err = i.checkSource(ctx, contents)
 		}
 		if err == nil {
 			err = apply(ctx, contents)
@@ -84,6 +84,21 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 		}
 		return errors.Join(i.importAccess(ctx), i.reportChanges(ctx, contents.Revision()))
 	}
+}
+
+// checkSource returns an error if -replace would only delete, because of a wrong prefix or address.
+func (i *etcdImport) checkSource(ctx context.Context, from etcdsource.Contents) error {
+	switch {
+	case !i.replace || from.Keys() > 0:
+		return nil
+	case i.prefix != "":
+		return cmdline.Usagef("no key in etcd begins with %q, so -replace would only delete all of the cluster's keys: correct -prefix; nothing was changed", i.prefix)
+	}
+	count, _, err := i.Count(ctx, client.Prefix(""), client.Linearizable())
+	if err == nil && count > 0 {
+		return cmdline.Usagef("etcd has no keys, so -replace would only delete the cluster's %s: correct -from-etcd, or delete them first; nothing was changed", keyCount(count))
+	}
+	return nil // a replacement needs no permission to read
 }
 
 // checkEmpty returns an error if the cluster has anything to lose, unless -replace was given.
@@ -100,7 +115,11 @@ func (i *etcdImport) obstacle(ctx context.Context) (string, error) {
 	if i.replace {
 		return "", nil
 	}
-	h, err := i.holdings(ctx)
+	checked, err := i.CheckRestore(ctx, 0, 0, client.RestoreOptions{})
+	if err != nil {
+		return "", err
+	}
+	h, err := i.holdings(ctx, checked)
 	switch {
 	case err != nil:
 		return "", err

@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -69,20 +70,23 @@ func (g *gate) inspects() bool { return g.asks() || g.saves() }
 
 // check is all that a dry run does: it returns an error if r does not fit, and says what would be lost.
 func (g *gate) check(ctx context.Context, r *replacement) error {
-	warnings, err := g.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
+	if err := g.requireVersion(ctx, r.backup.Version); err != nil {
+		return err
+	}
+	checked, err := g.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
 	if err != nil {
 		return explainRefusal(err, r.backup.Bytes)
 	}
-	for _, w := range warnings {
+	for _, w := range checked.Warnings {
 		g.note("warning: %s", w)
 	}
-	if lost := g.losses(ctx, r.backup); lost != "" {
+	if lost := g.losses(ctx, r.backup, checked); lost != "" {
 		g.note("%s", lost)
 	}
 	return nil
 }
 
-func (g *gate) fits(ctx context.Context, size int64, expanded uint64, o client.RestoreOptions) (warnings []string, err error) {
+func (g *gate) fits(ctx context.Context, size int64, expanded uint64, o client.RestoreOptions) (api.RestoreResponse, error) {
 	return g.CheckRestore(ctx, uint64(size), expanded, o) //nolint:gosec // a size
 }
 
@@ -108,15 +112,20 @@ func (g *gate) admit(ctx context.Context, r *replacement) error {
 	return nil
 }
 
-// holdings is what a cluster has, as far as the user may see it.
+// holdings is what a cluster has.
 type holdings struct {
 	keys, revision uint64
 	leases         int
 }
 
-func (s *session) holdings(ctx context.Context) (h holdings, err error) {
+// holdings completes the result of a check. An older release counts only the leases that the user may see.
+func (s *session) holdings(ctx context.Context, checked api.RestoreResponse) (h holdings, err error) {
 	if h.keys, h.revision, err = s.Count(ctx, client.Prefix(""), client.Linearizable()); err != nil {
 		return h, err
+	}
+	if checked.Leases != nil {
+		h.leases = *checked.Leases
+		return h, nil
 	}
 	leases, err := s.Leases(ctx)
 	h.leases = len(leases)
@@ -124,8 +133,8 @@ func (s *session) holdings(ctx context.Context) (h holdings, err error) {
 }
 
 // losses says what the cluster loses to a backup, or returns "" if it has nothing.
-func (g *gate) losses(ctx context.Context, backup fsm.Description) string {
-	h, err := g.holdings(ctx)
+func (g *gate) losses(ctx context.Context, backup fsm.Description, checked api.RestoreResponse) string {
+	h, err := g.holdings(ctx, checked)
 	if err != nil { // a restore needs no permission to read
 		return "this replaces the cluster's keys, leases and history"
 	}
@@ -135,7 +144,10 @@ func (g *gate) losses(ctx context.Context, backup fsm.Description) string {
 	replaced := fmt.Sprintf("this replaces the cluster's %s and %s", keyCount(h.keys), counted(h.leases, "lease"))
 	switch target, err := g.Members(ctx); {
 	case err != nil || target.ClusterID != backup.ClusterID:
-		return fmt.Sprintf("%s, and discards its whole history, up to revision %d", replaced, h.revision)
+		replaced = fmt.Sprintf("%s, and discards its whole history, up to revision %d", replaced, h.revision)
+		if !backup.Time.IsZero() && !g.upgraded(ctx) {
+			replaced += "; while a member runs an older release, the cluster cannot record that, and reads of that past will give the other cluster's values"
+		}
 	case h.revision > backup.Revision:
 		return fmt.Sprintf("%s, and discards its history after revision %d, up to %d", replaced, backup.Revision, h.revision)
 	}
@@ -182,6 +194,9 @@ func (g *gate) save(ctx context.Context, r *replacement) error {
 	}
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
+	if !g.upgraded(ctx) {
+		g.note("warning: until all members are upgraded, that command leaves settings and quotas that only the new state has")
+	}
 	// The return holds the same two states, but uploads the other one.
 	if _, err := g.fits(ctx, d.Bytes, r.backup.ExpandedBytes, client.RestoreOptions{Exact: true}); hasCode(err, "backup_too_large") {
 		g.note("warning: returning to that state needs more memory than a member has: add memory first, or restore the file into a new cluster")
@@ -189,24 +204,35 @@ func (g *gate) save(ctx context.Context, r *replacement) error {
 	return nil
 }
 
-// undoCommand returns the command line that restores a saved state. It repeats the flags that reach the
-// cluster and decrypt the file.
+// upgraded reports whether all members restore exactly, and record a past that they discard.
+func (g *gate) upgraded(ctx context.Context) bool {
+	return g.requireVersion(ctx, api.ExactRestoreVersion) == nil
+}
+
+// undoCommand returns the command line that restores a saved state. It may be run in another shell, so it
+// names the cluster and the files that this command took from the environment or a login.
 func (g *gate) undoCommand(r *replacement, file string) string {
 	words := []string{"keyval", "restore", "-exact"}
 	if r.users {
 		words = append(words, "-access")
 	}
+	words = append(words, "-endpoints", shellWord(strings.Join(g.endpoints, ",")))
 	repeated := []string{"o", "passphrase-file", "identity"}
 	for _, f := range new(session).connectionSettings() {
 		repeated = append(repeated, f.Name)
 	}
-	var own []string
 	for _, f := range g.cmd.settings {
-		if !slices.Contains(repeated, f.Name) {
-			own = append(own, f.Name)
+		switch {
+		case !f.Chosen() || f.Name == "endpoints" || !slices.Contains(repeated, f.Name):
+		case f.IsBoolFlag():
+			words = append(words, "-"+f.Name+"="+f.String())
+		case f.Arg == "FILE" && f.String() != stdinName:
+			words = append(words, "-"+f.Name, shellWord(fullName(f.String())))
+		default:
+			words = append(words, "-"+f.Name, shellWord(f.String()))
 		}
 	}
-	return strings.Join(slices.Concat(words, g.cmd.givenFlags(own...), []string{shellWord(fullName(file))}), " ")
+	return strings.Join(append(words, shellWord(fullName(file))), " ")
 }
 
 func (g *gate) createSaveFile() (*os.File, error) {

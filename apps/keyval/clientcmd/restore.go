@@ -13,7 +13,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -74,14 +73,14 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if r.limits, err = r.readLimits(ctx); err != nil {
 		return err
 	}
-	if r.options.Exact && r.requireVersion(ctx, api.ExactRestoreVersion) != nil { // the keys must not wait for an upgrade
+	if r.options.Exact && !r.upgraded(ctx) { // the keys must not wait for an upgrade
 		r.options.Exact = false
 		r.noteInexact()
 	}
 	if r.dryRun {
 		return r.evaluate(ctx)
 	}
-	r.noteLimitChanges()
+	r.noteLimitChanges(r.limits, r.limits.after(r.backup, r.options.Exact), "backup")
 	if !r.asks() {
 		r.noteOrigin(ctx)
 	}
@@ -98,7 +97,7 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkAccepted(ctx, self); err != nil {
+	if err := r.checkAccepted(self); err != nil {
 		return err
 	}
 	if err := r.check(ctx, &r.replacement); err != nil {
@@ -116,7 +115,7 @@ func (r *restorer) evaluate(ctx context.Context) error {
 		return err
 	}
 	r.noteOrigin(ctx)
-	r.noteLimitChanges()
+	r.noteLimitChanges(r.limits, r.limits.after(r.backup, r.options.Exact), "backup")
 	r.noteExceeded(backup)
 	if r.options.Access {
 		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d), which may log you out", r.backup.Users)

@@ -23,10 +23,10 @@ type clusterLimits struct {
 	quotas   []fsm.Quota
 }
 
-func (r *restorer) readLimits(ctx context.Context) (clusterLimits, error) {
+func (s *session) readLimits(ctx context.Context) (clusterLimits, error) {
 	// This read is linearizable, so the node then has the current settings too.
-	quotas, _ := r.Quotas(ctx) // an older release has none, and they never stop a restore
-	settings, err := r.Settings(ctx)
+	quotas, _ := s.Quotas(ctx) // an older release has none, and they never stop a restore
+	settings, err := s.Settings(ctx)
 	if err != nil {
 		return clusterLimits{}, err
 	}
@@ -68,23 +68,22 @@ func (r *restorer) noteInexact() {
 	}
 }
 
-// noteLimitChanges names the settings and quotas that the backup replaces with other values.
-func (r *restorer) noteLimitChanges() {
-	then := r.limits.after(r.backup, r.options.Exact)
+// noteLimitChanges names the settings and quotas that source, a backup or an import, replaces with other values.
+func (s *session) noteLimitChanges(limits, then clusterLimits, source string) {
 	for _, name := range settingNames() {
-		if now, known := r.limits.settings[name]; known && now != then.settings[name] {
-			r.note("warning: the backup changes the setting %s from %s to %s", name, shownSetting(name, now), shownSetting(name, then.settings[name]))
+		if now, known := limits.settings[name]; known && now != then.settings[name] {
+			s.note("warning: the %s changes the setting %s from %s to %s", source, name, shownSetting(name, now), shownSetting(name, then.settings[name]))
 		}
 	}
-	now, next := quotaTexts(r.limits.quotas), quotaTexts(then.quotas)
+	now, next := quotaTexts(limits.quotas), quotaTexts(then.quotas)
 	all := maps.Clone(now)
 	maps.Copy(all, next)
 	for _, prefix := range slices.Sorted(maps.Keys(all)) {
 		switch {
 		case next[prefix] == "":
-			r.note("warning: the backup removes the quota of the prefix %q", prefix)
+			s.note("warning: the %s removes the quota of the prefix %q", source, prefix)
 		case next[prefix] != now[prefix]:
-			r.note("warning: the backup sets the quota of the prefix %q to %s", prefix, next[prefix])
+			s.note("warning: the %s sets the quota of the prefix %q to %s", source, prefix, next[prefix])
 		}
 	}
 }
@@ -156,7 +155,7 @@ func errExceedsQuota(size int64) error {
 
 // checkAccepted returns the reason for which the cluster would reject the backup, or nil. It repeats
 // the cluster's own checks, because its dry run knows only the sizes, and older releases have none.
-func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
+func (r *restorer) checkAccepted(self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
 	switch quota := r.limits.settings["quota_bytes"]; {
 	case self.Enforced && !root && r.options.Access:
@@ -166,7 +165,7 @@ func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 	case quota != 0 && !r.options.Exact && uint64(r.backup.Bytes) > quota:
 		return errExceedsQuota(r.backup.Bytes)
 	}
-	return r.requireVersion(ctx, r.backup.Version)
+	return nil
 }
 
 var errNotRootInBackup = errors.New("your user is not root in the backup; nothing was changed: log in as a user who is, adding one of that name if needed, or omit -access")

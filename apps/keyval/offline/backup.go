@@ -78,7 +78,7 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 	for _, index := range stored.Restores {
 		p.PrintLine("Entry %d restored a backup. To save the data from before it, add -until %d.", index, index-1)
 	}
-	committed := committedRevision(dir, stored)
+	committed := committedRevision(dir, stored, stored.Index == until)
 	if committed == stored.Revision {
 		p.PrintLine("All of its revisions are committed.")
 	} else {
@@ -117,13 +117,14 @@ func viewStored(m datadir.Marker, s *node.StoredState) storedView {
 }
 
 // committedRevision returns the newest revision of a stopped node that is known to be committed. Raft
-// does not store that, but the snapshot and the timeline show what the node has applied.
-func committedRevision(dir *datadir.Dir, s *node.StoredState) uint64 {
+// does not store that, but the snapshot and the timeline show what the node has applied. partial means that
+// s lacks the end of the log.
+func committedRevision(dir *datadir.Dir, s *node.StoredState, partial bool) uint64 {
 	committed := timeline.AppliedRevision(dir.TimelineDir(), s.SnapshotRevision)
-	if committed > s.Revision { // the records belong to another log
+	if committed > s.Revision && !partial { // the records belong to another log
 		return s.SnapshotRevision
 	}
-	return committed
+	return min(committed, s.Revision)
 }
 
 // isWithin reports whether the directory inner is outer or lies below it.

@@ -17,8 +17,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
-
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
@@ -51,18 +49,16 @@ type resources struct {
 }
 
 // findResources determines the limits. Unless GOMEMLIMIT is set, it also sets Go's memory limit to
-// stay below the container's.
+// stay below the container's and the rlimit.
 func findResources(log *slog.Logger) resources {
+	before := debug.SetMemoryLimit(-1)
+	total := sizing.Budget()
 	limit := debug.SetMemoryLimit(-1)
-	if os.Getenv("GOMEMLIMIT") == "" {
-		if container, err := memlimit.FromCgroup(); err == nil && container < math.MaxInt64 {
-			limit = int64(container) / 10 * 9 // the rest is for memory that Go does not count
-			debug.SetMemoryLimit(limit)
-			log.Info("set the Go memory limit from the container's limit", "limit_bytes", container)
-		}
+	if limit != before {
+		log.Info("set the Go memory limit from the limit of the container or the process", "limit_bytes", sizing.Limit())
 	}
 	limit = min(limit, sizing.Rlimit())
-	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: sizing.Budget()}
+	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: total}
 }
 
 func (r resources) watchMemory() int64 {
