@@ -20,6 +20,7 @@ func parseGetBackup(r *http.Request, arg string) (string, node.ReadOptions, erro
 	if err == nil && o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
 		err = badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
 	}
+	o.Backup = true
 	return arg, o, err
 }
 

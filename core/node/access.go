@@ -37,7 +37,7 @@ const maxLeaderless = 30 * time.Second
 // if access is enforced and the node's state is over 30 seconds old. Otherwise it is
 // [ErrNotCaughtUp] until the node has caught up after its start. It does not block.
 func (n *Node) CheckAccessCurrent() error {
-	if n.Access().Enforced() {
+	if n.Access().Enforced() && !n.mayBeLastCopy() { // its last rules decide who may take a backup
 		if err := n.checkLeaderContact(n.age()); err != nil {
 			return err
 		}
@@ -51,14 +51,14 @@ func (n *Node) CheckAccessCurrent() error {
 // checkLeaderContact rejects a read if access is enforced and the state is older than
 // maxLeaderless.
 func (n *Node) checkLeaderContact(age time.Duration, known bool) error {
-	if !n.Access().Enforced() || n.mayBeLastCopy() {
+	if !n.Access().Enforced() {
 		return nil
 	}
 	if age = n.ageBound(age, known); age <= maxLeaderless {
 		return nil
 	}
 	if err := n.checkHalted(); err != nil {
-		return fmt.Errorf("%w, and the cluster continues without it: ask another node", err)
+		return fmt.Errorf("%w: ask another node, or take a stale backup if none has a leader", err)
 	}
 	_, led := n.Leader()
 	return &LeaderlessError{Silence: age, Behind: led}

@@ -35,7 +35,7 @@ func (e haltedError) Unwrap() error { return ErrNoLeader }
 // requests of other members with reason, so they continue as if it were down. Once Halt has returned,
 // the owner may close the Store. It must still call [Node.Close].
 //
-// If access is enforced, stale reads continue beyond the usual 30 seconds, until the node hears from a
+// If access is enforced, only backups continue beyond the usual 30 seconds, until the node hears from a
 // leader: only a leader can change permissions, and only without one can this state be the last copy.
 func (n *Node) Halt(reason error) {
 	n.stopMu.Lock()

@@ -11,7 +11,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// A halted node counts toward no quorum. With access enforced, it serves its state for as long as no
+// A halted node counts toward no quorum. With access enforced, it serves backups for as long as no
 // leader can have changed the permissions.
 func TestHalt(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
@@ -37,8 +37,8 @@ func TestHalt(t *testing.T) {
 			t.Errorf("CheckStalled: got %v, want ErrTooStale, which ends watches", err)
 		}
 		time.Sleep(2 * maxLeaderless)
-		if _, err := first.ReadBarrier(t.Context(), ReadOptions{}); !errors.Is(err, ErrTooStale) || !errors.Is(err, reason) {
-			t.Errorf("a stale read while the others have a leader: got %v, want ErrTooStale with the reason", err)
+		if _, err := first.ReadBarrier(t.Context(), ReadOptions{Backup: true}); !errors.Is(err, ErrTooStale) || !errors.Is(err, reason) {
+			t.Errorf("a backup while the others have a leader: got %v, want ErrTooStale with the reason", err)
 		}
 
 		second, last := rest[0], rest[1]
@@ -53,8 +53,11 @@ func TestHalt(t *testing.T) {
 		if leader, known := last.Leader(); known {
 			t.Errorf("%s leads with the votes of halted nodes", leader.ID)
 		}
-		if _, err := second.ReadBarrier(t.Context(), ReadOptions{}); errors.Join(err, second.CheckAccessCurrent()) != nil {
-			t.Errorf("a stale read of the last copy: got %v and %v", err, second.CheckAccessCurrent())
+		if _, err := second.ReadBarrier(t.Context(), ReadOptions{}); !errors.Is(err, ErrTooStale) {
+			t.Errorf("a stale read by permissions that may be revoked: got %v, want ErrTooStale", err)
+		}
+		if _, err := second.ReadBarrier(t.Context(), ReadOptions{Backup: true}); errors.Join(err, second.CheckAccessCurrent()) != nil {
+			t.Errorf("a backup of the last copy: got %v and %v", err, second.CheckAccessCurrent())
 		}
 	})
 }

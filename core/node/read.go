@@ -64,6 +64,9 @@ type ReadOptions struct {
 	// MinRevision is a revision that the read waits for.
 	MinRevision uint64
 
+	// Backup marks the read as a backup, which a node serves for longer after [Node.Halt].
+	Backup bool
+
 	// AskLeader returns the result of [Node.ReadIndex] on leader. A follower needs it for
 	// [ReadLinearizable]; without it the error is a *[NotLeaderError].
 	AskLeader func(ctx context.Context, leader Peer) (index uint64, err error)
@@ -87,7 +90,7 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	}
 	switch o.Consistency {
 	case ReadStale:
-		return n.readStale(ctx, o.MaxStale)
+		return n.readStale(ctx, o)
 	case ReadLeader:
 		if n.hasLeaderLease() { // a follower may already have served a committed entry
 			return 0, n.awaitApplied(ctx, n.readIndex())
@@ -101,18 +104,19 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 		err = fmt.Errorf("%v is unknown", o.Consistency)
 	}
 	if errors.Is(err, ErrNoLeader) {
-		if _, why := n.readStale(ctx, 0); why != nil {
+		if _, why := n.readStale(ctx, ReadOptions{}); why != nil {
 			err = fmt.Errorf("%w, and stale reads are unavailable too: %v", err, why)
 		}
 	}
 	return 0, err
 }
 
-func (n *Node) readStale(ctx context.Context, maxStale time.Duration) (time.Duration, error) {
+func (n *Node) readStale(ctx context.Context, o ReadOptions) (time.Duration, error) {
 	if !n.CaughtUp() {
 		return 0, ErrNotCaughtUp
 	}
 	age, known := n.age()
+	maxStale := o.MaxStale
 	if maxStale > 0 && (!known || age > maxStale) {
 		// A leader can find out at once.
 		if _, err := n.ReadIndex(ctx); err == nil {
@@ -125,7 +129,7 @@ func (n *Node) readStale(ctx context.Context, maxStale time.Duration) (time.Dura
 			return 0, fmt.Errorf("%w: it is %v old", ErrTooStale, age.Round(time.Millisecond))
 		}
 	}
-	if err := n.checkLeaderContact(age, known); err != nil {
+	if err := n.checkLeaderContact(age, known); err != nil && (!o.Backup || !n.mayBeLastCopy()) {
 		return 0, err
 	}
 	if !known {
