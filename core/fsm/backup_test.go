@@ -331,16 +331,23 @@ func TestExpandedSize(t *testing.T) {
 	for _, test := range []struct {
 		name                string
 		keys, writes, bytes int
+		leased              bool
 	}{
-		{"small keys", 100_000, 100_000, 1},
-		{"large values", 30, 30, 500_000},
-		{"history", 10, 10_000, 1000},
+		{"small keys", 30_000, 30_000, 1, false},
+		{"large values", 30, 30, 500_000, false},
+		{"values that waste a page", 300, 300, 32_800, false},
+		{"history", 10, 10_000, 1000, false},
+		{"leases", 10_000, 10_000, 1, true},
 	} {
 		s, value := New(), strings.Repeat("v", test.bytes)
 		for i := range test.writes {
-			applyNewest(s, put(fmt.Sprint("key/", i%test.keys), value))
+			var lease uint64
+			if test.leased {
+				lease = applyNewest(s, command.GrantLease(time.Hour)).ID
+			}
+			applyNewest(s, command.Write(command.PutLeased(fmt.Append(nil, "key/", i%test.keys), []byte(value), lease)))
 		}
-		backup := snapshotOf(t, s)
+		backup, footprint := snapshotOf(t, s), s.Footprint()
 		d, err := Describe(bytes.NewReader(backup))
 		if err != nil {
 			t.Fatal(err)
@@ -360,8 +367,9 @@ func TestExpandedSize(t *testing.T) {
 		runtime.KeepAlive(loaded)
 		used := with - heap()
 		runtime.KeepAlive(backup)
-		if t.Logf("%s: estimated %d, used %d", test.name, d.ExpandedBytes, used); d.ExpandedBytes < used/5*4 || d.ExpandedBytes > 2*used {
-			t.Errorf("%s: got %d bytes, but the state takes %d", test.name, d.ExpandedBytes, used)
+		t.Logf("%s: expanded size %d, footprint %d, heap %d", test.name, d.ExpandedBytes, footprint, used)
+		if d.ExpandedBytes < used/10*9 || d.ExpandedBytes > 2*used || footprint < used/4*3 {
+			t.Errorf("%s: got %d bytes and a footprint of %d, but the state takes %d", test.name, d.ExpandedBytes, footprint, used)
 		}
 	}
 }

@@ -68,12 +68,33 @@ func (d *Description) read(r io.Reader) (err error) {
 	}
 }
 
+// leaseMemory is what a lease takes with the set of its keys, and with the leader's timer. The quota
+// counts only leaseBytes of that.
+const leaseMemory = 384
+
+// Footprint estimates the memory that the state takes with its history, but without its [Upload].
+func (s *State) Footprint() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	leases := uint64(len(s.leases.all)) * (leaseMemory - leaseBytes)
+	return s.size + leases + s.history.bytes() + s.journal.bytes + s.dedup.keyedBytes + s.dedup.sessionBytes
+}
+
 // expandedSize estimates the memory for the contents of a block. It counts the overhead of each item
 // as the state's limits do.
-func expandedSize(kind byte, raw []byte) uint64 {
-	const journalChanges = 3 // the field of snapshotpb.Journal
-	size := uint64(len(raw))
-	_ = eachField(raw, func(field protowire.Number, _ uint64, _ []byte) error { // Restore reports an invalid block
+func expandedSize(kind byte, raw []byte) (size uint64) {
+	const (
+		journalChanges = 3 // the field of snapshotpb.Journal
+		othersLeases   = 1 // the field of snapshotpb.Others
+
+		// Go allocates larger objects in whole pages.
+		largeObject, page = 32 << 10, 8 << 10
+	)
+	size = uint64(len(raw))
+	_ = eachField(raw, func(field protowire.Number, _ uint64, item []byte) error { // Restore reports an invalid block
+		if n := uint64(len(item)); n > largeObject {
+			size += page - n%page
+		}
 		switch {
 		case kind == blockKeys:
 			size += keyBytes
@@ -81,7 +102,9 @@ func expandedSize(kind byte, raw []byte) uint64 {
 			size += changeBytes + keyBytes
 		case kind == blockJournal && field == journalChanges:
 			size += editBytes
-		case kind == blockOthers: // an answer is the largest
+		case kind == blockOthers && field == othersLeases:
+			size += leaseMemory
+		case kind == blockOthers: // an answer is the largest of the rest
 			size += answerBytes
 		}
 		return nil

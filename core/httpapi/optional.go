@@ -27,7 +27,10 @@ type optional struct {
 		Encryption() fsm.Encryption
 		EncryptionChanges() map[string]uint64
 	}
-	uploads interface{ Upload() fsm.Upload } // nil for a node that reports no memory either
+	uploads interface { // nil for a node that reports no memory either
+		Upload() fsm.Upload
+		Footprint() uint64
+	}
 
 	// Without these, the requests that need them are refused.
 	newest interface {

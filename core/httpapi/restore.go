@@ -151,6 +151,8 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 type memberMemory struct {
 	id    string
 	limit uint64
+	// volatile means that it keeps its log and snapshots in memory too, and so holds everything twice.
+	volatile bool
 }
 
 // memberMemory asks all members for their limits.
@@ -159,7 +161,7 @@ func (h *Handler) memberMemory(ctx context.Context) []memberMemory {
 	all := make([]memberMemory, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
-		switch all[i].id = m.ID; {
+		switch all[i].id, all[i].volatile = m.ID, m.LogStore == "inmem"; {
 		case m.ID == h.node.ID():
 			all[i].limit = h.node.Status().MemoryBytes
 		case h.opts.MemoryOf != nil:
@@ -173,18 +175,26 @@ func (h *Handler) memberMemory(ctx context.Context) []memberMemory {
 // checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
 // each member whose limit is unknown.
 func (h *Handler) checkMemory(members []memberMemory, size, expanded uint64) (warnings []string, err error) {
-	s := h.node.Status()
-	state := s.StateBytes + s.HistoryBytes + s.JournalBytes
-	needed := footprint.ForRestore(state, size, expanded)
+	var state uint64
+	if h.optional.uploads != nil {
+		state = h.optional.uploads.Footprint()
+	}
 	for _, m := range members {
+		needed, alone, twice := footprint.ForRestore(state, size, expanded), footprint.ForRestore(0, size, expanded), ""
+		if m.volatile {
+			needed, alone, twice = 2*needed, 2*alone, ", and as much again for its log and snapshots"
+		}
 		switch {
 		case m.limit == 0:
 			warnings = append(warnings, fmt.Sprintf("%s did not report its memory limit, so the restore may not fit there: it is unreachable, or runs an older release", m.id))
 		case needed > m.limit && !rule.Off(rule.RestoreSize):
+			remedy := "give the members more memory (a node may use nine tenths of its container's)"
+			if alone <= m.limit {
+				remedy += ", or restore into a new cluster"
+			}
 			return nil, &failure{status: http.StatusUnprocessableEntity, code: codeBackupTooLarge, detail: fmt.Sprintf(
-				"the restore needs at least %s of memory, for the present state (%s), the upload (%s) and the new state (%s), but %s is limited to %s; "+
-					"nothing was changed: give every member that much memory, or restore into a new cluster",
-				footprint.Format(needed), footprint.Format(state), footprint.Format(size), footprint.Format(expanded), m.id, footprint.Format(m.limit))}
+				"the restore needs at least %s of memory, for the present state (%s), the upload (%s) and the new state (%s)%s, but %s is limited to %s; nothing was changed: %s",
+				footprint.Format(needed), footprint.Format(state), footprint.Format(size), footprint.Format(expanded), twice, m.id, footprint.Format(m.limit), remedy)}
 		}
 	}
 	return warnings, nil

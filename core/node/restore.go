@@ -18,6 +18,9 @@ const uploadTimeout = 5 * time.Minute
 // Upload is [fsm.State.Upload] for this node's state.
 func (n *Node) Upload() fsm.Upload { return n.state().Upload() }
 
+// Footprint is [fsm.State.Footprint] for this node's state.
+func (n *Node) Footprint() uint64 { return n.state().Footprint() }
+
 // uploadKeeper discards an upload that its client has abandoned. It lasts for one leadership: a new
 // leader gives an upload its full time again.
 type uploadKeeper struct {
@@ -61,7 +64,7 @@ func checkRestoreFits(state *fsm.State, index uint64, commands []*pb.Command, li
 	}
 	// A damaged backup takes memory too, until the state machine finds the damage.
 	expanded, _ := u.ExpandedSize()
-	if needed := footprint.ForRestore(state.Size()+state.HistorySize()+state.JournalSize(), u.Size, expanded); needed > limit {
+	if needed := footprint.ForRestore(state.Footprint(), u.Size, expanded); needed > limit {
 		return &RestoreTooLargeError{index, needed}
 	}
 	return nil

@@ -103,11 +103,16 @@ func (g *gate) admit(ctx context.Context, r *replacement) error {
 	if !g.saves() {
 		return nil
 	}
-	switch err := g.save(ctx, r); {
+	saved, err := g.save(ctx, r)
+	switch {
 	case errors.Is(err, client.ErrForbidden):
 		return fmt.Errorf("%s; nothing was changed", cause(err))
 	case err != nil:
 		return fmt.Errorf("cannot save the current state: %w; nothing was changed: name a new file with -save, or use -no-save", err)
+	}
+	// The return holds the same two states, but uploads the other one, whose size is known only now.
+	if _, err := g.fits(ctx, saved.Bytes, r.backup.ExpandedBytes, client.RestoreOptions{Exact: true}); hasCode(err, "backup_too_large") {
+		return g.confirm(ctx, "returning to the saved state needs more memory than a member has: you would have to add memory, or restore the file into a new cluster", g.yes)
 	}
 	return nil
 }
@@ -182,26 +187,22 @@ func clusterName(id string, members []string) string {
 }
 
 // save writes a backup of the present state to a new private file, and tells how to return to it.
-func (g *gate) save(ctx context.Context, r *replacement) error {
+func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err error) {
 	f, err := g.createSaveFile()
 	if err != nil {
-		return err
+		return d, err
 	}
 	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
-	d, err := g.encryptedBackup(ctx, to, &g.age, nil)
+	d, err = g.encryptedBackup(ctx, to, &g.age, nil)
 	if err := dirsync.Finish(f, cmp.Or(err, to.Flush())); err != nil {
-		return err
+		return d, err
 	}
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
 	if !g.upgraded(ctx) {
 		g.note("warning: until all members are upgraded, that command leaves settings and quotas that only the new state has")
 	}
-	// The return holds the same two states, but uploads the other one.
-	if _, err := g.fits(ctx, d.Bytes, r.backup.ExpandedBytes, client.RestoreOptions{Exact: true}); hasCode(err, "backup_too_large") {
-		g.note("warning: returning to that state needs more memory than a member has: add memory first, or restore the file into a new cluster")
-	}
-	return nil
+	return d, nil
 }
 
 // upgraded reports whether all members restore exactly, and record a past that they discard.

@@ -90,6 +90,12 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 		t.Errorf("after the refusals: got %q, want data", got)
 	}
 
+	volatile := newCluster(t, "inmem")
+	n := volatile.node()
+	n.env = []string{"GOMEMLIMIT=96MiB"} // enough for a node with a disk
+	n.start()
+	volatile.expectNote(1, "as much again for its log and snapshots", "restore", "-dry-run", file)
+
 	kill9(small)
 	c.expectNote(0, "warning: "+small.id+" did not report its memory limit", "restore", file)
 }
