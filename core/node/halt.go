@@ -17,8 +17,8 @@ type halt struct {
 	reason error
 	since  time.Time
 
-	// superseded is set once the cluster has had a leader without this node.
-	superseded atomic.Bool
+	// led is when the cluster last had a leader without this node; nil if it never had.
+	led atomic.Pointer[time.Time]
 
 	closed   chan struct{}
 	refusing sync.WaitGroup
@@ -35,8 +35,8 @@ func (e haltedError) Unwrap() error { return ErrNoLeader }
 // requests of other members with reason, so they continue as if it were down. Once Halt has returned,
 // the owner may close the Store. It must still call [Node.Close].
 //
-// If access is enforced, only backups continue beyond the usual 30 seconds, until the node hears from a
-// leader: only a leader can change permissions, and only without one can this state be the last copy.
+// If access is enforced, only backups continue beyond the usual 30 seconds, and only while the node hears
+// of no leader: a leader can change permissions, and only without one can this state be the last copy.
 func (n *Node) Halt(reason error) {
 	n.stopMu.Lock()
 	defer n.stopMu.Unlock()
@@ -83,11 +83,20 @@ func (n *Node) refuse(rpc raft.RPC) {
 		rpc.Respond(nil, h.reason)
 		return
 	}
-	// A leader that needed this node for its quorum steps down well within that time.
-	if r.Term > 0 && time.Since(h.since) > 3*n.cfg.Timing.HeartbeatTimeout && !h.superseded.Swap(true) {
-		n.log.Info("the cluster continues without this node, and has all acknowledged writes", "leader", string(r.ID))
+	if r.Term > 0 {
+		n.NoteLeader()
 	}
 	rpc.Respond(new(raft.AppendEntriesResponse), h.reason) // raft.InmemTransport needs a response
+}
+
+// NoteLeader tells a halted node that its cluster has a leader. The node notices that by itself only
+// while it is a member, so its owner should ask the others every second.
+func (n *Node) NoteLeader() {
+	h := n.halted.Load()
+	// A leader that needed this node for its quorum steps down well within that time.
+	if h != nil && time.Since(h.since) > 3*n.cfg.Timing.HeartbeatTimeout && h.led.Swap(new(time.Now())) == nil {
+		n.log.Info("the cluster continues without this node, and has all acknowledged writes")
+	}
 }
 
 // checkHalted returns an error that wraps [ErrTooStale] if the node is halted.
@@ -98,10 +107,19 @@ func (n *Node) checkHalted() error {
 	return nil
 }
 
-// mayBeLastCopy reports whether the node is halted, and has not heard from a leader since.
+// minLeaderSilence is the least time without a leader after which a halted node takes its cluster for lost.
+const minLeaderSilence = 5 * time.Second
+
+// mayBeLastCopy reports whether the node is halted, and has heard of no leader since then, or for longer
+// than an election takes. Its state and its permissions stopped changing together, so a backup gives a
+// user nothing that they could not get then.
 func (n *Node) mayBeLastCopy() bool {
 	h := n.halted.Load()
-	return h != nil && !h.superseded.Load()
+	if h == nil {
+		return false
+	}
+	led, t := h.led.Load(), n.cfg.Timing
+	return led == nil || time.Since(*led) > max(minLeaderSilence, 3*(t.HeartbeatTimeout+t.ElectionTimeout))
 }
 
 func closeTransport(t raft.Transport) error {

@@ -53,6 +53,13 @@ func TestHalt(t *testing.T) {
 		if leader, known := last.Leader(); known {
 			t.Errorf("%s leads with the votes of halted nodes", leader.ID)
 		}
+		if _, err := first.ReadBarrier(t.Context(), ReadOptions{Backup: true}); err != nil {
+			t.Errorf("a backup after the others have lost their leader too: %v", err)
+		}
+		first.NoteLeader()
+		if _, err := first.ReadBarrier(t.Context(), ReadOptions{Backup: true}); !errors.Is(err, ErrTooStale) {
+			t.Errorf("a backup after a leader has returned: got %v, want ErrTooStale", err)
+		}
 		if _, err := second.ReadBarrier(t.Context(), ReadOptions{}); !errors.Is(err, ErrTooStale) {
 			t.Errorf("a stale read by permissions that may be revoked: got %v, want ErrTooStale", err)
 		}

@@ -37,7 +37,7 @@ const fileTime = "20060102-150405"
 func backupCommands() []*command {
 	var to ageOptions
 	var stale bool
-	var level string
+	var level, user, passwordFile string
 	levels := []string{node.ReadLinearizable.String(), node.ReadStale.String()}
 	var from ageOptions
 	return []*command{
@@ -51,6 +51,11 @@ func backupCommands() []*command {
 					Parse: cmdline.OneOf(&level, levels...),
 				},
 				{Name: "stale", NoEnv: true, Usage: "same as -consistency stale", Parse: cmdline.Bool(&stale)},
+				{
+					Name: "user", Arg: "NAME", NoEnv: true, Usage: "authenticate with this user's password instead of a login, which needs a leader",
+					Parse: cmdline.Text(&user, cmdline.AnyText),
+				},
+				passwordFileSetting(&passwordFile),
 			}, to.encryptSettings()...),
 			run: func(ctx context.Context, s *session) error {
 				file := "keyval-" + time.Now().Format(fileTime) + ".backup"
@@ -60,6 +65,9 @@ func backupCommands() []*command {
 				var options []client.ReadOption
 				if stale || level == node.ReadStale.String() {
 					options = append(options, client.Stale(0))
+				}
+				if user != "" || passwordFile != "" {
+					return s.asUser(ctx, user, passwordFile, func() error { return s.makeBackup(ctx, file, &to, options) })
 				}
 				return s.makeBackup(ctx, file, &to, options)
 			},

@@ -42,13 +42,42 @@ func (r route) client(o client.Options) (*client.Client, error) {
 }
 
 // connect returns a client that cancels the command when no node is reachable.
-func (s *session) connect(w route) (*client.Client, error) {
-	dialer := newNodeDialer(w, s.cancel)
-	o := client.Options{Timeout: s.timeout, Transport: dialer.transport()}
+func (s *session) connect(w route) (*client.Client, error) { return w.client(s.clientOptions(w)) }
+
+func (s *session) clientOptions(w route) client.Options {
+	o := client.Options{Timeout: s.timeout, Transport: newNodeDialer(w, s.cancel).transport()}
 	if s.timeoutGiven {
 		o.WatchTimeout = s.timeout
 	}
-	return w.client(o)
+	return o
+}
+
+// asUser calls run while the session's client sends a user's password with each request.
+func (s *session) asUser(ctx context.Context, user, passwordFile string, run func() error) error {
+	if user == "" {
+		return cmdline.Usagef("-password-file needs -user")
+	}
+	w, err := s.route(ctx, s.endpoints)
+	if err != nil {
+		return err
+	}
+	w.login = nil // it only says which nodes to trust
+	o := s.clientOptions(w)
+	o.Username = user
+	if o.Password, err = s.password(ctx, passwordFile, "password"); err != nil {
+		return err
+	}
+	c, err := w.client(o)
+	if err != nil {
+		return cmdline.Usagef("%s", cause(err))
+	}
+	defer c.Close()
+	defer func(usual *client.Client) { s.Client = usual }(s.Client)
+	s.Client = c
+	if err = run(); errors.Is(err, client.ErrUnauthorized) {
+		return cmdline.Usagef("the password is wrong, or there is no user %s", user)
+	}
+	return err
 }
 
 // useLogins loads the saved logins and, without -endpoints, selects the cluster of the latest one.

@@ -76,6 +76,8 @@ func (s *session) unauthorized(cmd *command, to route, err error) error {
 		return cmdline.Usagef("the token in %s has expired, was revoked or belongs to another cluster: create one with keyval token add", cmdline.TokenVariable)
 	case to.login != nil:
 		return cmdline.Usagef("%s is no longer logged in: the login expired or was revoked; run keyval login %s", cmp.Or(to.login.User, "the user"), to.endpoints[0])
+	case cmd.name == "backup":
+		return cmdline.Usagef("%s: log in with keyval login %s, or add -user NAME, which needs no leader", words, to.endpoints[0])
 	}
 	return cmdline.Usagef("%s: log in with keyval login %s", words, to.endpoints[0])
 }

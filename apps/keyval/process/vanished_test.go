@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // vanish moves a running node's data directory away at once, and deletes it.
@@ -115,4 +116,46 @@ func TestMovedMemberFolderIsPutBack(t *testing.T) {
 	}
 	n.start()
 	c.awaitKey("k", "v", n)
+}
+
+// A login needs a leader, so the backup takes the password itself.
+func TestVanishedNodeIsSavedWithPassword(t *testing.T) {
+	t.Parallel()
+	c := etcdCluster(t, "wal", "http")
+	n := c.foundAlone()
+	n.put("k", "v")
+	n.addRoot("garbage")
+	n.awaitAnswer(http.MethodPost, authEnable, "{}", http.StatusOK, "")
+	overwrite(t, c.dir, "password")
+	n.vanish()
+	backup := n.advisedBackup("backup")
+	runIn(t, c.dir, backup...).expect(t, 2, "-user NAME")
+	runIn(t, c.dir, append(backup, "-user=nobody", "-password-file=password")...).expect(t, 2, "password is wrong")
+	if got := succeedsIn(t, c.dir, append(backup, "-user=root", "-password-file=password")...); !strings.Contains(got.stdout, "1 key") {
+		t.Errorf("got %+v, want a backup with the key", got)
+	}
+}
+
+// The cluster continues without the node and removes it, and is then lost too. The test waits out the 30
+// seconds for which any node trusts its permissions.
+func TestVanishedNodeBecomesLastCopy(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, fast...)
+	n, rest := o.nodes[2], o.nodes[:2]
+	o.logIn(rest[0])
+	rest[0].put("k", "v")
+	o.awaitKey("k", "v", n)
+	n.vanish()
+	backup := append(n.advisedBackup(filepath.Join(o.dir, "backup")), "-timeout=1s")
+	o.does(0, "removed", "members", "remove", "-endpoints", rest[0].haddr, n.id)
+	time.Sleep(30 * time.Second)
+	o.does(1, "ask another node", backup...)
+
+	kill9(rest...)
+	n.awaitAnswer(http.MethodGet, "/backup?consistency=stale", "", http.StatusOK, "")
+	o.does(0, "1 key", backup...)
+	o.does(1, "ask another node", "get", "-consistency=stale", "-timeout=1s", "-endpoints", n.haddr, "k")
+	if got := run(t, backup...); got.code == 0 {
+		t.Errorf("the backup without a login: got %+v", got)
+	}
 }

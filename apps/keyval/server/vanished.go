@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -53,7 +57,25 @@ func (s *server) watchDir(ctx context.Context, start func(func()), leave func())
 		s.node.Halt(errVanished)
 		// An engine's background work must not touch a directory that has replaced its own.
 		_ = s.id.closeStore() // it has nothing left to save
+		s.watchOthers(ctx)
 	})
+}
+
+// watchOthers tells the halted node whenever its cluster has a leader. No leader calls a node that has
+// been removed, so the node could not tell that from the loss of the cluster.
+func (s *server) watchOthers(ctx context.Context) {
+	var addrs []string
+	for _, m := range s.node.Cluster().Members {
+		if m.ID != s.id.nodeID {
+			addrs = append(addrs, s.peers.AddrOf(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr}))
+		}
+	}
+	continues := func(r membership.Report) bool { return r.Removed || r.ClusterID == s.id.clusterID && r.Leader != nil }
+	for len(addrs) > 0 && tick.Wait(ctx, dirCheckInterval) {
+		if slices.ContainsFunc(s.peers.Peek(ctx, addrs, 2*dirCheckInterval), continues) {
+			s.node.NoteLeader()
+		}
+	}
 }
 
 // dirVanished checks the data directory, and reports whether it has vanished.
@@ -80,12 +102,25 @@ func (s *server) dirVanished() bool {
 
 func (s *server) vanishedAdvice() string {
 	const repair = "stop it, and put its files back if they were only moved or unmounted; " +
-		"otherwise start it with -join as a new member, after keyval rejoin DIR if any files are left"
+		"otherwise run keyval rejoin -join ADDR DIR with the address of another member, before it starts again"
 	if !s.node.CaughtUp() {
 		return "it had not caught up with a leader, so it cannot write a backup; " + repair
 	}
-	return fmt.Sprintf("unless the other members have a leader, its memory may hold the last copy of the data, "+
-		"so run keyval backup -stale -endpoints %s FILE before this process stops or restarts; then %s", s.security.URL(), repair)
+	return "unless the other members have a leader, its memory may hold the last copy of the data, so " +
+		backupAdvice(s.security.URL(), s.node.Access().Enforced()) + "; then " + repair
+}
+
+// backupAdvice says how to take a backup from the halted node at url, where no user can log in.
+func backupAdvice(url string, enforced bool) string {
+	const deadline = " before this process stops or restarts"
+	advice := "run keyval backup -stale -endpoints " + url + " FILE" + deadline
+	switch host, plain := strings.CutPrefix(url, "http://"); {
+	case !enforced:
+		return advice
+	case plain && !address.IsLoopback(host): // keyval's commands send no secret there
+		return "run curl -f -u NAME -o FILE '" + url + "/backup?consistency=stale'" + deadline
+	}
+	return advice + ", with -user NAME if you are not logged in"
 }
 
 // failUnlessVanished is fail for errors that the loss of the data directory may have caused.
