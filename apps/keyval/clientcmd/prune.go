@@ -22,6 +22,7 @@ not need a cluster.
 
 It reads each file, and never deletes one that is of another cluster or that it cannot verify. After a
 node has come back empty and founded a new cluster, the backups of the lost one therefore remain.
+Backups that are ahead of FILE remain too, and do not count toward -keep.
 `
 
 // defaultBackups matches the default name of a backup, but not that of the copy that a restore saves.
@@ -69,9 +70,14 @@ func (s *session) prune(ctx context.Context, file, pattern string, keep int, fro
 		return err
 	}
 	// The log index orders a cluster's backups even if a clock was set back.
-	slices.SortFunc(own, func(a, b storedBackup) int {
-		return cmp.Or(cmp.Compare(b.Index, a.Index), b.modified.Compare(a.modified), cmp.Compare(b.name, a.name))
-	})
+	newestFirst := func(a, b storedBackup) int {
+		return cmp.Or(cmp.Compare(b.Index, a.Index), b.modified.Compare(a.modified), cmp.Compare(filepath.Base(b.name), filepath.Base(a.name)))
+	}
+	slices.SortFunc(own, newestFirst)
+	ahead, _ := slices.BinarySearchFunc(own, newest, newestFirst)
+	if own = own[ahead:]; ahead > 0 {
+		s.note("keeping %s ahead of %s: that file is not the latest, or the cluster's disks were rolled back", backupCount(ahead), file)
+	}
 	kept, deleted := min(max(keep-1, 0), len(own)), []string{}
 	for _, old := range own[kept:] {
 		if err := os.Remove(old.name); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -79,8 +85,8 @@ func (s *session) prune(ctx context.Context, file, pattern string, keep int, fro
 		}
 		deleted = append(deleted, old.name)
 	}
-	return s.result(fields{"cluster_id": newest.ClusterID, "kept": kept + 1, "deleted": deleted},
-		"kept", backupCount(kept+1), "of cluster", newest.ClusterID+", and deleted", len(deleted))
+	return s.result(fields{"cluster_id": newest.ClusterID, "kept": ahead + kept + 1, "deleted": deleted},
+		"kept", backupCount(ahead+kept+1), "of cluster", newest.ClusterID+", and deleted", len(deleted))
 }
 
 // backupsBeside returns the other backups of b's cluster in its directory, and notes the files that it

@@ -59,3 +59,18 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 	}
 	run(t, "backup", "prune", "-keep=1", filepath.Join(backups, "keyval-0.backup")).expect(t, 1, "not a backup", "nothing was deleted")
 }
+
+// FILE may be the wrong one, that of the slower of two jobs, or from disks that were rolled back.
+func TestRotationKeepsLaterBackups(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 1, steady...)
+	for _, day := range []string{"1", "2", "3", "4", "5"} {
+		c.nodes[0].put("day", day)
+		succeedsIn(t, c.dir, "backup", "-endpoints", c.nodes[0].haddr, "keyval-"+day+".backup")
+	}
+	got := succeedsIn(t, c.dir, "backup", "prune", "-keep=2", "keyval-3.backup")
+	left, err := filepath.Glob(filepath.Join(c.dir, "keyval-*.backup"))
+	if err != nil || len(left) != 4 || filepath.Base(left[0]) != "keyval-2.backup" || !strings.Contains(got.stderr, "2 backups ahead") {
+		t.Errorf("got %+v and the files %q, %v, want all but the first", got, left, err)
+	}
+}
