@@ -93,9 +93,10 @@ func (p *peerPort) open(ctx context.Context, raftAddr string) (conn net.Conn, ht
 	return conn, httpAddr, err
 }
 
-// ServeTunnel passes a tunnel to the HTTP server.
+// ServeTunnel passes a tunnel to the HTTP server. There may never be one, so it does not wait: the
+// transport could not be closed meanwhile. [Security.Close] closes the tunnels that are left.
 func (p *peerPort) ServeTunnel(c net.Conn, node string, leaf *x509.Certificate) {
-	p.accepted.add(&tunnel{c, node, leaf})
+	go p.accepted.add(&tunnel{c, node, leaf})
 }
 
 // Node applies the same checks to a peer's certificate as the HTTP port does, since a tunnel can

@@ -312,4 +312,6 @@ func (s *Security) ReplaceJoinCertificate(ctx context.Context) {
 }
 
 // Close stops reloading certificates, and removes those of an in-memory node. Run must have returned.
-func (s *Security) Close() error { return errors.Join(s.base.Close(), s.ca.Close()) }
+func (s *Security) Close() error {
+	return errors.Join(s.peerPort.accepted.Close(), s.base.Close(), s.ca.Close())
+}
