@@ -139,9 +139,16 @@ func decodeRecord(b []byte, numbers int) (r record, number uint64, ok bool) {
 	return r, binary.BigEndian.Uint64(b), true
 }
 
+// markRemedy returns the remedy for a mark that cannot be used. first is a step before the guard is
+// turned off.
+func markRemedy(first string) string {
+	return "restore it, or run keyval rejoin DIR to join again as a new member; if no other member is left, " +
+		first + "open the store once with the guard off to continue without checking for lost entries"
+}
+
 // damagedMark returns the error for an unreadable mark, including the remedy.
 func damagedMark(what string) error {
-	return lossError{fmt.Errorf("is damaged: %s: restore it, or remove it and open the store once with the guard off to continue without checking for lost entries", what)}
+	return lossError{fmt.Errorf("is damaged: %s: %s", what, markRemedy("remove it and "))}
 }
 
 // foundMark is the decoded content of a mark file.

@@ -177,8 +177,7 @@ func (o *opening) prepare(l *checkedLog) (err error) {
 	case o.Mode == Off:
 		return o.disable(l, state)
 	case state == isGuarded && o.found.version == 0:
-		return fmt.Errorf("%s is missing; it records which entries the log in %s must have: restore it, "+
-			"or open the store once with the guard off to continue without checking for lost entries", o.path, o.dir)
+		return lossError{fmt.Errorf("%s is missing; it records which entries the log in %s must have: %s", o.path, o.dir, markRemedy(""))}
 	}
 	if l.detached == nil && hasVerifier(l.Store) {
 		if err := o.detach(l, state); err != nil {

@@ -67,6 +67,11 @@ func (f Folder) RootToken() string { return f.file(rootToken) }
 
 func (f Folder) file(name string) string { return filepath.Join(string(f), name) }
 
+// damaged returns the error for a file of a folder whose contents are invalid.
+func damaged(file string, err error) error {
+	return fmt.Errorf("%s: %w: restore the file, or stop the node and run keyval rejoin DIR", file, err)
+}
+
 func (f Folder) write(name string, b []byte) error {
 	if err := os.Mkdir(string(f), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -130,7 +135,7 @@ func (f Folder) Authority() (*Authority, error) {
 	}
 	key, err := decodeKey(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.file(caKey), err)
+		return nil, damaged(f.file(caKey), err)
 	}
 	all, err := f.authorities()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -173,7 +178,7 @@ func (f Folder) authorities() ([]*x509.Certificate, error) {
 	}
 	all, err := certificates(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.CA(), err)
+		return nil, damaged(f.CA(), err)
 	}
 	return all, nil
 }
@@ -198,7 +203,7 @@ func readChain(f Folder) ([]*x509.Certificate, error) {
 	}
 	chain, err := certificates(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Cert(), err)
+		return nil, damaged(f.Cert(), err)
 	}
 	return chain, nil
 }
@@ -209,7 +214,7 @@ func (f Folder) nodeKey() (*ecdsa.PrivateKey, error) {
 	if err == nil {
 		key, err := decodeKey(text)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Key(), err)
+			return nil, damaged(f.Key(), err)
 		}
 		return key, nil
 	}
@@ -257,7 +262,7 @@ func (f Folder) Progress() (Progress, error) {
 		err = fmt.Errorf("there is no step %d", p.Step)
 	}
 	if err != nil {
-		return Progress{}, fmt.Errorf("%s: %w", f.file(progress), err)
+		return Progress{}, damaged(f.file(progress), err)
 	}
 	return p, nil
 }

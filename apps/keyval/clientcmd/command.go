@@ -204,6 +204,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 		err = cmd.run(ctx, s)
 	}
 	if errors.Is(err, client.ErrUnauthorized) {
+		if !cmd.skipLogin && !slices.Equal(to.endpoints, s.endpoints) { // the command has found other nodes
+			to, _ = s.route(ctx, s.endpoints) // it has used that route
+		}
 		err = s.unauthorized(cmd, to, err)
 	}
 	err = s.adviseOnRead(ctx, cmd, err, failure(ctx, err))

@@ -124,7 +124,8 @@ func (s *session) asker(ctx context.Context, dir string) (*doctor.Client, error)
 		}
 	}
 	if dir != "" && to.login == nil && to.secure == nil && own.Exists() {
-		if to.secure, err = own.TLS(); err != nil {
+		// After keyval rejoin, the node has no certificate until it starts.
+		if to.secure, err = own.TLS(); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, cmdline.Usagef("the certificate in %s: %w: log in with keyval login", own, err)
 		}
 		for i, e := range s.endpoints {

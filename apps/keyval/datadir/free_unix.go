@@ -13,3 +13,9 @@ func Free(dir string) *uint64 {
 	free := disk.Bavail * uint64(disk.Bsize) //nolint:gosec // a size
 	return &free
 }
+
+// onOtherDisk reports whether two directories are known to be on different file systems.
+func onOtherDisk(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev != y.Dev
+}

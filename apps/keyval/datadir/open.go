@@ -298,6 +298,9 @@ func (d *Dir) hasState(o Options) (bool, error) {
 func (d *Dir) makeDir(name string) error {
 	err := os.Mkdir(d.file(name), 0o700)
 	if errors.Is(err, fs.ErrExist) {
+		if _, err := os.Stat(d.file(name)); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s is a link to a missing directory: mount its disk or, if that is lost, run keyval rejoin %s", d.file(name), d.root)
+		}
 		return nil
 	}
 	if err == nil {

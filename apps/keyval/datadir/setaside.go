@@ -60,8 +60,9 @@ type rejoinFile struct {
 func PeersFile(dir string) string { return filepath.Join(home(dir), peersName) }
 
 // OpenDamaged is like [OpenExisting], or like [OpenForReading] if readOnly is set. It also opens a
-// directory whose marker is damaged or missing, or that holds etcd's data. [Dir.Marker] then has no node
-// ID. Use [Dir.Discard] to close it.
+// directory whose marker is damaged or missing, or that holds etcd's data. Unless readOnly is set, it
+// opens or creates one that has lost its files. [Dir.Marker] then has no node ID. Use [Dir.Discard] to
+// close it.
 func OpenDamaged(dir string, readOnly bool) (*Dir, error) {
 	d, err := at(dir)
 	if err != nil {
@@ -77,14 +78,20 @@ func OpenDamaged(dir string, readOnly bool) (*Dir, error) {
 func (d *Dir) openDamaged() (err error) {
 	_, err = d.readMarker()
 	switch marked := exists(d.path, markerName); {
+	case !d.readOnly && d.IsSetAside() && !exists(d.path, lockName): // no node has run there
+		return fmt.Errorf("%s holds files that were set aside: read them with keyval log backup, or name the node's data directory", d.path)
 	case err == nil, errors.Is(err, ErrDamagedMarker):
 	case marked:
 		return err
 	case exists(d.path, lockName) && exists(d.path, snapshotsName), exists(d.path, peersName):
-	case d.readOnly || !d.HasEtcdData():
+	case d.readOnly:
 		return err
 	default:
-		d.path = nested(d.root)
+		if info, missing := os.Stat(d.member()); missing == nil && info.IsDir() {
+			d.path = nested(d.root)
+		} else if !d.holdsOnly(slices.Concat(blankNames, ownNames)) {
+			return err
+		}
 		if err := d.create(); err != nil {
 			return err
 		}
@@ -102,6 +109,23 @@ func (d *Dir) openDamaged() (err error) {
 	}
 	return d.checkNotRejoining()
 }
+
+var (
+	// blankNames are the entries that say nothing about a node.
+	blankNames = []string{"lost+found", lockName, markerName + tempSuffix, rejoinName + tempSuffix}
+	// ownNames are those that may be left of a node whose marker is gone.
+	ownNames = []string{logName, snapshotsName, shadowName, timelineName, securityName, encryptedName, setAsideName, contestedName, recoveredName}
+)
+
+// holdsOnly reports whether the directory is missing, or has no other entries than these.
+func (d *Dir) holdsOnly(names []string) bool {
+	entries, err := os.ReadDir(d.path)
+	return (err == nil || !exists(d.path) && errors.Is(err, fs.ErrNotExist)) &&
+		!slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(names, e.Name()) })
+}
+
+// IsBlank reports whether the directory has no files of a node or of etcd.
+func (d *Dir) IsBlank() bool { return d.holdsOnly(blankNames) && !d.HasEtcdData() }
 
 // likelyLogDir returns the marker's log_dir without the marker: the newest log that is not an unfinished
 // copy.
@@ -132,8 +156,11 @@ func (d *Dir) checkEtcdStopped() error {
 	return lock.Close()
 }
 
+// Rejoining reports whether a [Dir.SetAside] has begun, but not finished.
+func (d *Dir) Rejoining() bool { return exists(d.path, rejoinName) }
+
 func (d *Dir) checkNotRejoining() error {
-	if !exists(d.path, rejoinName) {
+	if !d.Rejoining() {
 		return nil
 	}
 	return fmt.Errorf("%s is being set aside, and that was interrupted: finish it with keyval rejoin %s", d.path, d.root)
@@ -156,9 +183,18 @@ func (d *Dir) SetAsideFolders() (folders []string) {
 	return folders
 }
 
+// LastSetAside returns the newest of the [Dir.SetAsideFolders] if the node has not become a member since,
+// or "". If its cluster is lost meanwhile, that folder may hold the last copy of the data.
+func (d *Dir) LastSetAside() string {
+	if folders := d.SetAsideFolders(); len(folders) > 0 && !d.Marker().Member {
+		return folders[len(folders)-1]
+	}
+	return ""
+}
+
 // SetAside moves the node's data into a new folder, which is then a data directory itself, and leaves a
-// node that is joining a cluster as a new incarnation. It returns the folder, or "" if the node was
-// already joining and had no data.
+// node that is joining a cluster as a new incarnation. It returns the folder, or "" if the directory is
+// blank, or if the node was already joining and had no data.
 func (d *Dir) SetAside(r Rejoin) (folder string, err error) {
 	if d.readOnly {
 		return "", ErrReadOnly
@@ -172,8 +208,11 @@ func (d *Dir) SetAside(r Rejoin) (folder string, err error) {
 		return "", err
 	}
 	plan := rejoinFile{Rejoin: r, Marker: encodeMarker(m)}
-	if d.HasData() || !old.Joining || !r.KeepCA && exists(d.path, securityName) {
+	if d.HasData() || !old.Joining && !d.IsBlank() || !r.KeepCA && exists(d.path, securityName) {
 		plan.To = d.newFolderName()
+	}
+	if err := d.checkRoomToMove(); err != nil {
+		return "", err
 	}
 	b, err := json.Marshal(plan)
 	if err != nil {
@@ -184,6 +223,28 @@ func (d *Dir) SetAside(r Rejoin) (folder string, err error) {
 		return "", d.explain("cannot write to", err)
 	}
 	return d.finishSetAside(plan)
+}
+
+// checkRoomToMove fails if the files on other disks do not fit into [Dir.SetAsideDir]. Once the first
+// has moved, there is no way back.
+func (d *Dir) checkRoomToMove() error {
+	to := d.SetAsideDir()
+	if !exists(to) {
+		to = d.path
+	}
+	logs, _ := d.logDirs() // moveData reports that
+	var needed uint64
+	for _, name := range append(logs, snapshotsName) {
+		if from, err := filepath.EvalSymlinks(d.file(name)); err == nil && onOtherDisk(from, to) {
+			size, _ := Size(from) // likewise
+			needed += uint64(max(size, 0))
+		}
+	}
+	if free := Free(to); free != nil && *free < needed {
+		return fmt.Errorf("%s is unchanged, because its files on other disks need %d MiB in %s, where %d MiB are free: make room, or mount a larger disk there",
+			d.root, needed>>20+1, d.SetAsideDir(), *free>>20)
+	}
+	return nil
 }
 
 // HasData reports whether the directory has files of a log, of snapshots or of etcd.

@@ -133,3 +133,33 @@ func TestSetAsideSurvivesCrashAtEveryStep(t *testing.T) {
 		})
 	}
 }
+
+func TestSetAsideChecksRoomFirst(t *testing.T) {
+	dir, disk := t.TempDir(), otherDisk(t)
+	free := Free(dir)
+	if free == nil || !onOtherDisk(dir, disk) {
+		t.Skip("there is no second file system")
+	}
+	d, err := Open(dir, Options{NodeID: "node0", LogStore: "wal"})
+	check(t, err)
+	defer func() { check(t, d.Close()) }()
+	put(t, disk, "1.wal")
+	check(t, errors.Join(os.Truncate(filepath.Join(disk, "1.wal"), int64(*free)*2), os.Remove(d.LogDir()), os.Symlink(disk, d.LogDir())))
+	d.beforeStep = func() error { return errors.New("it has begun") }
+	if _, err := d.SetAside(Rejoin{ClusterID: "new"}); err == nil || !strings.Contains(err.Error(), "make room") {
+		t.Errorf("got %v, want a refusal for lack of room", err)
+	}
+}
+
+func TestLinkToLostDiskAdvisesRejoin(t *testing.T) {
+	dir, o := t.TempDir(), Options{NodeID: "node0", LogStore: "wal"}
+	d, err := Open(dir, o)
+	check(t, err)
+	check(t, errors.Join(d.Close(), os.Remove(d.LogDir())))
+	if err := os.Symlink(filepath.Join(dir, "lost"), d.LogDir()); err != nil {
+		t.Skip(err)
+	}
+	if _, err := Open(dir, o); err == nil || !strings.Contains(err.Error(), "keyval rejoin") {
+		t.Errorf("got %v, want the advice to rejoin", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -50,6 +51,8 @@ var errHangs = errors.New("the disk is not responding")
 func scratchDir(dir, logDir string) (string, error) {
 	if to, err := filepath.EvalSymlinks(logDir); err == nil {
 		logDir = to
+	} else if _, err := os.Lstat(logDir); errors.Is(err, fs.ErrNotExist) { // the next start creates it in dir
+		return dir, nil
 	}
 	for _, place := range []string{dir, filepath.Dir(logDir)} {
 		if sameDisk(place, logDir) {

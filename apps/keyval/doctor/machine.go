@@ -75,6 +75,9 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		}
 		for _, folder := range d.SetAsideFolders() {
 			r.add("set-aside", ThisMachine, "%s holds the files that keyval rejoin has set aside", folder)
+			if d.Rejoining() {
+				r.last().Remedy = "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + m.Dir + " again"
+			}
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.IsDataDir(m.Dir) {

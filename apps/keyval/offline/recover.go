@@ -94,8 +94,8 @@ func checkNotSetAside(path string) error {
 	if err != nil {
 		return err
 	}
-	if aside := dir.SetAsideFolders(); !dir.Marker().Member && len(aside) > 0 {
-		return fmt.Errorf("%s has not joined a cluster since keyval rejoin: recover its earlier data with keyval recover %s, and start the node on that directory", dir.Path(), aside[len(aside)-1])
+	if folder := dir.LastSetAside(); folder != "" {
+		return fmt.Errorf("%s has not joined a cluster since keyval rejoin: recover its earlier data with keyval recover %s, and start the node on that directory", dir.Path(), folder)
 	}
 	return nil
 }

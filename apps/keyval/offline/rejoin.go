@@ -18,7 +18,8 @@ import (
 )
 
 const rejoinHelp = `keyval rejoin sets a stopped node's data aside, so that its next start joins a cluster as a
-new member. Use it for a node that was removed, is damaged, or belongs to another cluster.
+new member. Use it for a node that was removed, is damaged, or belongs to another cluster. With
+-join, DIR may be empty or missing, as for a node that has lost its files.
 
 Usage:
   keyval rejoin [flags] DIR     as the owner of DIR
@@ -139,6 +140,10 @@ func (p program) rejoin(ctx context.Context, t target, o *rejoinOptions) (err er
 	}
 	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Discard()) }()
 	defer p.warnOfRoot(dir, max(ownerOf(dir.LogDir()), ownerOf(t.path)))
+	blank := dir.IsBlank()
+	if blank && len(o.Join) == 0 {
+		return fmt.Errorf("%s holds no files of a node: name a node's data directory or, if this one has lost its files, a member of its cluster with -join", t.path)
+	}
 	if !finished || len(o.Join) > 0 {
 		more, err := p.setAside(ctx, dir, t, o)
 		if err != nil {
@@ -151,6 +156,8 @@ func (p program) rejoin(ctx context.Context, t target, o *rejoinOptions) (err er
 	result := rejoining{dir.Marker().ClusterID, folder}
 	if folder != "" {
 		p.PrintLine("moved the node's data to %s", folder)
+	} else if blank {
+		p.PrintLine("%s held no files of a node, so nothing was set aside", dir.Path())
 	}
 	p.PrintLine("Start the node with its usual flags: it joins cluster %s as a new member.", result.ClusterID)
 	return p.printJSON(result)
@@ -168,8 +175,8 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 	found, err := rejoin.Find(ctx, r)
 	switch {
 	case rejoin.ClusterLost(err):
-		return "", fmt.Errorf("%[1]s is unchanged, because %[2]w: start the other members, or name a node of the cluster with -join; "+
-			"if no cluster is left, this may be the only copy of the data: run keyval recover %[1]s, or save it with keyval log backup and restore it into a node with a new directory", t.path, err)
+		return "", fmt.Errorf("%s is unchanged, because %w: start the other members, or name a node of the cluster with -join; if no cluster is left, %s",
+			t.path, err, withoutCluster(dir, t.path))
 	case err != nil:
 		return "", fmt.Errorf("%s is unchanged, because %w", t.path, err)
 	}
@@ -184,6 +191,20 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 		p.warn("this node has no CA key, so it needs a valid join token: create one with keyval token join, and start the node with -join-token-file")
 	}
 	return folder, err
+}
+
+// withoutCluster says how to get the data back if the node in dir has no cluster left to join.
+func withoutCluster(dir *datadir.Dir, path string) string {
+	const onlyCopy = " may be the only copy of the data: "
+	switch folder := dir.LastSetAside(); {
+	case dir.HasEtcdData():
+		return "this" + onlyCopy + "start keyval etcd on it to convert it, with --force-new-cluster if the other members are lost"
+	case folder != "":
+		path = folder
+	case !dir.HasData():
+		return "restore a backup into a new one"
+	}
+	return path + onlyCopy + "run keyval recover " + path + ", or save it with keyval log backup and restore it into a node with a new directory"
 }
 
 // confirm asks whether to continue. It never reads the standard input of a script. The answer may take

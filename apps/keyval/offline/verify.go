@@ -136,6 +136,9 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 	if err := v.checkOldLogs(); err != nil {
 		return err
 	}
+	if folder := v.dir.LastSetAside(); folder != "" {
+		v.note(folder, "keyval rejoin moved the node's data here, and the node has not joined since: verify this folder to check that data")
+	}
 	m := v.dir.Marker()
 	if _, ok := v.durable()[m.LogStore]; !ok {
 		v.problem(v.dir.Path(), fmt.Sprintf("the marker names a log store %q, which this binary does not have", m.LogStore),

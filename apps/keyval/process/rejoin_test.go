@@ -117,6 +117,59 @@ func TestFounderRejoins(t *testing.T) {
 	}
 }
 
+// In an empty directory, the founder's usual flags would found a second cluster.
+func TestFounderWithoutFilesRejoins(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "wal", 3, fast...)
+	n, other := c.nodes[0], c.nodes[1]
+	id := n.mustStatus().ClusterID
+	n.put("user1", "batman")
+	for _, left := range []string{"", ".", "timeline"} {
+		n.term()
+		n.vanish()
+		runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "-join")
+		runIn(t, c.dir, "rejoin", "-join", n.haddr, n.dir).expect(t, 1, "no leader can be reached", "restore a backup")
+		if _, err := os.Stat(n.dir); err == nil {
+			t.Fatal("a refused command has left a directory")
+		}
+		if left != "" {
+			if err := os.MkdirAll(filepath.Join(n.dir, left), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if folder := n.rejoin("-join", other.haddr); (folder != "") != (left == "timeline") {
+			t.Errorf("with %q left: got the folder %q", left, folder)
+		}
+		n.start()
+		if got := c.members(c.nodes...).ClusterID; got != id {
+			t.Fatalf("with %q left: got cluster %s, want %s", left, got, id)
+		}
+		c.awaitKey("user1", "batman", n)
+	}
+	foreign := t.TempDir()
+	overwrite(t, foreign, "thesis.tex")
+	runIn(t, c.dir, "rejoin", "-join", other.haddr, foreign).expect(t, 1, "not a node's data directory")
+}
+
+func TestDamagedFilesAdviseRejoin(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	n := o.nodes[0]
+	n.term()
+	for file, text := range map[string]string{
+		"log/wal-meta.db": "", "log/guard.mark": "garbage", "security/ca.crt": "garbage", "security/node.crt": "garbage", "security/node.key": "garbage",
+	} {
+		name := filepath.Join(n.dir, file)
+		err := errors.Join(os.Rename(name, name+".kept"), os.WriteFile(name, []byte(text), 0o600))
+		if got := run(t, n.args()...); got.code != 1 || !strings.Contains(got.stderr, "keyval rejoin") {
+			t.Errorf("%s: got %+v, want the advice to rejoin", file, got)
+		}
+		if err := errors.Join(err, os.Rename(name+".kept", name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // A leader that has just lost its quorum does not know that yet.
 func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 	t.Parallel()
@@ -200,6 +253,13 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	n.rejoin("-join-token-file", o.join)
 	back(n)
 
+	// The founder has lost all its files, and its flags would found another secured cluster.
+	first.term()
+	first.vanish()
+	runIn(t, o.dir, "rejoin", "-join", n.haddr, first.dir).expect(t, 1, "-join-token-file")
+	first.rejoin("-join", n.haddr, "-join-token-file", o.join)
+	back(first, "-secure")
+
 	// The founder was removed, and the CA replaced.
 	first.awaitPeers(n)
 	o.makeLeader(n)
@@ -211,7 +271,12 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	succeedsIn(t, o.dir, "members", "remove", first.id)
 	first.code(t)
 	o.members(o.nodes[1:]...)
-	succeedsIn(t, o.dir, "cert", "rotate", "-endpoints", n.haddr, n.dir)
+	await(t, "the rotation", func() error { // an election interrupts it
+		if got := runIn(t, o.dir, "cert", "rotate", "-endpoints", n.haddr, n.dir); got.code != 0 {
+			return fmt.Errorf("got %+v", got)
+		}
+		return nil
+	})
 	first.refusesRejoin(1, "-join-token-file")
 	ca, err := own.Folder(n.security()).Authority()
 	if err != nil {
@@ -238,6 +303,7 @@ func TestRejoinWithEtcdFlags(t *testing.T) {
 	n.awaitAnswer(http.MethodPost, authEnable, "{}", http.StatusOK, "")
 	c.http.Transport = withToken{c.http.Transport, token}
 	n.awaitPeers(c.nodes[1:]...)
+	runIn(t, c.dir, "doctor", n.dir).expect(t, 2, "keyval login http://"+n.haddr)
 	n.term()
 	if folder := n.rejoin(); !strings.HasPrefix(folder, filepath.Join(n.dir, "member")) {
 		t.Errorf("got the folder %s, want one in member", folder)
@@ -246,6 +312,15 @@ func TestRejoinWithEtcdFlags(t *testing.T) {
 	if got := c.members(c.nodes...).ClusterID; got != id {
 		t.Errorf("got cluster %s, want %s", got, id)
 	}
+	c.awaitKey("user1", "batman", n)
+
+	n = c.nodes[1]
+	n.awaitPeers(c.nodes[0], c.nodes[2])
+	n.term()
+	overwrite(t, n.dir, "member", "keyval", "log", "wal-meta.db")
+	n.env = append(n.env, "KEYVAL_AUTO_REJOIN=true")
+	n.start()
+	c.members(c.nodes...)
 	c.awaitKey("user1", "batman", n)
 }
 
@@ -306,6 +381,43 @@ func TestAutoRejoin(t *testing.T) {
 	overwrite(t, rest[0].dir, "keyval.json")
 	if got := run(t, rest[0].args()...); got.code != 1 || !strings.Contains(got.stderr, "no leader can be reached") || rest[0].setAside() != nil {
 		t.Errorf("without a leader, got %+v and the folders %q", got, rest[0].setAside())
+	}
+}
+
+// A machine that was removed boots again, and must not take the seat of its replacement.
+func TestReplacedNodeDoesNotRejoinByItself(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "wal", 3, fast...)
+	n := c.nodes[2]
+	n.awaitPeers(c.nodes[:2]...)
+	n.term()
+	if err := os.Rename(n.dir, n.dir+".old"); err != nil {
+		t.Fatal(err)
+	}
+	n.start("-join", c.nodes[0].haddr)
+	c.members(c.nodes...)
+	n.term()
+	n.dir += ".old"
+	overwrite(t, n.dir, "log", "guard.mark")
+	if got := run(t, n.args("-auto-rejoin")...); got.code != 1 || !strings.Contains(got.stderr, "it was removed") || n.setAside() != nil {
+		t.Errorf("got %+v and the folders %q, want a refusal", got, n.setAside())
+	}
+}
+
+// It still has the CA key, but not the certificate with which it could ask about itself.
+func TestRemovedVoterWithoutCertificateDoesNotRejoinByItself(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 3, fast...)
+	n := o.nodes[2]
+	o.logIn(o.nodes[0])
+	n.awaitAuthorityKey()
+	n.awaitPeers(o.nodes[:2]...)
+	n.term()
+	o.does(0, "removed", "members", "remove", n.id)
+	overwrite(t, n.dir, "log", "guard.mark")
+	hide(t, filepath.Join(n.security(), "node.crt"))
+	if got := run(t, n.args("-auto-rejoin")...); got.code != 1 || !strings.Contains(got.stderr, "cannot confirm") || n.setAside() != nil {
+		t.Errorf("got %+v and the folders %q, want a refusal", got, n.setAside())
 	}
 }
 
@@ -431,6 +543,15 @@ func TestRecoveryFromDataThatWasSetAside(t *testing.T) {
 	kill9(o.nodes[1:]...)
 	runIn(t, o.dir, "log", "backup", "-file", "saved", n.dir).expect(t, 1, folder)
 	runIn(t, o.dir, "recover", n.dir).expect(t, 1, "keyval recover "+folder)
+	runIn(t, o.dir, "rejoin", n.dir).expect(t, 1, "keyval recover "+folder)
+	runIn(t, o.dir, "rejoin", folder).expect(t, 1, "files that were set aside")
+	if got := succeedsIn(t, o.dir, "log", "verify", n.dir); !strings.Contains(got.stdout, folder) {
+		t.Errorf("log verify: got %+v, want the folder", got)
+	}
+	overwrite(t, n.dir, "rejoin.json")
+	if got := runIn(t, o.dir, "doctor", n.dir); strings.Contains(got.stdout, "separate disk") || !strings.Contains(got.stdout, "delete nothing") {
+		t.Errorf("doctor during a rejoin: got %+v, want a warning against deleting, and nothing about the log's disk", got)
+	}
 	succeedsIn(t, o.dir, "recover", folder)
 	n.dir = folder
 	n.start()

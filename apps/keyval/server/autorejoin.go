@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"strings"
 	"syscall"
 
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -22,6 +23,14 @@ import (
 // mayAutoRejoin reports whether the node tries to set its data aside after it failed with err.
 func (c Config) mayAutoRejoin(err error) bool {
 	return c.AutoRejoin && !c.InMemory() && provesDamage(err)
+}
+
+// adviseRejoin adds the remedy to an error that proves damage, unless it has one. A log store knows none.
+func (c Config) adviseRejoin(err error) error {
+	if c.InMemory() || !provesDamage(err) || strings.Contains(err.Error(), "keyval rejoin") {
+		return err
+	}
+	return fmt.Errorf("%w: run keyval rejoin %s to join again as a new member; if no other member is left, save what is readable with keyval log backup", err, c.Dir)
 }
 
 // provesDamage reports whether err means that the contents of the node's files are wrong. A failing disk,
@@ -65,6 +74,8 @@ func autoRejoin(ctx context.Context, c Config, p plugs.Table, log *slog.Logger, 
 	switch {
 	case err != nil:
 		return err
+	case r.ClusterID() == "":
+		return errors.New("the cluster that this node's data is from is unknown")
 	case found.Leader.ClusterID != r.ClusterID():
 		return fmt.Errorf("the leader %s belongs to another cluster, %s", found.Leader.Node.ID, found.Leader.ClusterID)
 	case found.NeedsToken():

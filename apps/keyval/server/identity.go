@@ -179,6 +179,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		return fmt.Errorf("-join names only this node (%s): omit it to found a cluster, or name another node", s.cfg.peerHTTPAddr())
 	}
 	s.gate.wait("this node is waiting to join the cluster at " + strings.Join(addrs, ", "))
+	s.logSetAside()
 	// A node without its log needs a new incarnation: it may have granted votes and acknowledged
 	// entries that it has forgotten. Renew also records that it is joining, so that it never founds
 	// a cluster, whatever happens next.

@@ -84,6 +84,16 @@ func (s *server) findRecordedCluster(ctx context.Context) error {
 	return nil
 }
 
+// logSetAside names the data from before a rejoin, in case the cluster never answers.
+func (s *server) logSetAside() {
+	if s.id.dir == nil {
+		return
+	}
+	if folder := s.id.dir.LastSetAside(); folder != "" {
+		s.log.Info("this node's earlier data was set aside: if its cluster is lost for good, stop the node and run keyval recover on that folder", "dir", folder)
+	}
+}
+
 // keepRecord notes in the data directory how to reach the other members, whenever that changes.
 func (s *server) keepRecord(ctx context.Context) {
 	if s.id.dir == nil {

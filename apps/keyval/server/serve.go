@@ -54,7 +54,7 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 			log.Warn("this node is damaged, but cannot rejoin by itself", "reason", refused)
 		}
 		if !startsAgain(err) {
-			return err
+			return cfg.adviseRejoin(err)
 		}
 		if errors.Is(err, errTokenUnused) {
 			cfg.JoinToken = pinned.Token{}
@@ -184,7 +184,7 @@ func (s *server) closeInTime(failure error) error {
 		return nil
 	}
 	grace := closeGrace
-	if failure != nil {
+	if failure != nil && !s.cfg.mayAutoRejoin(failure) { // that needs the directory's lock
 		grace = failedCloseGrace
 	}
 	done := make(chan error, 1)

@@ -192,8 +192,11 @@ func (c *clusterCA) load() error {
 	files := certs.Files{CA: f.CA(), Cert: f.Cert(), Key: f.Key()}
 	// Peers are identified by the node in their certificate, so host names need no check.
 	source, err := certs.Open(files, certs.Options{Verify: certs.VerifyCA, Refuse: c, Logger: c.log})
-	if err != nil {
+	if errors.Is(err, fs.ErrPermission) {
 		return err
+	}
+	if err != nil {
+		return fmt.Errorf("%w: restore the file, or stop the node and run keyval rejoin DIR", err)
 	}
 	web, err := certs.OpenHTTPS(certs.HTTPSFiles{Cert: f.Cert(), Key: f.Key(), Nodes: files, AnyHost: true}, "", c.log)
 	if err != nil {

@@ -40,7 +40,8 @@ func (s *search) credentials() (all []credential) {
 	if s.Plain {
 		return []credential{byLink}
 	}
-	if own, _ := f.Authority(); own != nil { // a damaged key is set aside
+	own, _ := f.Authority()
+	if _, err := f.Progress(); own != nil && err == nil { // otherwise the whole folder is set aside
 		all = append(all, byCAKey)
 	}
 	if s.Token.Secret != "" {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ type Request struct {
 	Join  []string     // HTTP addresses to ask in place of the recorded ones
 	Token pinned.Token // a join token; the zero value means none
 
-	// IfMember makes Find fail if the cluster has removed the node.
+	// IfMember makes Find fail unless the cluster confirms that the node is still a member.
 	IfMember bool
 
 	// These replace the link in Record.
@@ -128,24 +129,41 @@ func (s *search) try(ctx context.Context, with credential) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.IfMember && leader.ClusterID == s.ClusterID() && s.wasRemoved(ctx, c, with, leader.At) {
-		return nil, errors.New("it was removed from the cluster")
+	if s.IfMember && leader.ClusterID == s.ClusterID() {
+		if err := s.checkMember(ctx, c, with, leader.At); err != nil {
+			return nil, err
+		}
 	}
 	return &Target{Leader: leader.Status, request: s.Request, with: with, reports: append([]membership.Report{leader}, reports...)}, nil
 }
 
-// wasRemoved asks the leader about the node. A secured cluster tells that only to the node's own certificate.
-func (s *search) wasRemoved(ctx context.Context, c *membership.Client, with credential, leader string) bool {
+// checkMember fails unless the leader confirms that this incarnation of the node is a member. A secured
+// cluster tells that only to the node's own certificate.
+func (s *search) checkMember(ctx context.Context, c *membership.Client, with credential, leader string) (err error) {
 	if with != byLink {
-		own, err := s.connect(ctx, byCertificate)
-		if err == nil {
-			_, err = own.Status(ctx, leader)
-		}
-		return membership.WasRemoved(err)
+		c, err = s.connect(ctx, byCertificate)
 	}
 	var cluster api.Cluster
-	err := c.Call(ctx, membership.RequestTimeout, http.MethodGet, leader, "/cluster", nil, &cluster)
-	return err == nil && !slices.ContainsFunc(cluster.Members, func(m api.Member) bool { return m.ID == s.nodeID() })
+	if err == nil {
+		err = c.Call(ctx, membership.RequestTimeout, http.MethodGet, leader, "/cluster", nil, &cluster)
+	}
+	switch {
+	case err != nil && !membership.WasRemoved(err):
+		return fmt.Errorf("it cannot confirm that it is still a member: %w", err)
+	case !slices.ContainsFunc(cluster.Members, s.isNode):
+		return errors.New("it was removed from the cluster")
+	}
+	return nil
+}
+
+// isNode reports whether m is the node, and not a replacement with its ID. If the marker was lost with
+// the incarnation, the address decides.
+func (r Request) isNode(m api.Member) bool {
+	listed, err := strconv.ParseUint(m.Incarnation, 16, 64)
+	if own := r.Dir.Marker().Incarnation; err == nil && own != 0 {
+		return m.ID == r.nodeID() && listed == own
+	}
+	return m.ID == r.nodeID() && m.RaftAddr == r.Record.Link.RaftAddr
 }
 
 // ask returns the reports of the nodes at addrs, and adds the reasons of the others to failed.
