@@ -1,10 +1,10 @@
 package guard
 
-import "errors"
+import "github.com/forkbikash/keyval/storage/internal/damage"
 
 // ErrDamaged matches, with [errors.Is], the errors that say that a log has lost or changed what was stored in
 // it. Such an error may also wrap the error of a failed read.
-var ErrDamaged = errors.New("the log is damaged")
+var ErrDamaged = damage.Err
 
 // A lossError is damage that is not tied to one entry.
 type lossError struct{ error }

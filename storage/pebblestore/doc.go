@@ -37,6 +37,9 @@
 // pebble's goroutines, in which case the process exits with a nonzero code whatever its
 // callers do. A wrapper's onFail is not called.
 //
+// A damaged table does not end the process. Reads of it fail, and so do all writes once
+// background work has met it.
+//
 // A read-only open changes nothing in the directory: data that is only in the write-ahead
 // log is replayed in memory.
 package pebblestore

@@ -29,7 +29,7 @@ const (
 	defaultMemtable = 1 << 20
 	defaultCache    = 8 << 20
 
-	// retryPause slows the retries of background work whose files are gone, until the store is closed.
+	// retryPause slows the retries of background work whose files are gone or damaged, until the store is closed.
 	retryPause = 10 * time.Millisecond
 )
 
@@ -42,6 +42,8 @@ type opener struct {
 
 	// notRemoved is why pebble last failed to remove an obsolete file. It tries again when it is opened.
 	notRemoved atomic.Pointer[error]
+	// damaged is the corruption that background work has met.
+	damaged atomic.Pointer[error]
 }
 
 func (o *opener) open() (*pebble.DB, error) {
@@ -57,6 +59,18 @@ func (o *opener) open() (*pebble.DB, error) {
 	opts := treeOptions(o.options, o.memtable, o.cache)
 	opts.EventListener.TableDeleted = func(i pebble.TableDeleteInfo) { o.removed(i.Err) }
 	opts.EventListener.WALDeleted = func(i pebble.WALDeleteInfo) { o.removed(i.Err) }
+	opts.EventListener.DataCorruption = func(pebble.DataCorruptionInfo) {} // the read fails too; the default panics
+	fatal := opts.EventListener.BackgroundError
+	opts.EventListener.BackgroundError = func(err error) {
+		switch {
+		case o.files.Lost():
+		case pebble.IsCorruptionError(err):
+			o.damaged.Store(&err)
+		default:
+			fatal(err)
+		}
+		time.Sleep(retryPause)
+	}
 	if o.options.ReadOnly {
 		return pebble.Open(path, opts)
 	}
@@ -65,13 +79,6 @@ func (o *opener) open() (*pebble.DB, error) {
 	}
 	opts.FS = listedFS{vfs.Default, &o.files}
 	opts.WithFSDefaults()
-	fatal := opts.EventListener.BackgroundError
-	opts.EventListener.BackgroundError = func(err error) {
-		if !o.files.Lost() {
-			fatal(err)
-		}
-		time.Sleep(retryPause)
-	}
 	return pebble.Open(path, opts)
 }
 
@@ -104,11 +111,11 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	tree := &opener{dir: dir, options: o, memtable: memtable, cache: cache}
 	db, err := tree.open()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), lock.Release())
+		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, markOpenDamage(err)), lock.Release())
 	}
 	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, tree: tree, logger: slogLogger{o.Logger}}
 	if s.bounds, err = s.readBounds(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), s.Close())
+		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, markDamage(err)), s.Close())
 	}
 	if !o.ReadOnly {
 		s.reclaimer = startReclaimer(s)

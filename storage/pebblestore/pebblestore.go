@@ -99,7 +99,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 	if err != nil {
-		return fmt.Errorf("read log entry %d: %w", index, err)
+		return fmt.Errorf("read log entry %d: %w", index, markDamage(err))
 	}
 	entry, err := decodeEntry(value)
 	if err == nil && entry.Index != index {
@@ -117,7 +117,7 @@ func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 
 // StoreLogs stores entries in one synced commit, replacing any with the same index.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
-	if err := s.gate.EnterWrite(); err != nil {
+	if err := s.enterWrite(); err != nil {
 		return err
 	}
 	defer s.gate.Leave()
@@ -148,7 +148,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange removes the entries from low to high, inclusive.
 func (s *Store) DeleteRange(low, high uint64) error {
-	if err := s.gate.EnterWrite(); err != nil {
+	if err := s.enterWrite(); err != nil {
 		return err
 	}
 	defer s.gate.Leave()
@@ -222,7 +222,7 @@ func indexOf(key []byte) (uint64, error) {
 
 // Set stores a value in a synced commit.
 func (s *Store) Set(key, value []byte) error {
-	if err := s.gate.EnterWrite(); err != nil {
+	if err := s.enterWrite(); err != nil {
 		return err
 	}
 	defer s.gate.Leave()
@@ -240,7 +240,7 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 		return nil, stable.ErrNotFound
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %q: %w", key, err)
+		return nil, fmt.Errorf("read %q: %w", key, markDamage(err))
 	}
 	own := append([]byte{}, value...) // value is invalid once closer is closed
 	return own, closer.Close()

@@ -2,6 +2,7 @@ package pebblestore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/storage/internal/damage"
 )
 
 func openStore(t *testing.T, dir string, o logstore.Options) *Store {
@@ -180,5 +182,49 @@ func TestScrubFailsWhileAFileCannotBeRemoved(t *testing.T) {
 	_ = s.Scrub() // it may still report an earlier attempt
 	if err := s.Scrub(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDamagedFilesAreReportedAsDamage(t *testing.T) {
+	overwrite := func(name string) error { return os.WriteFile(name, []byte("xxxxxxxxxxxxxxxxxxx\n"), 0o600) }
+	flip := func(name string) error {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		b[10] ^= 1
+		return os.WriteFile(name, b, 0o600)
+	}
+	for _, c := range []struct {
+		name, files string
+		harm        func(string) error
+	}{
+		{"flipped table", "*.sst", flip},
+		{"missing table", "*.sst", os.Remove},
+		{"short table", "*.sst", overwrite},
+		{"malformed manifest", "MANIFEST*", overwrite},
+		{"missing manifest", "MANIFEST*", os.Remove},
+		{"malformed options", "OPTIONS*", overwrite},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			s := openStore(t, dir, logstore.Options{})
+			if err := errors.Join(s.StoreLog(&raft.Log{Index: 1, Term: 1, Data: []byte("entry")}), s.db.Flush(), s.Close()); err != nil {
+				t.Fatal(err)
+			}
+			names, _ := filepath.Glob(filepath.Join(dir, treeName, c.files)) // the pattern is valid
+			for _, name := range names {
+				if err := c.harm(name); err != nil {
+					t.Fatal(err)
+				}
+			}
+			reopened, err := Open(dir, logstore.Options{})
+			if err == nil {
+				err = errors.Join(reopened.GetLog(1, new(raft.Log)), reopened.Close())
+			}
+			if !errors.Is(err, damage.Err) {
+				t.Errorf("got %v, want damage", err)
+			}
+		})
 	}
 }

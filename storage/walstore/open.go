@@ -18,6 +18,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/storage/internal/damage"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/inventory"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
@@ -80,6 +81,9 @@ func (s *Store) open(meta *metaStore) (*wal.WAL, error) {
 	)
 	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		err = dirlock.InUse(dir)
+	}
+	if errors.Is(err, types.ErrCorrupt) {
+		err = damage.Mark(err)
 	}
 	if err == nil && !meta.readOnly {
 		// raft-wal syncs the directory on the first append to a segment it created, but

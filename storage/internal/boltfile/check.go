@@ -19,17 +19,12 @@ import (
 	"unsafe"
 
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/forkbikash/keyval/storage/internal/damage"
 )
 
 // minSize is that of the two meta pages, on a system with the smallest pages.
 const minSize = 2 * 4096
-
-// A damageError matches bbolt's error for an invalid file.
-type damageError struct{ error }
-
-func (e damageError) Unwrap() error        { return e.error }
-func (e damageError) Is(target error) bool { return target == bolterrors.ErrInvalid }
 
 // Check validates every page in use in an existing file, and returns an error that
 // describes the damage or names a missing bucket. It wraps bbolt's errors.
@@ -38,7 +33,7 @@ func Check(path string, buckets ...string) (err error) {
 	var db *bbolt.DB
 	defer func() {
 		if p := recover(); p != nil {
-			err = damageError{fmt.Errorf("%s is damaged: %v", path, p)}
+			err = damage.Mark(fmt.Errorf("%s is damaged: %v", path, p))
 		}
 		if db != nil {
 			err = errors.Join(err, db.Close())
@@ -46,7 +41,7 @@ func Check(path string, buckets ...string) (err error) {
 	}()
 	// bbolt would take an empty file for a new one, and has no sentinel for a short one.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < minSize {
-		return damageError{fmt.Errorf("%s is damaged: it has only %d bytes", path, info.Size())}
+		return damage.Mark(fmt.Errorf("%s is damaged: it has only %d bytes", path, info.Size()))
 	}
 	readAhead(path)
 	// A zero timeout would wait forever. In read-only mode, bbolt reads only the first
@@ -56,7 +51,7 @@ func Check(path string, buckets ...string) (err error) {
 	}
 	return db.View(func(tx *bbolt.Tx) error {
 		if err := checkPages(path, tx); err != nil {
-			return damageError{fmt.Errorf("%s is damaged: %w", path, err)}
+			return damage.Mark(fmt.Errorf("%s is damaged: %w", path, err))
 		}
 		for _, name := range buckets {
 			if tx.Bucket([]byte(name)) == nil {
