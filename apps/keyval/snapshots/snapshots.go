@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/samedir"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -38,7 +39,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 	if err := errors.Join(tidy(dir), datadir.SyncDir(base)); err != nil { // dir may be new
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
-	return store{files, dir, log, note, new(atomic.Uint64), new(sync.Map), roomFrom, shareFrom}, nil
+	return store{files, dir, samedir.Checker(base), log, note, new(atomic.Uint64), new(sync.Map), roomFrom, shareFrom}, nil
 }
 
 // store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
@@ -47,6 +48,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 type store struct {
 	*raft.FileSnapshotStore
 	dir   string
+	check func() error // fails once the directory around dir has vanished
 	log   *slog.Logger
 	note  func(shared bool) error // nil disables sharing
 	fence *atomic.Uint64          // files of snapshots before this index are not shared
@@ -198,6 +200,9 @@ func sumMeta(m *raft.SnapshotMeta) string {
 func (s store) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	if err := s.check(); err != nil { // hashicorp/raft would create it again
+		return nil, err
+	}
 	begun, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, trans)
 	if err != nil {
 		return nil, errors.Join(err, s.removeUnbegun())

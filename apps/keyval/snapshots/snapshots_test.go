@@ -369,3 +369,24 @@ func TestPurge(t *testing.T) {
 		t.Errorf("with a damaged snapshot: got %v, %v and %v, want nothing done", done, err, names(t, base))
 	}
 }
+
+func TestNoSnapshotInPlaceOfVanishedDirectory(t *testing.T) {
+	base := filepath.Join(t.TempDir(), "node0")
+	if err := os.Mkdir(base, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s := mustOpenSnapshots(t, base)
+	_, trans := raft.NewInmemTransport("")
+	for _, step := range []func() error{
+		func() error { return os.Rename(base, base+".moved") },
+		func() error { return os.Mkdir(base, 0o700) },
+	} {
+		if err := step(); err != nil {
+			t.Fatal(err)
+		}
+		_, err := s.Create(1, 5, 2, raft.Configuration{}, 1, trans)
+		if left, _ := os.ReadDir(base); err == nil || len(left) > 0 {
+			t.Fatalf("got %v and the files %v, want an error and none", err, left)
+		}
+	}
+}

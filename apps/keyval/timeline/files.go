@@ -39,6 +39,7 @@ var slotBytes = binary.Size(sample{}) + crc32.Size
 // and a power failure costs the last seconds. One goroutine uses it at a time.
 type files struct {
 	dir     string
+	check   func() error // fails once the directory around dir has vanished
 	log     *slog.Logger
 	lines   int  // in the file of events
 	damaged bool // that file must be rewritten before it is appended to
@@ -182,8 +183,9 @@ func (r *Recorder) keepSaving() {
 // save writes what has changed. What it cannot write is tried again with the next change.
 func (r *Recorder) save() (closed bool) {
 	f := r.files
+	vanished := f.check() != nil
 	r.mu.Lock()
-	if closed = r.closed; r.detached {
+	if closed = r.closed; r.detached || vanished {
 		r.mu.Unlock()
 		return closed
 	}

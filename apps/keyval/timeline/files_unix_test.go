@@ -26,3 +26,17 @@ func TestHungDiskBlocksNothing(t *testing.T) {
 	<-r.done
 	must(t, reader.Close())
 }
+
+func TestNothingIsSavedInPlaceOfVanishedDirectory(t *testing.T) {
+	base := filepath.Join(t.TempDir(), "node0")
+	must(t, os.Mkdir(base, 0o700))
+	r := load("a", filepath.Join(base, "timeline"))
+	must(t, os.Rename(base, base+".moved"))
+	must(t, os.Mkdir(base, 0o700))
+	r.Start(time.Now(), "")
+	r.Close(nil)
+	<-r.done
+	if left, err := os.ReadDir(base); err != nil || len(left) > 0 {
+		t.Errorf("got the files %v, %v, want none", left, err)
+	}
+}

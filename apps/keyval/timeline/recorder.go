@@ -3,11 +3,13 @@ package timeline
 import (
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/samedir"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -75,7 +77,7 @@ func (r *Recorder) Load(nodeID, dir string, log *slog.Logger) {
 	var events []api.TimelineEvent
 	var samples []sample
 	if dir != "" {
-		f = &files{dir: dir, log: log}
+		f = &files{dir: dir, check: samedir.Checker(filepath.Dir(dir)), log: log}
 		events, samples = f.readEvents(), f.readSamples()
 	}
 	r.mu.Lock()
