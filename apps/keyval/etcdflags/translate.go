@@ -13,9 +13,9 @@ var etcdNames = map[string]string{
 	"raft-verify": "keyval -raft-verify", "plain": "keyval -plain etcd",
 }
 
-// ownFlag matches a keyval flag. It also captures a preceding "keyval ", because a quoted
-// keyval command must stay unchanged.
-var ownFlag = regexp.MustCompile(`(^|[\s(]|keyval )-([a-z]+(?:-[a-z]+)*)`)
+// ownFlag matches a keyval flag. It also matches a quoted keyval command with all its flags, which must
+// stay unchanged.
+var ownFlag = regexp.MustCompile(`keyval(?: [a-z]+){0,2}(?: -[a-z]\S*(?: [^\sa-z-]\S*)?)+|(^|[\s(])-([a-z]+(?:-[a-z]+)*)`)
 
 // Translate rewrites an error to name etcd's flags instead of keyval's.
 func Translate(err error) error {
@@ -24,7 +24,7 @@ func Translate(err error) error {
 	}
 	text := ownFlag.ReplaceAllStringFunc(err.Error(), func(found string) string {
 		parts := ownFlag.FindStringSubmatch(found)
-		if name := etcdNames[parts[2]]; name != "" && parts[1] != "keyval " {
+		if name := etcdNames[parts[2]]; name != "" {
 			return parts[1] + name
 		}
 		return found

@@ -220,8 +220,8 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 	}
 	for _, r := range reports {
 		if r.Leader != nil { // a leaderless node may be left over from before a recovery
-			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[3]s %[1]s to leave the former for the latter",
-				s.cfg.Dir, s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID)
+			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[5]s %[1]s to leave the former for the latter",
+				s.cfg.Dir, s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
 		}
 	}
 	return nil

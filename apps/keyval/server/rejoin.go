@@ -66,8 +66,8 @@ func (s *server) findRecordedCluster(ctx context.Context) error {
 		if err != nil || id == want {
 			return err
 		}
-		return fmt.Errorf("%s belongs to cluster %s, but this node is to rejoin cluster %s: if that one is gone, stop this node and run keyval rejoin -join %[1]s %[4]s",
-			strings.TrimPrefix(addr, membership.RaftScheme), id, want, s.cfg.Dir)
+		return fmt.Errorf("%s belongs to cluster %s, but this node is to rejoin cluster %s: if that one is gone, stop this node and run keyval rejoin -join %[5]s %[4]s",
+			strings.TrimPrefix(addr, membership.RaftScheme), id, want, s.cfg.Dir, joinArg(addr))
 	}
 	if err := s.peers.Retry(ctx, s.joinAddrs(), find); err != nil {
 		return err
@@ -82,6 +82,14 @@ func (s *server) findRecordedCluster(ctx context.Context) error {
 	s.cfg.Peers = slices.DeleteFunc(s.cfg.Peers, func(addr string) bool { return slices.Contains(others, membership.RaftScheme+addr) })
 	s.security.SetJoinAddrs(s.joinAddrs())
 	return nil
+}
+
+// joinArg returns the argument of keyval rejoin -join for the node at addr. A Raft address will not do.
+func joinArg(addr string) string {
+	if strings.HasPrefix(addr, membership.RaftScheme) {
+		return "CLIENT-ADDR"
+	}
+	return addr
 }
 
 // logSetAside names the data from before a rejoin, in case the cluster never answers.
