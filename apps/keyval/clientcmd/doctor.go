@@ -102,6 +102,7 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 		return x, r, nil
 	}
 	x.CheckLocalClock(r)
+	x.CheckLocalMember(r, dir)
 	m := doctor.Machine{Dir: dir, LogStores: s.plugs.LogStores, LogStore: s.plugs.DefaultLogStore()}
 	if err := m.Examine(ctx, r); err != nil {
 		return nil, nil, cmdline.Usagef("%w", err)

@@ -7,10 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 )
 
@@ -50,6 +53,27 @@ func (m Machine) Examine(ctx context.Context, r *Report) error {
 	case <-time.After(hangTimeout):
 		r.add("disk-hangs", ThisMachine, "%s could not be read within %v", m.Dir, hangTimeout)
 		return nil
+	}
+}
+
+// CheckLocalMember adds a finding if dir is that of a member that the cluster has removed or replaced.
+func (x *Examination) CheckLocalMember(r *Report, dir string) {
+	d, err := datadir.Inspect(dir)
+	if err != nil || len(x.Cluster.Members) == 0 {
+		return
+	}
+	own := d.Marker()
+	listed := slices.ContainsFunc(x.Cluster.Members, func(m api.Member) bool {
+		incarnation, err := strconv.ParseUint(m.Incarnation, 16, 64)
+		return m.ID == own.NodeID && (err != nil || incarnation == own.Incarnation)
+	})
+	if listed || !own.Member || own.ClusterID != x.Cluster.ClusterID {
+		return
+	}
+	r.add("state", ThisMachine, "%s holds the data of a node %s that is no longer a member", dir, own.NodeID)
+	r.last().Remedy = "to join again, run keyval rejoin " + dir + ", and start the node"
+	if d.IsSetAside() {
+		r.last().Remedy = "these files were set aside: to check the node, specify its data directory"
 	}
 }
 

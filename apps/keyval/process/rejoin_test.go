@@ -82,6 +82,9 @@ func TestFounderRejoins(t *testing.T) {
 			if n.code(t); !strings.Contains(n.stderr.String(), "keyval rejoin "+n.dir) {
 				t.Errorf("the removed node does not advise keyval rejoin:\n%s", n.tail())
 			}
+			if got := runIn(t, c.dir, "doctor", n.dir); got.code != 1 || !strings.Contains(got.stdout, "no longer a member") {
+				t.Errorf("doctor on the removed node's directory: got %+v", got)
+			}
 		}},
 		{"damaged log", func(value string) {
 			n.term()
