@@ -113,7 +113,7 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 		r.current, _ = s.newest(bytesOf(q.From))
 	}
 	r.Revision = s.revision
-	complete, _ := r.clock.stampOf(r.log.oldest)
+	complete, _ := r.clock.stampOf(r.log.earliest())
 	r.Complete = Moment{complete.revision, r.clock.timeOf(complete.time)}
 	if len(r.clock.marks) == 0 {
 		r.Begin.Revision = s.revision

@@ -161,6 +161,9 @@
 // part of applying an entry, so all replicas drop the same revision at the same entry. Memory is
 // freed a few changes at a time.
 //
+// A restore keeps the backup's change log, so that undoing a restore loses no past. Only questions about
+// the past read it; for watchers and listings, the history begins at the restore.
+//
 // A client that compacts the history expects it to reach back to its last compaction. Each
 // compaction therefore puts a hold on the history, which replaces the limits that were never set by
 // a byte budget that follows from the quota ([State.HistoryLimits]). The leader proposes what

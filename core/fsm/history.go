@@ -41,6 +41,7 @@ type history struct {
 	blocks             []*[blockChanges]change // blocks[0] holds the change first
 	first, floor, next uint64
 	oldest             uint64
+	resumed            uint64 // revision of the newest restore or recovery; see earliest
 	lossless           uint32 // newest compaction that had nothing to discard
 	// asEtcd is the revision of the last compaction by etcd's API that this replica has applied. It is
 	// not part of the replicated state.
@@ -53,6 +54,11 @@ type history struct {
 }
 
 func newHistory() history { return history{first: 1, floor: 1, next: 1} }
+
+// earliest returns the oldest revision that clients can read or watch from. Before a restore, the history
+// has the changes of the backup, which only questions about the past may use: a watcher or a listing
+// must not continue across the gap.
+func (h *history) earliest() uint64 { return max(h.oldest, h.resumed) }
 
 func (h *history) change(n uint64) *change {
 	return &h.blocks[n/blockChanges-h.first/blockChanges][n%blockChanges]
@@ -203,11 +209,11 @@ func (s *State) compactTo(c *pb.Compact) error {
 	}
 	s.renewHold()
 	switch h, revision := &s.history, c.GetRevision(); {
-	case revision == 0 && h.oldest == 0 && c.GetLossless() > h.lossless:
+	case revision == 0 && h.earliest() == 0 && c.GetLossless() > h.lossless:
 		h.lossless = c.GetLossless()
 		return nil
-	case revision <= h.oldest:
-		return &CompactedError{Oldest: h.oldest}
+	case revision <= h.earliest():
+		return &CompactedError{Oldest: h.earliest()}
 	default:
 		if h.forget(revision); c.GetLossless() > 0 {
 			h.asEtcd = revision
@@ -219,16 +225,16 @@ func (s *State) compactTo(c *pb.Compact) error {
 // reached reports whether the history is compacted as far as c requests.
 func (h *history) reached(c *pb.Compact) bool {
 	if c.GetRevision() > 0 {
-		return h.oldest >= c.GetRevision()
+		return h.earliest() >= c.GetRevision()
 	}
-	return h.oldest > 0 || h.lossless >= c.GetLossless()
+	return h.earliest() > 0 || h.lossless >= c.GetLossless()
 }
 
 // compact forgets the revisions beyond the limits in effect.
 func (s *State) compact() {
 	h, keep := &s.history, s.historyLimits()
 	if s.revision > orUnlimited(keep.Revisions) {
-		h.forget(s.revision - keep.Revisions)
+		h.forget(s.clock.countBack(s.revision, keep.Revisions, h.oldest))
 	}
 	if s.revision > h.oldest+1 && h.bytes() > keep.Bytes {
 		all := h.change(h.next - 1).bytes

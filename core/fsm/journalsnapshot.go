@@ -194,7 +194,7 @@ func (rs *restorer) gaps(m *snapshotpb.Journal) error {
 		for _, p := range r.GetDiscarded() {
 			gap.discarded = append(gap.discarded, periodOf(p))
 		}
-		c.restores = append(c.restores, gap)
+		c.restores, rs.history.resumed = append(c.restores, gap), gap.revision
 	}
 	for _, e := range m.GetLeaseEnds() {
 		r := Range{string(e.GetFrom()), string(e.GetTo())}

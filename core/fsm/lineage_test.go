@@ -196,3 +196,39 @@ func TestRecoveryOfVersion8RecordsTheGap(t *testing.T) {
 		t.Errorf("the cluster admits members of version %d, want %d", got, version9)
 	}
 }
+
+// A restore keeps all of the backup's recent history, however often it is repeated and however far the
+// revisions jump. Watchers and listings still start over, and the limits still apply.
+func TestRestoreKeepsTheRecentHistory(t *testing.T) {
+	w := &world{t: t, now: epoch, writes: map[string]Moment{}}
+	s, other := w.found("own"), w.found("other")
+	s.must(command.Configure(&pb.Settings{JournalBytes: new(uint64(0)), HistoryRevisions: new(uint64(8))}))
+	w.write(other, "other")
+	known := []string{"first", "second", "third"}
+	for _, value := range known {
+		w.write(s, value)
+		saved := w.backup(s)
+		w.restore(s, w.backup(other))
+		w.write(s, "lost")
+		w.restore(s, saved)
+	}
+	w.restore(s, w.backup(s))
+	w.expect(s, known, []string{"lost"})
+	for _, state := range []*State{s.State, restored(t, s.State)} {
+		first := w.writes["first"].Revision
+		_, _, watchErr := state.Events(Prefix(""), Position{Revision: first}, 0)
+		_, _, readErr := state.GetAt([]byte("k"), first)
+		if !errors.As(watchErr, new(*CompactedError)) || !errors.As(readErr, new(*CompactedError)) || state.Oldest() != state.Revision() {
+			t.Errorf("across the gap: got %v and %v with the oldest revision %d, want it compacted", watchErr, readErr, state.Oldest())
+		}
+	}
+	if r := s.must(revertOf(Prefix(""), w.writes["first"].Revision, 0)); r.Written != 1 {
+		t.Errorf("a revert to the first write: got %+v, want one key written", r)
+	}
+	for range 8 {
+		w.write(s, "later")
+	}
+	if s.history.oldest != s.Revision()-8 {
+		t.Errorf("the history begins at %d, want %d", s.history.oldest, s.Revision()-8)
+	}
+}

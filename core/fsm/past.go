@@ -141,14 +141,16 @@ func (c *comparison) read(from string) (ch chunk, err error) {
 	switch {
 	case c.then.Last > c.now || c.now > s.revision:
 		return ch, ErrFutureRevision
-	case c.now < s.history.oldest:
-		return ch, &CompactedError{Oldest: s.history.oldest}
+	case c.now < s.history.earliest():
+		return ch, &CompactedError{Oldest: s.history.earliest()}
 	}
 	ch.base, ch.revision = max(c.then.Last, s.history.oldest), s.revision
-	if ch.base > c.then.First {
+	if c.then.First < s.history.earliest() || ch.base > c.then.First {
 		if err := s.clock.check(c.then); err != nil {
 			return ch, err
 		}
+	}
+	if ch.base > c.then.First {
 		ch.journal = c.viewJournal()
 	}
 	if _, ch.next = s.listed(Range{from, c.To}, ch.base).take(from, s.chunkKeys); !c.Contains(ch.next) {

@@ -299,7 +299,7 @@ func (k *keptRevisions) merge(budget int) (left int) {
 // listable is readable for listings. If the revision is compacted but kept, it also returns the
 // kept revisions from that one on.
 func (s *State) listable(revision uint64) (uint64, []*keptRevision, error) {
-	if revision != 0 && revision < s.history.oldest {
+	if revision != 0 && revision < s.history.earliest() {
 		if at, found := s.kept.find(revision); found && !s.kept.all[at].released {
 			return revision, s.kept.all[at:], nil
 		}

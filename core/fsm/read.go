@@ -76,7 +76,7 @@ func (s *State) GetAt(key []byte, revision uint64) (kv KeyValue, found bool, err
 func (s *State) Oldest() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.history.oldest
+	return s.history.earliest()
 }
 
 // Compacted returns the oldest readable revision. While that is 0, nothing has been discarded, and
@@ -84,7 +84,7 @@ func (s *State) Oldest() uint64 {
 func (s *State) Compacted() (oldest uint64, lossless uint32) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.history.oldest, s.history.lossless
+	return s.history.earliest(), s.history.lossless
 }
 
 // CompactedAsEtcd reports whether a client of etcd's API has made a revision the oldest, rather than
@@ -211,8 +211,8 @@ func (s *State) readable(revision uint64) (uint64, error) {
 		return s.revision, nil
 	case revision > s.revision:
 		return 0, ErrFutureRevision
-	case revision < s.history.oldest:
-		return 0, &CompactedError{Oldest: s.history.oldest}
+	case revision < s.history.earliest():
+		return 0, &CompactedError{Oldest: s.history.earliest()}
 	}
 	return revision, nil
 }

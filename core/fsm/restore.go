@@ -104,6 +104,7 @@ type restorer struct {
 	rules    access.Records
 	deleted  []slot // pending deletions of the current revision, in key order
 	notes    map[note]*note
+	skipped  []Span  // revisions between which the changes jump; restores must explain them
 	limited  *quotas // take effect once the keys are complete
 }
 
@@ -166,7 +167,12 @@ func (rs *restorer) change(k keyMessage) error {
 		return ErrTooLarge
 	}
 	goesOn := k.mod == rs.State.revision && rs.changed()
-	if !goesOn && k.mod != rs.State.revision+1 || k.mod > rs.revision {
+	if k.mod > rs.State.revision+1 && rs.since(version10) {
+		rs.skipped = append(rs.skipped, Span{rs.State.revision, k.mod - 1})
+	} else if !goesOn && k.mod != rs.State.revision+1 {
+		return fmt.Errorf("the change of key %q is out of order", k.key)
+	}
+	if k.mod > rs.revision {
 		return fmt.Errorf("the change of key %q is out of order", k.key)
 	}
 	isDeletion := k.fields == fields{mod: k.mod}
@@ -218,6 +224,14 @@ func (rs *restorer) trailer(raw []byte) (err error) {
 	rs.flushDeletions()
 	if err := rs.finishClock(); err != nil {
 		return err
+	}
+	for _, jump := range rs.skipped {
+		if !rs.clock.skips(jump.First, jump.Last) {
+			return fmt.Errorf("the change after revision %d is out of order", jump.First)
+		}
+	}
+	if rs.since(version10) && rs.clock.skips(rs.State.revision, rs.revision) {
+		rs.State.revision = rs.revision
 	}
 	if rs.State.revision != rs.revision {
 		return fmt.Errorf("the changes end at revision %d, not %d", rs.State.revision, rs.revision)

@@ -74,16 +74,19 @@ type restoreGap struct {
 	discarded []period // see [State.discardedBy]
 }
 
-// continueAt makes this state, which is that of a backup, continue at a later revision and time. The
-// recent history restarts there, so that watchers are told of the gap.
+// continueAt makes this state, which is that of a backup, continue at a later revision and time.
+// Watchers are told of the gap. Before version 10, only the journal keeps the backup's changes.
 func (s *State) continueAt(revision uint64, now int64, n *note, discarded []period) {
 	c := &s.clock
 	backup := mark{s.revision, c.now}
 	if s.since(version9) && len(c.marks) > 0 {
 		s.setTime(now) // the backup's last minute ends at its own revision
 	}
-	s.history.forget(s.revision)
-	s.revision, s.history.oldest = revision, revision
+	if !s.since(version10) || s.history.floor == s.history.next {
+		s.history.forget(s.revision)
+		s.history.oldest = revision
+	}
+	s.revision, s.history.resumed = revision, revision
 	if s.setTime(now); s.since(version8) {
 		c.stamp(s.revision, n)
 	}
@@ -117,6 +120,28 @@ func (c *clock) acrossRestore(revision uint64) uint64 {
 		return c.restores[i].revision
 	}
 	return revision
+}
+
+// countBack returns the revision that precedes another by n, or 0. Revisions that a restore has skipped do
+// not count. It ignores the restores up to oldest.
+func (c *clock) countBack(revision, n, oldest uint64) uint64 {
+	for _, r := range slices.Backward(c.restores) {
+		if r.revision <= oldest || n <= revision-r.revision {
+			break
+		}
+		revision, n = r.backup.revision, n-(revision-r.revision)-1
+	}
+	return revision - min(revision, n)
+}
+
+// skips reports whether restores lead from one revision to another without a change.
+func (c *clock) skips(from, to uint64) bool {
+	for _, r := range c.restores {
+		if r.backup.revision <= from && from < min(r.revision, to) {
+			from = r.revision
+		}
+	}
+	return from >= to
 }
 
 // check returns an error unless the journal can describe a span.
@@ -225,7 +250,7 @@ func (s *State) pauseAt(t int64) pause {
 	for i := range c.restores {
 		switch r := &c.restores[i]; {
 		case t <= r.backup.time:
-			p.Last = min(p.Last, r.backup.revision)
+			p.First, p.Last = min(p.First, r.backup.revision), min(p.Last, r.backup.revision)
 		case t < r.time:
 			return pause{Span{r.backup.revision, r.revision}, r.backup.time, r.time, true}
 		default:

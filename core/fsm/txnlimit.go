@@ -98,7 +98,7 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 		return err
 	}
 	if c := q.GetRefusedAfter(); c != nil && s.since(version5) && q.GetRevision() != s.revision && s.history.reached(c) {
-		return &CompactedError{Oldest: s.history.oldest}
+		return &CompactedError{Oldest: s.history.earliest()}
 	}
 	if q.GetRevision() != 0 {
 		back := s.revision - q.GetRevision()

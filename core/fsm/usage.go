@@ -194,12 +194,12 @@ func (s *State) recentChanges(now time.Time) (r recentChanges) {
 	}
 	end := c.now + max(0, now.Sub(c.timeOf(c.now)).Milliseconds()) // this node's clock may be behind
 	start := max(end-rateWindow.Milliseconds(), c.marks[0].time)
-	if oldest, exact := c.stampOf(s.history.oldest); exact {
+	if oldest, exact := c.stampOf(s.history.earliest()); exact {
 		start = max(start, oldest.time)
 	}
 	r.after, r.window = s.revision, max(time.Second, time.Duration(end-start)*time.Millisecond)
 	if i := c.stamps.search(func(st *stamp) bool { return st.time >= start }); i < c.stamps.len {
-		r.after = max(s.history.oldest, c.stamps.at(i).revision-1)
+		r.after = max(s.history.earliest(), c.stamps.at(i).revision-1)
 	}
 	r.history = s.history.from(s.history.after(r.after))
 	return r

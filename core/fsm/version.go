@@ -27,6 +27,7 @@ const (
 	// A user can have a second password hash, for etcd.
 	// Adds quotas for prefixes, and the reserve.
 	version9 = 9
+	// A restore or recovery keeps the recent history of the state that it continues.
 	// A restore can be exact. That of another cluster's backup records which past it has discarded.
 	// Aborting an upload leaves other uploads alone, and a restore drops the upload inside a backup.
 	version10 = 10

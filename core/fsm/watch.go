@@ -152,11 +152,11 @@ func (s *State) changesAfter(r Range, p Position) (log history, skip int, revisi
 	switch {
 	case p.Revision > s.revision:
 		return log, 0, 0, ErrFutureRevision
-	case p.Revision < h.oldest || p.Revision == h.oldest && p.N > 0:
+	case p.Revision < h.earliest() || p.Revision == h.earliest() && p.N > 0:
 		if !s.unchanged(r, p) {
-			return log, 0, 0, &CompactedError{Oldest: h.oldest}
+			return log, 0, 0, &CompactedError{Oldest: h.earliest()}
 		}
-		p = Position{Revision: h.oldest}
+		p = Position{Revision: h.earliest()}
 	}
 	n := h.after(p.Revision)
 	if p.N > 0 {
@@ -254,7 +254,7 @@ func (s *State) Scan(after uint64) (c *Scan, from uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
-	from = min(max(after, h.oldest), s.revision)
+	from = min(max(after, h.earliest()), s.revision)
 	c = &Scan{state: s, next: h.after(from)}
 	c.lastBatch = c.next
 	h.scans = append(h.scans, c)
@@ -322,7 +322,7 @@ func (s *Scan) NearCompaction(revision uint64) bool {
 	s.state.mu.RLock()
 	defer s.state.mu.RUnlock()
 	h, keep := &s.state.history, &s.state.cluster.limits
-	if revision < h.oldest || s.state.revision-revision >= keep.historyRevisions/2 {
+	if revision < h.earliest() || s.state.revision-revision >= keep.historyRevisions/2 {
 		return true
 	}
 	n := h.after(revision)

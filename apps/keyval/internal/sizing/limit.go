@@ -24,19 +24,15 @@ func Limit() uint64 {
 	return limit
 }
 
-// runtimeMappings is what an idle process has mapped beside its heap. An rlimit counts it, although
-// little of it is ever touched.
-const runtimeMappings = 96 << 20
-
 // Budget sets Go's memory limit below the container's and the rlimit, unless GOMEMLIMIT has set it. It
 // returns the memory that the process may then use, or 0 if that is unknown.
 func Budget() uint64 {
-	hard := uint64(math.MaxInt64)
-	if container, err := memlimit.FromCgroup(); err == nil && container > 0 && container < hard {
-		hard = container / 10 * 9 // the rest is for memory that Go does not count
+	hard := mappable()
+	if container, err := memlimit.FromCgroup(); err == nil && container > 0 {
+		hard = min(hard, container)
 	}
-	if rlimit := uint64(Rlimit()); rlimit < math.MaxInt64 { //nolint:gosec // it is not negative
-		hard = min(hard, (rlimit-min(runtimeMappings, rlimit/4*3))/10*9)
+	if hard < math.MaxInt64 {
+		hard = hard / 10 * 9 // the rest is for memory that Go does not count
 	}
 	if hard < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(int64(hard))
