@@ -1,10 +1,10 @@
 package guard
 
-import "github.com/forkbikash/keyval/storage/internal/damage"
+import stores "github.com/forkbikash/keyval/storage/internal/damage"
 
 // ErrDamaged matches, with [errors.Is], the errors that say that a log has lost or changed what was stored in
 // it. Such an error may also wrap the error of a failed read.
-var ErrDamaged = damage.Err
+var ErrDamaged = stores.Err
 
 // A lossError is damage that is not tied to one entry.
 type lossError struct{ error }
