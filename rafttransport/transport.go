@@ -162,7 +162,8 @@ type Tunneler interface {
 	// belong to another cluster. The connection is encrypted and authenticated like those of
 	// Raft. If that node declines tunnels, conn is nil and httpAddr is its [Config.HTTPAddr].
 	//
-	// Each end belongs to the program. Closing the transport does not close it.
+	// Each end belongs to the program. Closing the transport does not close it, but a peer that
+	// [Config.Peers] rejects should.
 	Tunnel(ctx context.Context, target raft.ServerAddress) (conn net.Conn, httpAddr string, err error)
 }
 

@@ -32,13 +32,18 @@ func (l *layer) serveTunnel(c *conn, peer identity.Node) {
 	}
 }
 
-// release returns the connection without its deadline, for an owner other than the layer. On error it
-// closes the connection.
+// release returns the connection without its deadline, for an owner other than the layer. It is still
+// closed when its peer's certificate is no longer accepted. On error it closes the connection.
 func (c *conn) release() (net.Conn, error) {
 	if err := c.raw.SetDeadline(time.Time{}); err != nil {
 		_ = c.Close()
 		return nil, err
 	}
 	c.forget.Do(func() { c.owner.forget(c) })
-	return c.Conn, nil
+	leaf := certificate(c)
+	if leaf == nil || c.owner.checker == nil {
+		return c.Conn, nil
+	}
+	c.recheck.Start(c.owner.checker, leaf, func(error) { _ = c.raw.Close() })
+	return c, nil
 }

@@ -3,8 +3,10 @@ package tcp
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -47,6 +49,34 @@ func TestTunnelOutlastsTransports(t *testing.T) {
 			near.Close()
 			if got, err := io.ReadAll(far); err != nil || string(got) != "hello" {
 				t.Errorf("got %q, %v, want hello", got, err)
+			}
+		})
+	}
+}
+
+// refusingPeers accepts no certificate of an open connection.
+type refusingPeers struct{}
+
+func (refusingPeers) CheckPeer(*x509.Certificate) error { return errors.New("it was revoked") }
+
+func TestTunnelEndsWithCertificate(t *testing.T) {
+	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
+	for name, peers := range map[string][2]rafttransport.PeerChecker{"at the dialer": {refusingPeers{}, nil}, "at the acceptor": {nil, refusingPeers{}}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			accepted := make(tunnels, 1)
+			a := open(t, rafttransport.Config{ID: "a", TLS: conf, Peers: peers[0]})
+			b := open(t, rafttransport.Config{ID: "b", TLS: conf, Peers: peers[1], Tunnels: accepted})
+			near, _, err := a.Tunnel(t.Context(), b.LocalAddr())
+			if err != nil || near == nil {
+				t.Fatalf("got %v, %v, want a tunnel", near, err)
+			}
+			for _, end := range []net.Conn{near, <-accepted} {
+				_ = end.SetDeadline(time.Now().Add(time.Minute))
+				if _, err := io.ReadAll(end); errors.Is(err, os.ErrDeadlineExceeded) {
+					t.Error("the tunnel is still open")
+				}
+				end.Close()
 			}
 		})
 	}

@@ -274,7 +274,7 @@ func isSelfSigned(c *x509.Certificate) bool {
 // connection presents its old certificate again, so the certificate is checked for every request.
 type verifyCache struct {
 	mu       sync.Mutex
-	verified map[[sha256.Size]byte]struct{}
+	verified map[[sha256.Size]byte]time.Time // when each expires, or a certificate that it depends on
 
 	issuers map[[sha256.Size]byte]*x509.Certificate
 }
@@ -306,16 +306,17 @@ func (h *HTTPS) Node(state *tls.ConnectionState) *x509.Certificate {
 	sum := sha256.Sum256(cert.Raw)
 	s.nodes.mu.Lock()
 	defer s.nodes.mu.Unlock()
-	if _, known := s.nodes.verified[sum]; known {
+	if now.Before(s.nodes.verified[sum]) {
 		return cert
 	}
-	if verify(state.PeerCertificates, poolOf(s.trust.nodes...), x509.ExtKeyUsageServerAuth) != nil {
+	chains, err := verifiedChains(state.PeerCertificates, poolOf(s.trust.nodes...), x509.ExtKeyUsageServerAuth, now)
+	if err != nil {
 		return nil
 	}
 	if s.nodes.verified == nil || len(s.nodes.verified) >= maxCached {
-		s.nodes.verified = map[[sha256.Size]byte]struct{}{}
+		s.nodes.verified = map[[sha256.Size]byte]time.Time{}
 	}
-	s.nodes.verified[sum] = struct{}{}
+	s.nodes.verified[sum] = expiryOf(chains)
 	return cert
 }
 
@@ -363,14 +364,15 @@ func (h *HTTPS) ExpiredNode(state *tls.ConnectionState) *x509.Certificate {
 // Deprecated: Use [HTTPS.ExpiredNode].
 func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate { return h.ExpiredNode(state) }
 
-// User returns the common name in a client's certificate, if a client CA is configured.
+// User returns the common name in a client's certificate, if a client CA is configured and the
+// certificate is still valid.
 func (h *HTTPS) User(state *tls.ConnectionState) (name string, ok bool) {
 	s := h.current.Load()
 	if s.trust.clients == nil || state == nil || len(state.VerifiedChains) == 0 || h.Node(state) != nil {
 		return "", false
 	}
 	name = state.PeerCertificates[0].Subject.CommonName
-	return name, name != "" && isFrom(s.trust.clients, state)
+	return name, name != "" && isFrom(s.trust.clients, state) && !time.Now().After(Expiry(state))
 }
 
 // isFrom reports whether one of cas has verified a client. A CA whose certificate was renewed is still

@@ -21,6 +21,7 @@ type Source struct {
 	refuse   Refuser
 	current  atomic.Pointer[tls.Config]
 	reloader reloader[contents]
+	peers    peerCache
 }
 
 // Options are the optional settings of a Source.
@@ -132,7 +133,8 @@ func (s *Source) settings(c contents) (*tls.Config, *x509.Certificate, error) {
 	// A node's certificate must also be valid for servers, so that a client-only certificate from
 	// the same CA cannot pose as a node.
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
-		if err := verify(state.PeerCertificates, pool, x509.ExtKeyUsageServerAuth); err != nil || s.refuse == nil {
+		chains, err := verifiedChains(state.PeerCertificates, pool, x509.ExtKeyUsageServerAuth, time.Now())
+		if s.peers.remember(chains); err != nil || s.refuse == nil {
 			return err
 		}
 		return s.refuse.Refuse(state.PeerCertificates[0])
@@ -176,13 +178,17 @@ func verify(chain []*x509.Certificate, pool *x509.CertPool, usage x509.ExtKeyUsa
 }
 
 func verifyAt(chain []*x509.Certificate, pool *x509.CertPool, usage x509.ExtKeyUsage, at time.Time) error {
+	_, err := verifiedChains(chain, pool, usage, at)
+	return err
+}
+
+func verifiedChains(chain []*x509.Certificate, pool *x509.CertPool, usage x509.ExtKeyUsage, at time.Time) ([][]*x509.Certificate, error) {
 	if len(chain) == 0 {
-		return errors.New("the peer has no certificate")
+		return nil, errors.New("the peer has no certificate")
 	}
 	intermediates := x509.NewCertPool()
 	for _, cert := range chain[1:] {
 		intermediates.AddCert(cert)
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at})
-	return err
+	return chain[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at})
 }

@@ -58,6 +58,9 @@ func openFiles(m *member) (*files, error) {
 		return nil, errors.Join(cmdline.Usagef("HTTPS: %w", err), f.Close())
 	}
 	f.http, f.web = port{required, source.Server()}, &https{HTTPS: source}
+	if m.cfg.Files.verifiesClients() {
+		f.http.conf = closingAtExpiry(f.http.conf)
+	}
 	m.cfg.Peers.Lookup = f.web.lookup
 	return f, nil
 }

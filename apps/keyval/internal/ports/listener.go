@@ -298,10 +298,12 @@ type sniffConn struct {
 	node   string
 	seen   bool
 	closed func()
+	expiry expiryTimer
 }
 
 // Close implements net.Conn.
 func (c *sniffConn) Close() error {
+	c.expiry.stop()
 	c.closed()
 	return c.Conn.Close()
 }

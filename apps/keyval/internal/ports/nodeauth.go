@@ -95,8 +95,19 @@ func (c *clusterCA) awaitNode() (*node.Node, error) {
 	}
 }
 
-// CheckPeer implements rafttransport.PeerChecker.
-func (c *clusterCA) CheckPeer(leaf *x509.Certificate) error { return c.Refuse(leaf) }
+// CheckPeer implements rafttransport.PeerChecker. A node that is catching up keeps its connections,
+// because a snapshot may take longer than the certificate for a join lasts.
+func (c *clusterCA) CheckPeer(leaf *x509.Certificate) error {
+	if err := c.Refuse(leaf); err != nil || !time.Now().After(leaf.NotAfter) {
+		return err
+	}
+	if peer, err := c.credential(leaf); err == nil && peer.Origin.Token != 0 {
+		if n, _ := c.awaitNode(); n == nil || !c.hasJoined(peer.Node) {
+			return nil
+		}
+	}
+	return errors.New("its certificate has expired")
+}
 
 // standing checks a certificate for the HTTP port.
 func (c *clusterCA) standing(leaf *x509.Certificate) (authority.Credential, authority.Standing, error) {

@@ -106,10 +106,11 @@ func (p *peerPort) Node(r *http.Request) (id string, ok bool) {
 	if t == nil || !p.admits() {
 		return "", false
 	}
-	if p.s.cfg.Files.Raft.CA == "" {
+	source := p.s.raftSource()
+	if source == nil {
 		return t.node, true
 	}
-	if t.leaf == nil || time.Now().After(t.leaf.NotAfter) {
+	if t.leaf == nil || source.CheckPeer(t.leaf) != nil {
 		return "", false
 	}
 	_, ok = p.s.holderOf(t.leaf)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/tlsprobe"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -16,10 +17,20 @@ func (s *Security) ConfigureTransport(c *rafttransport.Config) {
 	c.TLS = s.mode().raftPort().conf
 	if s.followsCluster() {
 		c.Peers = s.ca
+	} else if source := s.raftSource(); source != nil {
+		c.Peers = source
 	}
 	if s.cfg.PeerPort {
 		c.Tunnels = s.peerPort
 	}
+}
+
+// raftSource returns the operator's certificates for Raft's port, or nil.
+func (s *Security) raftSource() *certs.Source {
+	if f, ok := s.base.(*files); ok {
+		return f.source
+	}
+	return nil
 }
 
 // CheckTransport establishes that the transport encrypts, if the node uses TLS or may be told to.
