@@ -48,6 +48,9 @@ type Settings struct {
 	// most 50. Its default is 20 if the cluster has Kubernetes' keys, and otherwise 0. It is absent while
 	// a member runs a release without it.
 	ReservePercent *uint64 `json:"reserve_percent,omitempty"`
+	// HideCompacted is 1 if only root may read or revert to versions from before a client's compaction,
+	// and otherwise 0. It is absent while a member runs a release without it.
+	HideCompacted *uint64 `json:"hide_compacted,omitempty"`
 }
 
 // Steps of an [Encryption].

@@ -88,6 +88,9 @@ type Diagnostics struct {
 	SnapshotIntervalSeconds int64 `json:"snapshot_interval_seconds"`
 	// Yielded says why the node has given up leadership because of its disk, until that recovers.
 	Yielded string `json:"yielded,omitempty"`
+	// CompactedReadable reports that users can read versions from before a compaction, although the
+	// cluster's clients may expect otherwise, and that [Settings.HideCompacted] was never set.
+	CompactedReadable bool `json:"compacted_readable,omitempty"`
 
 	// MemoryBytes is the memory that the process uses, and MemoryLimitBytes the limit of the
 	// machine or container; 0 if unknown.

@@ -137,10 +137,16 @@ func (r *Rules) deleteUser(name string) error {
 }
 
 // setPassword also revokes the user's logins, which locks out clients that knew the old password.
+// etcd's clients cannot see other tokens, so a change through its API revokes all that derive from a
+// password of the user. That includes earlier ones: a thief may have changed it too.
 func (r *Rules) setPassword(p *pb.SetPassword) error {
 	return r.changeUser(p.GetUser(), func(u *pb.User) error {
-		u.Password, u.EtcdPassword = p.GetPassword(), p.GetEtcdPassword()
-		r.dropTokens(func(t *pb.Token) bool { return t.GetUser() == u.GetId() && t.GetKind() == pb.Token_KIND_LOGIN })
+		if u.NoPassword = u.GetNoPassword() && p.GetAsEtcd(); !u.GetNoPassword() {
+			u.Password, u.EtcdPassword = p.GetPassword(), p.GetEtcdPassword()
+		}
+		r.dropTokens(func(t *pb.Token) bool {
+			return t.GetUser() == u.GetId() && t.GetKind() == pb.Token_KIND_LOGIN || p.GetAsEtcd() && t.GetPasswordUser() == u.GetId()
+		})
 		return nil
 	})
 }

@@ -43,6 +43,9 @@ var (
 	// ErrTooMany means that the limit on users, roles, permissions or tokens is reached.
 	ErrTooMany = errors.New("limit reached")
 
+	// ErrRevoked means that the token or password of a request is no longer valid.
+	ErrRevoked = errors.New("the token was revoked, or the password was changed")
+
 	// ErrUserGone means that the requesting user no longer exists.
 	ErrUserGone = errors.New("the requesting user has been deleted")
 )

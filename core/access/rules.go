@@ -201,6 +201,9 @@ func hashUser(u *pb.User) uint64 {
 	if u.GetEtcdPassword() != "" { // the hashes of users from before this field stay the same
 		b = appendStrings(b, u.GetEtcdPassword())
 	}
+	if u.GetNoPassword() { // likewise
+		b = appendNumbers(b, 0)
+	}
 	return xxhash.Sum64(b)
 }
 
@@ -225,7 +228,11 @@ func hashRole(r *pb.Role) uint64 {
 func hashToken(t *pb.Token) uint64 {
 	b := appendNumbers(nil, 't', t.GetId(), t.GetUser(), uint64(t.GetKind()),
 		uint64(t.GetCreatedMs()), uint64(t.GetEndsMs()), uint64(t.GetUsedMs()))
-	return xxhash.Sum64(appendStrings(b, t.GetName(), string(t.GetSecretHash())))
+	b = appendStrings(b, t.GetName(), string(t.GetSecretHash()))
+	if t.GetPasswordUser() != 0 { // the hashes of tokens from before this field stay the same
+		b = appendNumbers(b, 'p', t.GetPasswordUser())
+	}
+	return xxhash.Sum64(b)
 }
 
 func appendNumbers(b []byte, kind byte, values ...uint64) []byte {

@@ -16,6 +16,8 @@ type User struct {
 	root        bool
 	read, write spans
 	rights      []pb.Right
+
+	passwordDigest, nameDigest uint64 // see Credential
 }
 
 // Anonymous is the anonymous user for requests while access is not enforced. It may do everything.
@@ -73,7 +75,7 @@ func (u *User) Rights() []string {
 
 // newUser builds a user from a record and the roles that it names.
 func newUser(record *pb.User, roles []*pb.Role) *User {
-	u := &User{record: record}
+	u := &User{record: record, passwordDigest: digest('p', record.GetPassword()), nameDigest: digest('n', record.GetName())}
 	var read, write []span
 	for _, name := range record.GetRoles() {
 		if name == Root {

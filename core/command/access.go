@@ -51,6 +51,24 @@ func withoutEtcdPassword(c *pb.Command) *pb.Command {
 	return c
 }
 
+// beforeVersion10 returns c without the fields of version 10 that only restrict access. It does not
+// change c.
+func beforeVersion10(c *pb.Command) *pb.Command {
+	change := c.GetChangeAccess()
+	if c.GetToken() == 0 && c.GetCredentialDigest() == 0 && !change.GetAddUser().GetNoPassword() && !change.GetSetPassword().GetAsEtcd() {
+		return c
+	}
+	c = proto.CloneOf(c)
+	c.Token, c.CredentialDigest = 0, 0
+	if u := c.GetChangeAccess().GetAddUser(); u != nil {
+		u.NoPassword = false
+	}
+	if p := c.GetChangeAccess().GetSetPassword(); p != nil {
+		p.AsEtcd = false
+	}
+	return c
+}
+
 // GrantRole returns a command that gives a user a role.
 func GrantRole(user, role string) *pb.Command {
 	return changeAccess(&pb.ChangeAccess{Change: &pb.ChangeAccess_GrantRole{GrantRole: &pb.UserRole{User: user, Role: role}}})

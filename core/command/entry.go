@@ -47,6 +47,9 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	if b[0] < 9 {
 		c = withoutEtcdPassword(c)
 	}
+	if b[0] < 10 {
+		c = beforeVersion10(c)
+	}
 	if b[0] < since(c) {
 		return entry, ErrTooNew
 	}

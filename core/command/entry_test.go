@@ -286,6 +286,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 			SetQuota(nil, 0, 0), Configure(&pb.Settings{ReservePercent: proto.Uint64(0)}),
 			SetMember(&pb.Member{PeerUrls: []string{"a"}}), SetMember(&pb.Member{ClientUrls: []string{"a"}}),
 		},
+		10: {Configure(&pb.Settings{HideCompacted: proto.Uint64(0)})},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {
@@ -475,4 +476,23 @@ func BenchmarkDecode(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(b.N*commands)/b.Elapsed().Seconds(), "commands/s")
+}
+
+// Until all members are upgraded, these commands work as they did before.
+func TestFieldsOfVersion10AreLeftOut(t *testing.T) {
+	write, asEtcd := As(Write(Put([]byte("a"), nil)), 1), SetPassword("anna", "hash")
+	write.Token, write.CredentialDigest, asEtcd.GetChangeAccess().GetSetPassword().AsEtcd = 2, 3, true
+	for _, test := range []struct{ since, before *pb.Command }{
+		{write, As(Write(Put([]byte("a"), nil)), 1)},
+		{asEtcd, SetPassword("anna", "hash")},
+		{AddUser(&pb.User{Name: "anna", NoPassword: true}), AddUser(&pb.User{Name: "anna"})},
+	} {
+		for _, version := range []byte{9, 10} {
+			want := map[byte]*pb.Command{9: test.before, 10: proto.CloneOf(test.since)}[version]
+			entry, err := Append([]byte{version}, test.since)
+			if got, _ := Decode(entry); err != nil || len(got) != 1 || !proto.Equal(got[0], want) || proto.Equal(test.since, test.before) {
+				t.Errorf("version %d: got %v, %v, want %v", version, got, err, want)
+			}
+		}
+	}
 }

@@ -60,6 +60,8 @@ func (p *plain) read(b []byte, steps *pool[plainStep]) bool {
 	p.command.Fingerprint = c.fixed(5)
 	p.command.EarliestAnswer = c.number(6)
 	p.command.User = c.number(7)
+	p.command.Token = c.number(9)
+	p.command.CredentialDigest = c.fixed(10)
 	if c.next(22, protowire.BytesType) {
 		return p.readTxn(c.bytes(22), steps) && c.done()
 	}
@@ -181,10 +183,8 @@ func plainSizes(c *pb.Command) (s sizes, ok bool) {
 	s.mutation += sizeBytes(m.Key) + sizeNumber(m.Lease)
 	s.write = 1 + protowire.SizeBytes(s.mutation)
 	s.command = sizeNumber(c.SessionId) + sizeNumber(c.RequestId) + sizeNumber(c.Acknowledged) +
-		sizeBytes(c.IdempotencyKey) + sizeNumber(c.EarliestAnswer) + sizeNumber(c.User) + 2 + protowire.SizeBytes(s.write)
-	if c.Fingerprint != 0 {
-		s.command += 1 + protowire.SizeFixed64()
-	}
+		sizeBytes(c.IdempotencyKey) + sizeNumber(c.EarliestAnswer) + sizeNumber(c.User) + sizeNumber(c.Token) +
+		sizeFixed(c.Fingerprint) + sizeFixed(c.CredentialDigest) + 2 + protowire.SizeBytes(s.write)
 	return s, !hasUnknown(c) && !hasUnknown(op.Write) && !hasUnknown(m)
 }
 
@@ -193,6 +193,13 @@ func sizeNumber(v uint64) int {
 		return 0
 	}
 	return 1 + protowire.SizeVarint(v)
+}
+
+func sizeFixed(v uint64) int {
+	if v == 0 {
+		return 0
+	}
+	return 1 + protowire.SizeFixed64()
 }
 
 func sizeBytes(v []byte) int {
@@ -210,11 +217,11 @@ func appendPlain(b []byte, c *pb.Command, s sizes) []byte {
 	if len(c.IdempotencyKey) > 0 {
 		b = appendBytes(b, 4, c.IdempotencyKey)
 	}
-	if c.Fingerprint != 0 {
-		b = protowire.AppendFixed64(protowire.AppendTag(b, 5, protowire.Fixed64Type), c.Fingerprint)
-	}
+	b = appendFixed(b, 5, c.Fingerprint)
 	b = appendNumber(b, 6, c.EarliestAnswer)
 	b = appendNumber(b, 7, c.User)
+	b = appendNumber(b, 9, c.Token)
+	b = appendFixed(b, 10, c.CredentialDigest)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 17, protowire.BytesType), uint64(s.write))
 	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.BytesType), uint64(s.mutation))
 	m := c.GetWrite().Mutations[0]
@@ -233,6 +240,13 @@ func appendNumber(b []byte, n protowire.Number, v uint64) []byte {
 		return b
 	}
 	return protowire.AppendVarint(protowire.AppendTag(b, n, protowire.VarintType), v)
+}
+
+func appendFixed(b []byte, n protowire.Number, v uint64) []byte {
+	if v == 0 {
+		return b
+	}
+	return protowire.AppendFixed64(protowire.AppendTag(b, n, protowire.Fixed64Type), v)
 }
 
 func appendBytes(b []byte, n protowire.Number, v []byte) []byte {

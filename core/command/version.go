@@ -20,7 +20,7 @@ const firstVersion = 1
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
-	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact():
+	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact(), s != nil && s.HideCompacted != nil:
 		return 10
 	case c.GetRevert().GetLastRevision() != 0, c.GetSetQuota() != nil, s != nil && s.ReservePercent != nil:
 		return 9

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -22,7 +24,7 @@ func (s *State) LastID() uint64 {
 }
 
 // Authorize checks whether a command's user may run it now. The error is a [*access.DeniedError],
-// [access.ErrUserGone] or [ErrNotOwner]. The check is repeated when the command is applied.
+// [access.ErrUserGone], [access.ErrRevoked] or [ErrNotOwner]. The check is repeated when the command is applied.
 func (s *State) Authorize(c *pb.Command) error {
 	if c.GetUser() == 0 {
 		return nil
@@ -40,8 +42,8 @@ func (s *State) authorize(c *pb.Command) error {
 	if !found {
 		return access.ErrUserGone
 	}
-	if u.IsRoot() {
-		return nil
+	if err := s.Access().CheckCredential(u, access.CredentialOf(c)); err != nil || u.IsRoot() { // older entries have none
+		return err
 	}
 	if at, found := s.dedup.find(c.GetSessionId()); found && !sameOwner(s.dedup.sessions[at].owner, u.ID()) {
 		return ErrNotOwner
@@ -49,7 +51,7 @@ func (s *State) authorize(c *pb.Command) error {
 	if err := s.Access().Check(u, c); err != nil {
 		return err
 	}
-	return s.checkOwner(u, c)
+	return cmp.Or(s.checkOwner(u, c), s.checkCompacted(u, c))
 }
 
 // checkOwner rejects a command that touches another user's lease or session. Ids can be guessed.
@@ -135,7 +137,8 @@ func (s *State) checkDeleted(u *access.User, at slot) error {
 	return &access.DeniedError{User: u.Name(), Other: "delete all keys of the lease"}
 }
 
-func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
+func (s *State) changeAccess(by *pb.Command) (id uint64, err error) {
+	c := by.GetChangeAccess()
 	if !s.since(version3) {
 		return 0, fmt.Errorf("%w: users require version %d", ErrMinVersion, version3)
 	}
@@ -145,6 +148,10 @@ func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	}
 	if !s.since(version9) && cmp.Or(c.GetAddUser().GetEtcdPassword(), c.GetSetPassword().GetEtcdPassword()) != "" {
 		return 0, fmt.Errorf("%w: password hashes for etcd require version %d", ErrMinVersion, version9)
+	}
+	if u, known := s.Access().UserByID(by.GetUser()); known && c.GetAddToken() != nil && s.since(version10) {
+		c = proto.CloneOf(c)
+		c.GetAddToken().PasswordUser = s.Access().PasswordUser(u, access.CredentialOf(by))
 	}
 	changed, given, err := s.Access().Change(c, s.lastID+1)
 	if err != nil {

@@ -219,6 +219,9 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	}
 	// The hold is for the running cluster's clients, and its revision means nothing in the backup.
 	n.hold = hold{active: s.hold.active, maxBytes: s.hold.maxBytes}
+	if origin == s.cluster.id { // a compaction since the backup covers its revisions too
+		n.history.compacted = max(n.history.compacted, min(s.history.compacted, n.revision))
+	}
 	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s, origin, index, s.noteOf(c))
 	n.reassignLeases(then, s)

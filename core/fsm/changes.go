@@ -29,6 +29,8 @@ type ChangeQuery struct {
 	Start ChangeCursor
 	// Limit is the maximum number of changes in the page; 0 means 1,000.
 	Limit int
+	// HideCompacted omits what is hidden from users other than root: see [State.HiddenBefore].
+	HideCompacted bool
 }
 
 // ChangeCursor is a position among changes: at a revision, after some of its changes.
@@ -83,6 +85,7 @@ type changeReader struct {
 	clock   clock
 	journal journal
 	current record // of a single key
+	hidden  uint64 // the changes up to this revision are omitted
 }
 
 // Changes returns changes from the history and, beyond it, from the journal. Writes proceed while it
@@ -112,8 +115,11 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	if q.Range == Single(q.From) {
 		r.current, _ = s.newest(bytesOf(q.From))
 	}
+	if q.HideCompacted {
+		r.hidden = s.hiddenBefore()
+	}
 	r.Revision = s.revision
-	complete, _ := r.clock.stampOf(r.log.earliest())
+	complete, _ := r.clock.stampOf(max(r.log.earliest(), r.hidden))
 	r.Complete = Moment{complete.revision, r.clock.timeOf(complete.time)}
 	if len(r.clock.marks) == 0 {
 		r.Begin.Revision = s.revision
@@ -127,7 +133,7 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 // false if a bulk deletion was dropped in the meantime.
 func (r *changeReader) readHistory() (done, known bool) {
 	log := &r.log
-	first := log.after(max(r.After, log.oldest))
+	first := log.after(max(r.After, log.oldest, r.hidden))
 	for end := log.after(max(r.Start.Revision, log.oldest)); end > first; {
 		revision := log.change(end - 1).revision
 		start, matches := end, false
@@ -202,12 +208,12 @@ func (r record) optional() *KeyValue {
 
 // readJournal reads the revisions before the history.
 func (r *changeReader) readJournal() {
-	upTo := min(r.Start.Revision, r.log.oldest)
+	upTo := min(r.Start.Revision, max(r.log.oldest, r.hidden))
 	wanted := func(e *edit) bool {
 		key := e.key()
 		return r.Contains(key) && (e.revision < r.Start.Revision || key > r.Start.Key)
 	}
-	edits := r.journal.edits(r.After, upTo, r.Limit+1, wanted)
+	edits := r.journal.edits(max(r.After, r.hidden), upTo, r.Limit+1, wanted)
 	orphan := r.orphan(edits, upTo)
 	if orphan != nil && wanted(orphan) {
 		edits = append(edits, orphan)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -33,7 +34,7 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 }
 
 // ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
-// exceed lastID. Only a cluster that uses version 9 can restore it.
+// exceed lastID. Only a cluster that uses version 9 can restore it, or version 10 if the rules need that.
 func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
 	s := New()
 	s.access.Store(rules)
@@ -63,6 +64,10 @@ func composeBackup(w io.Writer, s *State, version uint32, revision uint64, setti
 		return nil, err
 	}
 	s.setCluster(c)
+	derived := func(t *pb.Token) bool { return t.GetPasswordUser() != 0 }
+	if all := s.Access().Records(); slices.ContainsFunc(all.Users, (*pb.User).GetNoPassword) || slices.ContainsFunc(all.Tokens, derived) {
+		version = version10
+	}
 	s.version, s.revision, s.history.oldest = version4, revision, revision
 	s.upgradeTo(version)
 	return compose(w, s)

@@ -43,6 +43,10 @@ type history struct {
 	oldest             uint64
 	resumed            uint64 // revision of the newest restore or recovery; see earliest
 	lossless           uint32 // newest compaction that had nothing to discard
+	// compacted is the highest revision to which a client has compacted, even if the limits had come
+	// first. It is 0 before version 10. After a compaction by etcd's API it is one above oldest, because
+	// the changes at that revision can still be watched.
+	compacted uint64
 	// asEtcd is the revision of the last compaction by etcd's API that this replica has applied. It is
 	// not part of the replicated state.
 	asEtcd uint64
@@ -208,6 +212,12 @@ func (s *State) compactTo(c *pb.Compact) error {
 		return ErrFutureRevision
 	}
 	s.renewHold()
+	if revision := c.GetRevision(); revision > 0 && s.since(version10) {
+		if c.GetLossless() > 0 {
+			revision = min(revision+1, s.revision)
+		}
+		s.history.compacted = max(s.history.compacted, revision)
+	}
 	switch h, revision := &s.history, c.GetRevision(); {
 	case revision == 0 && h.earliest() == 0 && c.GetLossless() > h.lossless:
 		h.lossless = c.GetLossless()

@@ -88,11 +88,12 @@ func (s *State) Compacted() (oldest uint64, lossless uint32) {
 }
 
 // CompactedAsEtcd reports whether a client of etcd's API has made a revision the oldest, rather than
-// a limit, a purge, a restore or another compaction. Snapshots do not record this.
+// a limit, a purge, a restore or another compaction. Snapshots record this only for
+// [State.HiddenBefore].
 func (s *State) CompactedAsEtcd(revision uint64) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return revision > 0 && revision == s.history.asEtcd
+	return revision > 0 && (revision == s.history.asEtcd || revision+1 == s.hiddenBefore())
 }
 
 // List returns a page of keys in key order. Its cost depends on the size of the page, not on the

@@ -123,6 +123,9 @@ func (rs *restorer) header(raw []byte) error {
 	if rs.since(version8) {
 		rs.clock.now, rs.purged = h.GetTimeMs(), h.GetPurged()
 	}
+	if rs.since(version10) {
+		rs.history.compacted = h.GetCompacted()
+	}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
 		return err

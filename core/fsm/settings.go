@@ -37,6 +37,8 @@ var settings = map[protoreflect.Name]struct {
 	"journal_bytes": {defaultJournalBytes, 0, maxJournalBytes, version8},
 
 	"reserve_percent": {0, 0, maxReservePercent, version9},
+
+	"hide_compacted": {0, 0, 1, version10},
 }
 
 // limits holds the settings in the form that writes use.

@@ -176,6 +176,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		EncryptionChanges:   sn.cluster.encryption.Changes,
 		EncryptionAuthority: sn.cluster.encryption.Authority,
 		LosslessCompaction:  sn.pin.history.lossless,
+		Compacted:           sn.pin.history.compacted,
 		HistoryHeld:         sn.others.hold.active,
 		HoldRenewed:         sn.others.hold.renewed,
 		HoldMaxBytes:        sn.others.hold.maxBytes,

@@ -235,7 +235,7 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 	case *pb.Command_SetEncryption:
 		err = s.setEncryption(op.SetEncryption)
 	case *pb.Command_ChangeAccess:
-		r.ID, err = s.changeAccess(op.ChangeAccess)
+		r.ID, err = s.changeAccess(c)
 	case *pb.Command_Compact:
 		err = s.compactTo(op.Compact)
 	case *pb.Command_HoldHistory:

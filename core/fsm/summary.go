@@ -112,6 +112,9 @@ func (s sums) checksum(h *history, settledSince []*bulk) uint64 {
 		b = appendFrame(b, 'j', s.journal)
 		b = appendFrame(b, 'p', s.purged)
 	}
+	if h.compacted != 0 { // since version 10
+		b = appendFrame(b, 'C', h.compacted)
+	}
 	if s.quotas != nil { // since version 9
 		b = appendFrame(b, 'q', s.quotas.hash)
 	}

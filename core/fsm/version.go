@@ -30,6 +30,9 @@ const (
 	// A restore or recovery keeps the recent history of the state that it continues.
 	// A restore can be exact. That of another cluster's backup records which past it has discarded.
 	// Aborting an upload leaves other uploads alone, and a restore drops the upload inside a backup.
+	// Commands carry their credential, and tokens record whose password they derive from. A password change
+	// through etcd's API revokes those, and gives no password to a user who was added without one.
+	// Records how far clients have compacted, and adds the setting hide_compacted.
 	version10 = 10
 
 	newest = command.Version
@@ -56,6 +59,9 @@ func (s *State) upgradeTo(version uint32) {
 	if !s.since(version9) && version >= version9 {
 		s.clock.completeVersion8()
 		s.journal.leaseEnds = s.knownLeaseEnds()
+	}
+	if !s.since(version10) && version >= version10 && s.history.oldest > 0 {
+		s.history.compacted = min(s.history.oldest+1, s.revision) // as far as a client may have
 	}
 	s.version = version
 }

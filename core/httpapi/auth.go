@@ -67,6 +67,9 @@ func (p *proof) CertificateUser() string {
 
 func (p *proof) Credentials() service.Credentials {
 	c := service.Credentials{Forwarded: forwarded(p.r), OnBehalfOf: p.r.Header.Get(api.HeaderUser), Authorization: p.r.Header.Get("Authorization")}
+	if c.OnBehalfOf != "" {
+		c.Checked = p.r.Header.Get(headerCredential)
+	}
 	if c.Authorization == "" {
 		_, c.Token = loginCookie(p.r)
 	}

@@ -98,13 +98,13 @@ func callName(o *mux.Operation) (name string, is bool) {
 }
 
 // serveCall passes a call on a follower's stream to its API, which admits it.
-func (s operations) serveCall(ctx context.Context, w *response, name string, onBehalfOf, request []byte) error {
+func (s operations) serveCall(ctx context.Context, w *response, name string, presented service.Credentials, request []byte) error {
 	if w.route = pathCall; len(request) > s.h.maxBody() {
 		return s.h.bodyTooLarge()
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.h.opts.RequestTimeout)
 	defer cancel()
-	return s.h.sendCall(ctx, w, s.h.callOrigin(s.stream, service.Credentials{Forwarded: true, OnBehalfOf: string(onBehalfOf)}), name, request)
+	return s.h.sendCall(ctx, w, s.h.callOrigin(s.stream, presented), name, request)
 }
 
 // sendCall serves a forwarded call, and sends its reply.

@@ -460,7 +460,8 @@ func accessFailure(err error) *failure {
 		return &f
 	case errors.As(err, &slow):
 		return &failure{status: http.StatusTooManyRequests, code: codeTooManyAttempts, detail: err.Error(), after: slow.After}
-	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrInvalid), errors.Is(err, credentials.ErrExpired), errors.Is(err, credentials.ErrJoinOnly):
+	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrInvalid), errors.Is(err, credentials.ErrExpired), errors.Is(err, credentials.ErrJoinOnly),
+		errors.Is(err, access.ErrRevoked):
 		return &failure{status: http.StatusUnauthorized, code: codeUnauthorized, detail: err.Error() + "; " + howToLogIn}
 	case errors.As(err, new(*access.DeniedError)):
 		return &failure{status: http.StatusForbidden, code: codeForbidden, detail: err.Error()}

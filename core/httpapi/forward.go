@@ -115,11 +115,8 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 // forward sends o to the leader on behalf of a caller.
 func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node.Peer, o *mux.Operation) (result *mux.Result, err error) {
 	fields := o.Fields
-	err = from.Forward(ctx, func(onBehalfOf string) (unauthenticated bool, err error) {
-		o.Fields = fields
-		if onBehalfOf != "" { // first, where operations.User looks for it
-			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, onBehalfOf), fields...)
-		}
+	err = from.Relay(ctx, func(onBehalfOf, checked string) (unauthenticated bool, err error) {
+		o.Fields = withSender(fields, onBehalfOf, checked)
 		result, err = h.sendToLeader(ctx, leader, o)
 		h.forwards.record(err)
 		return err == nil && result.Status == http.StatusUnauthorized, err

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -24,6 +25,12 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )
+
+// compactions is a node that knows how far its history is compacted.
+type compactions interface {
+	Oldest() uint64
+	HiddenBefore() uint64
+}
 
 // historian is a node that knows when its keys changed.
 type historian interface {
@@ -289,6 +296,23 @@ func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
 	return h.checkHistory()
 }
 
+// checkHidden refuses a revision that a compaction hides from the sender.
+func (h *Handler) checkHidden(w *response, revision uint64) error {
+	if h.optional.hidden == nil {
+		return nil
+	}
+	return w.caller.Check(func(u *access.User) error { return fsm.CheckHidden(u, revision, h.optional.hidden.HiddenBefore()) })
+}
+
+// checkRecent is checkHidden for a read of the recent history, whose clients expect to hear of a compaction.
+// Revision 0 is the newest.
+func (h *Handler) checkRecent(w *response, revision uint64) error {
+	if revision == 0 || h.checkHidden(w, revision) == nil {
+		return nil
+	}
+	return &fsm.CompactedError{Oldest: max(h.optional.hidden.Oldest(), h.optional.hidden.HiddenBefore())}
+}
+
 // getHistory returns a page of changes.
 func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info readInfo) error {
 	if err := h.admitPast(w, r, q); err != nil {
@@ -298,6 +322,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	if err != nil {
 		return err
 	}
+	query.HideCompacted = w.caller.Check(access.NeedsRoot.Check) != nil
 	page, size := h.changesThatFit(query, q.keysOnly)
 	if q.readAt != 0 && q.readAt < page.Restored {
 		return errRestoredMeanwhile(page.Complete.Revision)
@@ -479,6 +504,9 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 	}
 	if gone, ok := errors.AsType[*fsm.CompactedError](err); ok && query.Past { // which survives compactions
 		return then, page, errRestoredMeanwhile(gone.Oldest)
+	}
+	if err == nil {
+		err = h.checkHidden(w, then.First)
 	}
 	if err != nil {
 		return then, page, historyFailure(err)

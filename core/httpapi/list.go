@@ -49,6 +49,9 @@ func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo
 	if err := w.caller.Allow(r.Context(), service.ToRead(l.Range)); err != nil {
 		return err
 	}
+	if err := h.checkRecent(w, l.Revision); err != nil { // a listing may have kept it
+		return listingFailure(l, err)
+	}
 	if l.countOnly {
 		return h.sendCount(w, info, l.Query)
 	}

@@ -31,6 +31,7 @@ type optional struct {
 		Upload() fsm.Upload
 		Footprint() uint64
 	}
+	hidden compactions // nil for a node without the setting hide_compacted
 
 	// Without these, the requests that need them are refused.
 	newest interface {
@@ -77,6 +78,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	switch {
 	case source != nil:
 		o.rules, o.freshness, o.encryption, o.times, o.uploads = source, source, source, source, source
+		o.hidden = source
 	case !hasRules && checker != nil && checker.Rules != nil:
 		rules := &checkerRules{node: n, checker: checker}
 		o.rules, o.freshness = rules, rules
@@ -85,6 +87,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.freshness, n)
 	setIfImplemented(&o.encryption, n)
 	setIfImplemented(&o.uploads, n)
+	setIfImplemented(&o.hidden, n)
 	setIfImplemented(&o.newest, n)
 	setIfImplemented(&o.snapshots, n)
 	setIfImplemented(&o.history, n)
@@ -151,6 +154,7 @@ func (noRules) CheckAccessCurrent() error { return nil }
 // Package opstream finds these by type assertion, so a changed signature would disable a check.
 var _ interface {
 	opstream.Users
+	opstream.Senders
 	opstream.Revocable
 	opstream.Quota
 } = operations{}

@@ -61,7 +61,9 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 	case k.at.given:
 		read, err = h.readAt(w, r, key, k.at)
 	case revision != 0:
-		read, err = h.node.GetAt([]byte(key), revision)
+		if read, err = h.node.GetAt([]byte(key), revision); err == nil {
+			err = h.checkRecent(w, revision)
+		}
 	default:
 		read = h.node.Get([]byte(key))
 	}

@@ -27,6 +27,9 @@ func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []b
 	if err == nil && changed.ReservePercent != nil && h.optional.usage != nil {
 		err = h.checkQuotas()
 	}
+	if err == nil && changed.HideCompacted != nil && !h.canHideCompacted() { // an older leader would call it unknown
+		err = command.ErrTooNew
+	}
 	if err != nil {
 		return proposal{}, err
 	}
@@ -61,6 +64,7 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
 		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
+		HideCompacted: s.HideCompacted,
 	}, nil
 }
 
@@ -73,7 +77,16 @@ func (h *Handler) settings() api.Settings {
 	if s.ReservePercent = nil; h.optional.usage != nil && h.checkQuotas() == nil {
 		s.ReservePercent = new(h.optional.usage.Reserve().Percent) // the default depends on the keys
 	}
+	if !h.canHideCompacted() {
+		s.HideCompacted = nil
+	}
 	return s
+}
+
+// canHideCompacted reports whether all members have the setting hide_compacted.
+func (h *Handler) canHideCompacted() bool {
+	const version = 10
+	return h.optional.hidden != nil && h.optional.history != nil && h.optional.history.MinVersion() >= version
 }
 
 func wireSettings(s *commandpb.Settings) api.Settings {
@@ -83,6 +96,7 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
 		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
+		HideCompacted: s.HideCompacted,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/opstream"
@@ -87,27 +88,19 @@ type operations struct {
 
 // User implements [opstream.Users].
 func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
-	onBehalfOf, rest := cutUser(fields)
-	id, named, ok := s.from.BatchUser(onBehalfOf)
-	if !named {
-		rest = fields
-	}
+	id, _, rest, ok = s.Sender(fields)
 	return id, rest, ok
 }
 
-// cutUser returns the user that a forwarded operation names in its first field, and the other fields.
-func cutUser(fields mux.Fields) (onBehalfOf []byte, rest mux.Fields) {
-	onBehalfOf, found := bytes.CutPrefix(fields, userField)
-	if !found {
-		return nil, fields
+// Sender implements [opstream.Senders].
+func (s operations) Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool) {
+	onBehalfOf, checked, rest := cutSender(fields)
+	id, c, named, ok := s.from.BatchSender(onBehalfOf, checked)
+	if !named {
+		rest = fields
 	}
-	if end := bytes.IndexByte(onBehalfOf, '\n'); end >= 0 {
-		return onBehalfOf[:end], onBehalfOf[end:]
-	}
-	return onBehalfOf, nil
+	return id, c, rest, ok
 }
-
-var userField = []byte("\n" + api.HeaderUser + ": ")
 
 // AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
 func (s operations) AfterRevoked(end func(why error)) (stop func()) {
@@ -136,9 +129,9 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, reserved int64) {
 	w := newRecorder()
 	name, isCall := callName(o)
-	if onBehalfOf, rest := cutUser(o.Fields); isCall && len(rest) == 0 && s.from.Relayed() {
+	if onBehalfOf, checked, rest := cutSender(o.Fields); isCall && len(rest) == 0 && s.from.Relayed() {
 		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {
-			return s.serveCall(ctx, w, name, onBehalfOf, o.Body)
+			return s.serveCall(ctx, w, name, service.Credentials{Forwarded: true, OnBehalfOf: string(onBehalfOf), Checked: string(checked)}, o.Body)
 		})
 		return w.result(s.common), w.reserved
 	}

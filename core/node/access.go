@@ -35,11 +35,15 @@ const maxLeaderless = 30 * time.Second
 
 // CheckAccessCurrent reports whether [Node.Access] may be outdated. The error wraps [ErrTooStale]
 // if access is enforced and the node's state is over 30 seconds old. Otherwise it is
-// [ErrNotCaughtUp] until the node has caught up after its start. It does not block.
+// [ErrNotCaughtUp] until the node has caught up after its start or, if access is enforced, after its
+// election. It does not block.
 func (n *Node) CheckAccessCurrent() error {
 	if n.Access().Enforced() && !n.mayBeLastCopy() { // its last rules decide who may take a backup
 		if err := n.checkLeaderContact(n.age()); err != nil {
 			return err
+		}
+		if n.raft.State() == raft.Leader && n.established.Load() != n.Term() {
+			return ErrNotCaughtUp
 		}
 	}
 	if !n.CaughtUp() {

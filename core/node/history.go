@@ -48,6 +48,9 @@ func HistoryRoom(memory, stateBytes uint64) uint64 { return HistoryCapacity(memo
 // CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
 func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
 
+// HiddenBefore is [fsm.State.HiddenBefore].
+func (n *Node) HiddenBefore() uint64 { return n.state().HiddenBefore() }
+
 // clockCorrection returns what to add to this node's clock to date an entry.
 func (n *Node) clockCorrection() time.Duration { return n.raft.ClockCorrection(n.Time) }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -33,8 +34,9 @@ func newBatches() *batches {
 // userOp is an operation, its user, and its fields without the one that names the user.
 type userOp struct {
 	*mux.Operation
-	fields mux.Fields
-	user   uint64
+	fields     mux.Fields
+	user       uint64
+	credential access.Credential
 }
 
 // take adds o if it is plain, and reports whether it did. The API serves other operations.
@@ -106,16 +108,16 @@ type Tracer interface {
 
 // gather adds o to a batch if it is plain, and reports whether it did.
 func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
-	user, fields, known := s.users.User(o.Fields)
+	user, credential, fields, known := s.senders.Sender(o.Fields)
 	if !known {
 		return false
 	}
-	if s.takeOne(pending, userOp{o, fields, user}, l) {
+	if s.takeOne(pending, userOp{o, fields, user, credential}, l) {
 		return true
 	}
 	// Trace headers do not prevent batching if the operation is not sampled here.
 	rest := untraced(fields)
-	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user}, l)
+	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user, credential}, l)
 }
 
 func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
@@ -320,6 +322,7 @@ func applyFields(c *commandpb.Command, fields mux.Fields) bool {
 
 func (p *plainWrites) append(o userOp, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
 	p.add(o.Operation)
+	c.Token, c.CredentialDigest = o.credential.Token, o.credential.Digest
 	p.commands = append(p.commands, command.As(c, o.user))
 	p.answers = append(p.answers, answer)
 }

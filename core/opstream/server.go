@@ -82,6 +82,21 @@ type Users interface {
 	MayRead(user uint64, key string) bool
 }
 
+// Senders is implemented by [Users] that know the credentials of operations. Without it, a batch may
+// carry the write of a credential whose revocation this node has not applied yet.
+type Senders interface {
+	// Sender is like User, and also returns the user's credential.
+	Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool)
+}
+
+// withoutCredentials is the default for [Users] without [Senders].
+type withoutCredentials struct{ Users }
+
+func (w withoutCredentials) Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool) {
+	id, rest, ok = w.User(fields)
+	return id, c, rest, ok
+}
+
 // Revocable is implemented by an [API] whose clients can lose access while a stream is open.
 // Without it, the stream stays open, and each operation is still checked.
 type Revocable interface {

@@ -19,6 +19,7 @@ type stream struct {
 	*Server
 	api       API
 	users     Users
+	senders   Senders
 	quota     Quota
 	tracer    Tracer    // nil for none
 	commander Commander // nil for none
@@ -47,6 +48,11 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 		st.users = users
 	} else {
 		st.users = anonymousOf(s.Node)
+	}
+	if senders, has := api.(Senders); has {
+		st.senders = senders
+	} else {
+		st.senders = withoutCredentials{st.users}
 	}
 	if quota, has := api.(Quota); has {
 		st.quota = quota

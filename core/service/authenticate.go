@@ -26,6 +26,8 @@ type sender struct {
 	user  *access.User     // nil for an anonymous client, and for a node acting for itself
 	node  bool             // a node is acting for itself
 	token *commandpb.Token // nil if the user did not authenticate with a token
+
+	credential access.Credential // zero if it is unknown, as when an earlier release forwards a call
 }
 
 // authInfo holds the credentials that count for a call, before they are checked.
@@ -82,11 +84,13 @@ func (s *Service) identify(ctx context.Context, e authInfo) (*sender, error) {
 		if from.user, known = from.rules.User(e.certificate); !known {
 			return nil, fmt.Errorf("%w: the certificate names %.64q, and %w", credentials.ErrInvalid, e.certificate, ErrCertificate)
 		}
+		from.credential = from.user.NameCredential()
 	}
 	return from, nil
 }
 
-// peerSender returns the sender of a call from a cluster node, trusting the user that it names.
+// peerSender returns the sender of a call from a cluster node. It trusts that the node has checked the
+// user's credential, but not that the node knows of its revocation.
 func (s *Service) peerSender(e *authInfo) (*sender, error) {
 	from := &sender{rules: s.rules(), peer: true}
 	switch {
@@ -98,7 +102,11 @@ func (s *Service) peerSender(e *authInfo) (*sender, error) {
 		if err != nil || !known {
 			return nil, access.ErrUserGone
 		}
-		from.user = u
+		credential, ok := parseCredential([]byte(e.Checked))
+		if !ok || from.rules.CheckCredential(u, credential) != nil {
+			return nil, access.ErrRevoked
+		}
+		from.user, from.credential = u, credential
 	}
 	return from, nil
 }
@@ -135,7 +143,9 @@ func (s *Service) checkAuthorization(ctx context.Context, from *sender, e *authI
 		if !ok {
 			return &Error{BadCredentials, "malformed Basic credentials: expected name:password in base64"}
 		}
-		from.user, err = s.checkPassword(ctx, name, password, e.from)
+		if from.user, err = s.checkPassword(ctx, name, password, e.from); err == nil {
+			from.credential = from.user.PasswordCredential()
+		}
 		return err
 	}
 	return &Error{BadCredentials, "the Authorization scheme must be Bearer or Basic"}
@@ -152,6 +162,7 @@ func (s *Service) checkToken(from *sender, text string) (err error) {
 		return errNoCredentials
 	}
 	from.user, from.token, err = s.cfg.Credentials.Token(text)
+	from.credential = access.TokenCredential(from.token)
 	if errors.Is(err, credentials.ErrInvalid) && s.isNewToken(text) {
 		return errNewToken
 	}
@@ -207,14 +218,22 @@ func (c *Caller) LogIn(ctx context.Context, name, password string) (*Caller, err
 	if err != nil {
 		return nil, err
 	}
-	return c.withSender(func() (*sender, error) {
-		rules := c.s.rules()
-		now, found := rules.UserByID(u.ID())
-		if !found || now.Password() != u.Password() {
+	return c.withSender(c.s.byPassword(u)), nil
+}
+
+// byPassword returns the identity of a client that has presented the password of u.
+func (s *Service) byPassword(u *access.User) func() (*sender, error) {
+	return func() (*sender, error) {
+		rules := s.rules()
+		switch now, found := rules.UserByID(u.ID()); {
+		case !found:
 			return nil, access.ErrUserGone
+		case now.Password() != u.Password():
+			return nil, access.ErrRevoked
+		default:
+			return &sender{rules: rules, user: now, credential: now.PasswordCredential()}, nil
 		}
-		return &sender{rules: rules, user: now}, nil
-	}), nil
+	}
 }
 
 // UsePassword authenticates a request by a name and a password in its body, even while access is not
@@ -230,7 +249,8 @@ func (c *Caller) UsePassword(ctx context.Context, name, password string) (*acces
 	}
 	u, err := c.logIn(ctx, name, password)
 	if err == nil {
-		c.last.Store(&sender{rules: c.s.rules(), user: u})
+		c.as = c.s.byPassword(u)
+		c.last.Store(&sender{rules: c.s.rules(), user: u}) // for Name
 	}
 	return u, err
 }

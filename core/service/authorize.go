@@ -291,7 +291,8 @@ func (s *Service) retryIfOutdated(ctx context.Context, check func() error) error
 
 // mayBeOutdated reports whether err could be caused by outdated rules on this node.
 func mayBeOutdated(err error) bool {
-	return errors.Is(err, credentials.ErrInvalid) || errors.Is(err, access.ErrUserGone) || errors.As(err, new(*access.DeniedError))
+	return errors.Is(err, credentials.ErrInvalid) || errors.Is(err, access.ErrUserGone) || errors.Is(err, access.ErrRevoked) ||
+		errors.As(err, new(*access.DeniedError))
 }
 
 const (
@@ -356,7 +357,7 @@ func (s *Service) refreshRules(ctx context.Context, version uint64) (changed, fa
 
 // AwaitRules returns once this node's rules are recent enough to act on. After a restart or a
 // partition they may still have a revoked token, or not yet say that access is enforced. The leader
-// cannot compensate, because forwarded calls name a user, not a token. The error is
+// checks the credentials of forwarded calls again, but not those of reads. The error is
 // [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (c *Caller) AwaitRules(ctx context.Context) error {
 	s := c.s

@@ -31,6 +31,7 @@ type Proof interface {
 type Credentials struct {
 	Forwarded     bool   // only a node may claim this
 	OnBehalfOf    string // likewise: the id of a user; "0" for a node; empty if anonymous
+	Checked       string // with OnBehalfOf: identifies the credential that the node has checked; may be empty
 	Authorization string // "Bearer TOKEN" or "Basic BASE64"
 	Token         string // used if there is no Authorization
 }
@@ -146,6 +147,6 @@ func (c *Caller) Detached() *Caller {
 		if !found {
 			return nil, access.ErrUserGone
 		}
-		return &sender{rules: rules, user: u}, nil
+		return &sender{rules: rules, user: u, credential: u.NameCredential()}, nil
 	})
 }

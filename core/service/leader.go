@@ -16,7 +16,7 @@ import (
 type Link interface {
 	// ReadBarrier is the node's, except that a follower asks the leader for its read index.
 	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
-	// Call carries a call to the leader's [Caller.ServeCall], through from's [Caller.Forward].
+	// Call carries a call to the leader's [Caller.ServeCall], through from's [Caller.Relay].
 	Call(ctx context.Context, from *Caller, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error)
 	// RecordUses carries token uses to the leader's [Service.RecordUses].
 	RecordUses(ctx context.Context, leader node.Peer, uses map[uint64]int64) error
@@ -101,20 +101,27 @@ func leaderIn(err error) (leader node.Peer, moved bool) {
 
 var errForwarded = errors.New("a forwarded call is not forwarded again")
 
-// Forward calls send, which must pass the call to another node with the given
-// [Credentials.OnBehalfOf], and report whether that node demands authentication. Only then can send
-// be called again.
+// Forward is like [Caller.Relay], but omits the credential.
+//
+// Deprecated: Use [Caller.Relay], with which the leader notices a revocation that this node has missed.
 func (c *Caller) Forward(ctx context.Context, send func(onBehalfOf string) (unauthenticated bool, err error)) error {
+	return c.Relay(ctx, func(onBehalfOf, _ string) (bool, error) { return send(onBehalfOf) })
+}
+
+// Relay calls send, which must pass the call to another node with the given [Credentials.OnBehalfOf]
+// and [Credentials.Checked], and report whether that node demands authentication. Only then can send
+// be called again.
+func (c *Caller) Relay(ctx context.Context, send func(onBehalfOf, checked string) (unauthenticated bool, err error)) error {
 	if c.origin.Forwarded {
 		return errForwarded
 	}
 	for {
 		version := c.s.rules().Changes()
-		onBehalfOf, err := c.OnBehalfOf()
+		onBehalfOf, credential, err := c.onBehalfOf()
 		if err != nil {
 			return err
 		}
-		unauthenticated, err := send(onBehalfOf)
+		unauthenticated, err := send(onBehalfOf, formatCredential(credential))
 		if err != nil || !unauthenticated || onBehalfOf != "" {
 			return err
 		}
@@ -127,22 +134,27 @@ func (c *Caller) Forward(ctx context.Context, send func(onBehalfOf string) (unau
 
 // OnBehalfOf returns the [Credentials.OnBehalfOf] with which this node acts for the caller.
 func (c *Caller) OnBehalfOf() (string, error) {
+	user, _, err := c.onBehalfOf()
+	return user, err
+}
+
+func (c *Caller) onBehalfOf() (user string, credential access.Credential, err error) {
 	if !c.s.rules().Enforced() {
 		if c.origin.isPeer() && !c.origin.Forwarded { // the leader may already enforce access
-			return "0", nil
+			return "0", credential, nil
 		}
-		return "", nil
+		return "", credential, nil
 	}
 	from, err := c.sender()
 	switch {
 	case err != nil:
-		return "", err
+		return "", credential, err
 	case from.node:
-		return "0", nil
+		return "0", credential, nil
 	case from.user == nil:
-		return "", nil
+		return "", credential, nil
 	}
-	return strconv.FormatUint(from.user.ID(), 10), nil
+	return strconv.FormatUint(from.user.ID(), 10), from.credential, nil
 }
 
 // AtLeader forwards a call to the leader, at most once, which serves it with its [Calls]. The error

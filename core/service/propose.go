@@ -30,19 +30,20 @@ type Proposer interface {
 }
 
 // Propose proposes p on behalf of the caller, and returns once it is applied. The state machine checks
-// the user's permissions. Every client's write passes through here or through [Service.ProposeAll].
+// the user's credential and permissions. Every client's write passes through here or through
+// [Service.ProposeAll].
 func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Result, err error) {
-	if p.As == nil {
-		if p.As, err = c.User(ctx); err != nil {
-			return r, err
-		}
+	user, credential, err := c.actor(ctx, p.As)
+	if err != nil {
+		return r, err
 	}
 	if p.Build != nil {
 		if p.Command, err = p.Build(ctx); err != nil {
 			return r, err
 		}
 	}
-	command.As(p.Command, p.As.ID())
+	command.As(p.Command, user)
+	p.Command.Token, p.Command.CredentialDigest = credential.Token, credential.Digest
 	if p.Check != nil {
 		if err := p.Check(p.Command); err != nil {
 			return r, err
@@ -51,7 +52,28 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 	return to.Propose(ctx, p.Command)
 }
 
-// ProposeAll proposes a batch of commands, each with the user that [Caller.BatchUser] has returned.
+// actor returns the id of as, or of the caller if that is nil. It has a credential only if it is the caller.
+func (c *Caller) actor(ctx context.Context, as *access.User) (user uint64, credential access.Credential, err error) {
+	if as != nil {
+		if user = as.ID(); user == 0 {
+			return 0, credential, nil
+		}
+	}
+	err = c.s.retryIfOutdated(ctx, func() error {
+		return c.check(func(from *sender) error {
+			switch {
+			case from.user != nil && (as == nil || as.ID() == from.user.ID()):
+				user, credential = from.user.ID(), from.credential
+			case as == nil:
+				return ErrUnauthenticated
+			}
+			return nil
+		})
+	})
+	return user, credential, err
+}
+
+// ProposeAll proposes a batch of commands, each with what [Caller.BatchSender] has returned.
 func (s *Service) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
 	return s.cfg.Node.ProposeAll(ctx, commands)
 }

@@ -88,24 +88,35 @@ func (a *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) 
 // BatchUser returns the user of an operation on the caller's stream, so that it can be served in a
 // batch. OnBehalfOf is the user that the operation names, and named reports whether that counts. If ok
 // is false, the operation must be served as a request.
+//
+// Deprecated: Use [Caller.BatchSender], with which the state machine can check the credential.
 func (c *Caller) BatchUser(onBehalfOf []byte) (id uint64, named, ok bool) {
+	id, _, named, ok = c.BatchSender(onBehalfOf, nil)
+	return id, named, ok
+}
+
+// BatchSender returns the user and the credential of an operation on the caller's stream, so that it can
+// be served in a batch. OnBehalfOf and checked are the operation's, as in [Credentials], and named reports
+// whether they count. If ok is false, the operation must be served as a request.
+func (c *Caller) BatchSender(onBehalfOf, checked []byte) (id uint64, credential access.Credential, named, ok bool) {
 	switch {
 	case !c.s.cfg.Freshness.CaughtUp(): // see AwaitRules
-		return 0, false, false
+		return 0, credential, false, false
 	case !c.s.rules().Enforced():
-		return 0, false, true
+		return 0, credential, false, true
 	case c.own.isPeer():
 		id, err := strconv.ParseUint(string(onBehalfOf), 10, 64)
-		return id, true, err == nil && id != 0
+		credential, ok = parseCredential(checked)
+		return id, credential, true, ok && err == nil && id != 0
 	}
 	from, err := c.own.sender()
 	if err != nil || from.user == nil {
-		return 0, false, false
+		return 0, credential, false, false
 	}
-	return from.user.ID(), false, true
+	return from.user.ID(), from.credential, false, true
 }
 
-// BatchMayRead reports whether a user that [Caller.BatchUser] has returned may read a key now.
+// BatchMayRead reports whether a user that [Caller.BatchSender] has returned may read a key now.
 func (c *Caller) BatchMayRead(id uint64, key string) bool {
 	rules := c.s.rules()
 	if !rules.Enforced() {
@@ -165,7 +176,11 @@ func (a *streamAuth) verify() (*sender, error) {
 	if was.rules == rules {
 		return was, nil
 	}
-	return &sender{rules: rules, user: u, token: was.token}, nil
+	now := &sender{rules: rules, user: u, token: was.token, credential: was.credential}
+	if a.evicted.Load() { // the call lasts until the password changes
+		now.credential = u.PasswordCredential()
+	}
+	return now, nil
 }
 
 // checkToken returns an error if the token of s was revoked or has expired.

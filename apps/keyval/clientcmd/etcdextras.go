@@ -82,6 +82,9 @@ func (e *ownExtras) over(cluster *pb.Settings) *pb.Settings {
 	if e.settings != nil {
 		proto.Merge(both, e.settings)
 	}
+	if cluster.HideCompacted == nil { // a member's release could not read the backup
+		both.HideCompacted = nil
+	}
 	return both
 }
 

@@ -108,7 +108,8 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	}
 	for _, name := range names {
 		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
-		if name == "journal_bytes" && known.JournalBytes == nil || name == "reserve_percent" && known.ReservePercent == nil {
+		if name == "journal_bytes" && known.JournalBytes == nil || name == "reserve_percent" && known.ReservePercent == nil ||
+			name == "hide_compacted" && known.HideCompacted == nil {
 			value = "- (until all members are upgraded)"
 		}
 		rows = append(rows, []string{name, value})

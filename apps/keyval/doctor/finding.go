@@ -169,6 +169,7 @@ var Conditions = []Condition{
 	{"versions", Note, "members run different releases", "finish the upgrade"},
 	{"few-files", Note, "a node's open file limit is low, which limits its connections", "raise the limit (LimitNOFILE, ulimit -n)"},
 	{"quota-over-memory", Note, "the quota lets the state outgrow the memory of a node", "lower it with keyval settings quota_bytes=SIZE, or give NODE more memory"},
+	{"compacted-readable", Note, "a compaction does not end access to older versions, as it does in etcd, because the journal keeps them", "reserve them for root with keyval settings hide_compacted=1, or keep this with hide_compacted=0"},
 	{"clock-free", Note, "this machine's clock is not synchronized", "run a time service, such as chrony"},
 	{"faster-store", Note, "another log store is at least twice as fast on this disk", "to switch to it, see keyval log migrate -h"},
 	{"etcd-files", Note, "etcd's files from before a conversion use disk space, and hold values that a purge does not remove", "once you do not want to return to them, delete member/etcd in the data directory of NODE"},

@@ -156,15 +156,22 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		return nil, err
 	}
 	// Many clients that start together share one token, too.
-	made := s.tokens.making.DoChan(strconv.FormatUint(u.ID(), 10), func() (any, error) {
+	made := s.tokens.making.DoChan(strconv.FormatUint(u.ID(), 10)+" "+u.Password(), func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 		defer cancel()
 		return s.tokenOf(withCaller(ctx, as), u, r)
 	})
 	select {
 	case token := <-made:
-		if token.Err != nil {
-			return nil, token.Err
+		err := token.Err
+		if err == nil {
+			_, err = as.User(ctx) // the token may be for a newer password
+		}
+		if sameStatus(asStatus(err), rpctypes.ErrGRPCInvalidAuthToken) {
+			return nil, rpctypes.ErrGRPCAuthFailed
+		}
+		if err != nil {
+			return nil, err
 		}
 		return &pb.AuthenticateResponse{Header: s.header(s.node.Revision()), Token: token.Val.(string)}, nil
 	case <-ctx.Done():

@@ -47,6 +47,7 @@ var etcdErrors = []struct{ is, as error }{
 	{credentials.ErrExpired, rpctypes.ErrGRPCInvalidAuthToken},
 	{credentials.ErrJoinOnly, rpctypes.ErrGRPCInvalidAuthToken},
 	{access.ErrUserGone, rpctypes.ErrGRPCInvalidAuthToken},
+	{access.ErrRevoked, rpctypes.ErrGRPCInvalidAuthToken},
 	{access.ErrNoUser, rpctypes.ErrGRPCUserNotFound},
 	{access.ErrUserExists, rpctypes.ErrGRPCUserAlreadyExist},
 	{access.ErrNoRole, rpctypes.ErrGRPCRoleNotFound},

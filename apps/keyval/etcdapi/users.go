@@ -48,8 +48,8 @@ func (s *Server) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
-	u := &commandpb.User{Name: r.Name}
-	if !r.Options.GetNoPassword() {
+	u := &commandpb.User{Name: r.Name, NoPassword: r.Options.GetNoPassword()}
+	if !u.NoPassword {
 		var err error
 		if u.Password, u.EtcdPassword, err = passwordHashes(ctx, r.Password, r.HashedPassword); err != nil {
 			return nil, err
@@ -59,7 +59,8 @@ func (s *Server) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	return &pb.AuthUserAddResponse{Header: header}, err
 }
 
-// UserChangePassword implements pb.AuthServer.
+// UserChangePassword implements pb.AuthServer. As in etcd, it succeeds for a user who was added without
+// a password, and sets none.
 func (s *Server) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
 	if err := s.requireLeadership(); err != nil {
 		return nil, err
@@ -68,7 +69,9 @@ func (s *Server) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	if err != nil {
 		return nil, err
 	}
-	header, err := s.changeAccess(ctx, command.SetEtcdPassword(r.Name, hash, forEtcd))
+	c := command.SetEtcdPassword(r.Name, hash, forEtcd)
+	c.GetChangeAccess().GetSetPassword().AsEtcd = true
+	header, err := s.changeAccess(ctx, c)
 	return &pb.AuthUserChangePasswordResponse{Header: header}, err
 }
 

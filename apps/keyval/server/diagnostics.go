@@ -30,7 +30,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 		SnapshotIntervalSeconds: int64(s.cfg.Raft.SnapshotInterval / time.Second),
 		MemoryBytes:             memoryInUse(), MemoryLimitBytes: sizing.Limit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
-		Yielded: s.node.Yielded(),
+		Yielded: s.node.Yielded(), CompactedReadable: s.compactedReadable(),
 	}
 	if n := s.disk.newest.Load(); n != nil {
 		d.Snapshot = n.Snapshot

@@ -380,13 +380,13 @@ func (s *server) nodeConfig() node.Config {
 // configure applies the configured settings to a cluster that this node founds. No requests are
 // served until it returns.
 func (s *server) configure(ctx context.Context) error {
-	if s.cfg.Settings == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
+	if s.foundingSettings() == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
 		return nil
 	}
 	if !s.await(ctx, s.node.CaughtUp) {
 		return ctx.Err()
 	}
-	r, err := s.node.Propose(ctx, command.Configure(s.cfg.Settings))
+	r, err := s.node.Propose(ctx, command.Configure(s.foundingSettings()))
 	if err == nil {
 		err = r.Err
 	}
@@ -404,7 +404,7 @@ func (s *server) foundingInterrupted(ctx context.Context) bool {
 	}
 	unused := func() bool {
 		unset := s.node.Revision() == 0
-		s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+		s.foundingSettings().ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
 			unset = unset && s.node.HasDefault(string(f.Name()))
 			return unset
 		})

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -14,6 +15,24 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
+
+// foundingSettings returns the settings of a cluster that the node founds, or nil for the defaults.
+// Operators of etcd expect a compaction to end access to the versions before it.
+func (s *server) foundingSettings() *commandpb.Settings {
+	if !s.cfg.EtcdLayout {
+		return s.cfg.Settings
+	}
+	all := &commandpb.Settings{HideCompacted: proto.Uint64(1)}
+	proto.Merge(all, s.cfg.Settings)
+	return all
+}
+
+// compactedReadable is [api.Diagnostics.CompactedReadable].
+func (s *server) compactedReadable() bool {
+	const version = 10 // of the setting
+	return s.node.Access().Enforced() && s.node.MinVersion() >= version && s.node.HasDefault("hide_compacted") &&
+		s.node.Settings().GetJournalBytes() > 0 && (s.cfg.EtcdLayout || s.node.Status().HistoryLimits.Held)
+}
 
 // compareSettings warns about configured settings that differ from the cluster's.
 func (s *server) compareSettings() {

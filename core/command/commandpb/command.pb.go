@@ -388,6 +388,10 @@ type Command struct {
 	User uint64 `protobuf:"varint,7,opt,name=user,proto3" json:"user,omitempty"`
 	// The reason for the change, for its history. Since version 8.
 	Message string `protobuf:"bytes,8,opt,name=message,proto3" json:"message,omitempty"`
+	// The credential with which the user has authenticated: the ID of its token, if it is one, and a
+	// digest of it. The command is rejected if it has been revoked. Since version 10.
+	Token            uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
+	CredentialDigest uint64 `protobuf:"fixed64,10,opt,name=credential_digest,json=credentialDigest,proto3" json:"credential_digest,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Command_Noop
@@ -503,6 +507,20 @@ func (x *Command) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *Command) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Command) GetCredentialDigest() uint64 {
+	if x != nil {
+		return x.CredentialDigest
+	}
+	return 0
 }
 
 func (x *Command) GetOp() isCommand_Op {
@@ -2506,8 +2524,10 @@ type Settings struct {
 	JournalBytes *uint64 `protobuf:"varint,13,opt,name=journal_bytes,json=journalBytes,proto3,oneof" json:"journal_bytes,omitempty"`
 	// Since version 9. The last part of quota_bytes, of which no prefix can take more than half.
 	ReservePercent *uint64 `protobuf:"varint,14,opt,name=reserve_percent,json=reservePercent,proto3,oneof" json:"reserve_percent,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Since version 10. If 1, only root may read or revert to versions from before a client's compaction.
+	HideCompacted *uint64 `protobuf:"varint,15,opt,name=hide_compacted,json=hideCompacted,proto3,oneof" json:"hide_compacted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -2634,6 +2654,13 @@ func (x *Settings) GetJournalBytes() uint64 {
 func (x *Settings) GetReservePercent() uint64 {
 	if x != nil && x.ReservePercent != nil {
 		return *x.ReservePercent
+	}
+	return 0
+}
+
+func (x *Settings) GetHideCompacted() uint64 {
+	if x != nil && x.HideCompacted != nil {
+		return *x.HideCompacted
 	}
 	return 0
 }
@@ -3284,7 +3311,10 @@ type User struct {
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
 	// A bcrypt hash of the same password, for snapshots in etcd's format; may be empty. Logins never
 	// use it. Since version 9.
-	EtcdPassword  string `protobuf:"bytes,5,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
+	EtcdPassword string `protobuf:"bytes,5,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
+	// The user was added with etcd's option of this name, and gets no password through etcd's API.
+	// Since version 10.
+	NoPassword    bool `protobuf:"varint,6,opt,name=no_password,json=noPassword,proto3" json:"no_password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3352,6 +3382,13 @@ func (x *User) GetEtcdPassword() string {
 		return x.EtcdPassword
 	}
 	return ""
+}
+
+func (x *User) GetNoPassword() bool {
+	if x != nil {
+		return x.NoPassword
+	}
+	return false
 }
 
 // Role is a set of permissions and rights. The role root may do everything.
@@ -3500,7 +3537,10 @@ type Token struct {
 	CreatedMs int64 `protobuf:"varint,6,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	EndsMs    int64 `protobuf:"varint,7,opt,name=ends_ms,json=endsMs,proto3" json:"ends_ms,omitempty"`
 	// When it was last used, to the hour.
-	UsedMs        int64 `protobuf:"varint,8,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`
+	UsedMs int64 `protobuf:"varint,8,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`
+	// ID of the user with whose password or login this token was created, directly or through other
+	// tokens; 0 for none. The state machine fills it in. Since version 10.
+	PasswordUser  uint64 `protobuf:"varint,9,opt,name=password_user,json=passwordUser,proto3" json:"password_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3587,6 +3627,13 @@ func (x *Token) GetEndsMs() int64 {
 func (x *Token) GetUsedMs() int64 {
 	if x != nil {
 		return x.UsedMs
+	}
+	return 0
+}
+
+func (x *Token) GetPasswordUser() uint64 {
+	if x != nil {
+		return x.PasswordUser
 	}
 	return 0
 }
@@ -3858,7 +3905,10 @@ type SetPassword struct {
 	User     string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Password string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// As in a user. It replaces the previous one even if it is empty. Since version 9.
-	EtcdPassword  string `protobuf:"bytes,3,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
+	EtcdPassword string `protobuf:"bytes,3,opt,name=etcd_password,json=etcdPassword,proto3" json:"etcd_password,omitempty"`
+	// The change came through etcd's API. It also revokes the tokens that derive from the user's
+	// password, and leaves a user with no_password without one. Since version 10.
+	AsEtcd        bool `protobuf:"varint,4,opt,name=as_etcd,json=asEtcd,proto3" json:"as_etcd,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3912,6 +3962,13 @@ func (x *SetPassword) GetEtcdPassword() string {
 		return x.EtcdPassword
 	}
 	return ""
+}
+
+func (x *SetPassword) GetAsEtcd() bool {
+	if x != nil {
+		return x.AsEtcd
+	}
+	return false
 }
 
 type UserRole struct {
@@ -4320,7 +4377,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xa3\x0e\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xe6\x0e\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4331,7 +4388,10 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\vfingerprint\x18\x05 \x01(\x06R\vfingerprint\x12'\n" +
 	"\x0fearliest_answer\x18\x06 \x01(\x04R\x0eearliestAnswer\x12\x12\n" +
 	"\x04user\x18\a \x01(\x04R\x04user\x12\x18\n" +
-	"\amessage\x18\b \x01(\tR\amessage\x12-\n" +
+	"\amessage\x18\b \x01(\tR\amessage\x12\x14\n" +
+	"\x05token\x18\t \x01(\x04R\x05token\x12+\n" +
+	"\x11credential_digest\x18\n" +
+	" \x01(\x06R\x10credentialDigest\x12-\n" +
 	"\x04noop\x18\x10 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x04noop\x120\n" +
 	"\x05write\x18\x11 \x01(\v2\x18.keyval.command.v1.WriteH\x00R\x05write\x12C\n" +
 	"\finit_cluster\x18\x12 \x01(\v2\x1e.keyval.command.v1.InitClusterH\x00R\vinitCluster\x12=\n" +
@@ -4476,7 +4536,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\tConfigure\x127\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1b.keyval.command.v1.SettingsR\bsettings\x12\x1f\n" +
 	"\vas_defaults\x18\x02 \x01(\bR\n" +
-	"asDefaults\"\xda\a\n" +
+	"asDefaults\"\x99\b\n" +
 	"\bSettings\x120\n" +
 	"\x11history_revisions\x18\x01 \x01(\x04H\x00R\x10historyRevisions\x88\x01\x01\x12(\n" +
 	"\rhistory_bytes\x18\x02 \x01(\x04H\x01R\fhistoryBytes\x88\x01\x01\x12$\n" +
@@ -4494,7 +4554,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"R\x11maxRequestsAtOnce\x88\x01\x01\x12B\n" +
 	"\x1bremove_silent_after_seconds\x18\f \x01(\x04H\vR\x18removeSilentAfterSeconds\x88\x01\x01\x12(\n" +
 	"\rjournal_bytes\x18\r \x01(\x04H\fR\fjournalBytes\x88\x01\x01\x12,\n" +
-	"\x0freserve_percent\x18\x0e \x01(\x04H\rR\x0ereservePercent\x88\x01\x01B\x14\n" +
+	"\x0freserve_percent\x18\x0e \x01(\x04H\rR\x0ereservePercent\x88\x01\x01\x12*\n" +
+	"\x0ehide_compacted\x18\x0f \x01(\x04H\x0eR\rhideCompacted\x88\x01\x01B\x14\n" +
 	"\x12_history_revisionsB\x10\n" +
 	"\x0e_history_bytesB\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
@@ -4508,7 +4569,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x15_max_requests_at_onceB\x1e\n" +
 	"\x1c_remove_silent_after_secondsB\x10\n" +
 	"\x0e_journal_bytesB\x12\n" +
-	"\x10_reserve_percent\",\n" +
+	"\x10_reserve_percentB\x11\n" +
+	"\x0f_hide_compacted\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xde\x03\n" +
@@ -4552,13 +4614,15 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x04goal\x18\x01 \x01(\x0e2\x1d.keyval.command.v1.EncryptionH\x00R\x04goal\x123\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1d.keyval.command.v1.EncryptionH\x00R\x04step\x12\x1c\n" +
 	"\tauthority\x18\x03 \x01(\tR\tauthorityB\b\n" +
-	"\x06change\"\x81\x01\n" +
+	"\x06change\"\xa2\x01\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
 	"\bpassword\x18\x03 \x01(\tR\bpassword\x12\x14\n" +
 	"\x05roles\x18\x04 \x03(\tR\x05roles\x12#\n" +
-	"\retcd_password\x18\x05 \x01(\tR\fetcdPassword\"\x8d\x01\n" +
+	"\retcd_password\x18\x05 \x01(\tR\fetcdPassword\x12\x1f\n" +
+	"\vno_password\x18\x06 \x01(\bR\n" +
+	"noPassword\"\x8d\x01\n" +
 	"\x04Role\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12?\n" +
 	"\vpermissions\x18\x02 \x03(\v2\x1d.keyval.command.v1.PermissionR\vpermissions\x120\n" +
@@ -4568,7 +4632,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x12\n" +
 	"\x04read\x18\x03 \x01(\bR\x04read\x12\x14\n" +
-	"\x05write\x18\x04 \x01(\bR\x05write\"\xb3\x02\n" +
+	"\x05write\x18\x04 \x01(\bR\x05write\"\xd8\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\x04R\x04user\x121\n" +
@@ -4579,7 +4643,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x06 \x01(\x03R\tcreatedMs\x12\x17\n" +
 	"\aends_ms\x18\a \x01(\x03R\x06endsMs\x12\x17\n" +
-	"\aused_ms\x18\b \x01(\x03R\x06usedMs\"M\n" +
+	"\aused_ms\x18\b \x01(\x03R\x06usedMs\x12#\n" +
+	"\rpassword_user\x18\t \x01(\x04R\fpasswordUser\"M\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_PROGRAM\x10\x01\x12\x0e\n" +
@@ -4605,11 +4670,12 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\rrevoke_tokens\x18\v \x01(\v2\x1f.keyval.command.v1.RevokeTokensH\x00R\frevokeTokens\x12:\n" +
 	"\tuse_token\x18\f \x01(\v2\x1b.keyval.command.v1.UseTokenH\x00R\buseToken\x126\n" +
 	"\aenforce\x18\r \x01(\v2\x1a.keyval.command.v1.EnforceH\x00R\aenforceB\b\n" +
-	"\x06change\"b\n" +
+	"\x06change\"{\n" +
 	"\vSetPassword\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12#\n" +
-	"\retcd_password\x18\x03 \x01(\tR\fetcdPassword\"2\n" +
+	"\retcd_password\x18\x03 \x01(\tR\fetcdPassword\x12\x17\n" +
+	"\aas_etcd\x18\x04 \x01(\bR\x06asEtcd\"2\n" +
 	"\bUserRole\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\"\x93\x01\n" +

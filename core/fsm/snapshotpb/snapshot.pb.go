@@ -81,7 +81,9 @@ type Header struct {
 	// prefix, and the size of the whole state. There are none while the reserve is unused. Since version 9.
 	Baselines []*Baseline `protobuf:"bytes,30,rep,name=baselines,proto3" json:"baselines,omitempty"`
 	// The clusters from which this one was recovered, oldest first. Since version 10.
-	Predecessors  []*Predecessor `protobuf:"bytes,31,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Predecessors []*Predecessor `protobuf:"bytes,31,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	// The highest revision to which a client has compacted the history. Since version 10.
+	Compacted     uint64 `protobuf:"varint,32,opt,name=compacted,proto3" json:"compacted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,6 +319,13 @@ func (x *Header) GetPredecessors() []*Predecessor {
 		return x.Predecessors
 	}
 	return nil
+}
+
+func (x *Header) GetCompacted() uint64 {
+	if x != nil {
+		return x.Compacted
+	}
+	return 0
 }
 
 // Predecessor is a cluster from which another was recovered, and the last log entry that they share.
@@ -1833,7 +1842,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xca\t\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xe8\t\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1868,7 +1877,8 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\rannouncements\x18\x1c \x03(\v2\x1f.keyval.command.v1.AnnouncementR\rannouncements\x120\n" +
 	"\x06quotas\x18\x1d \x03(\v2\x18.keyval.command.v1.QuotaR\x06quotas\x12:\n" +
 	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\x12C\n" +
-	"\fpredecessors\x18\x1f \x03(\v2\x1f.keyval.snapshot.v1.PredecessorR\fpredecessors\"B\n" +
+	"\fpredecessors\x18\x1f \x03(\v2\x1f.keyval.snapshot.v1.PredecessorR\fpredecessors\x12\x1c\n" +
+	"\tcompacted\x18  \x01(\x04R\tcompacted\"B\n" +
 	"\vPredecessor\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
