@@ -111,7 +111,7 @@ func (a Access) Rules(lastID uint64) (*access.Rules, uint64, error) {
 	}
 	for _, u := range a.Users {
 		roles := slices.DeleteFunc(slices.Clone(u.Roles), func(name string) bool { _, found := rules.Role(name); return !found })
-		if err := apply(command.AddUser(&commandpb.User{Name: u.Name, Roles: roles, Password: u.Hash})); err != nil {
+		if err := apply(command.AddUser(&commandpb.User{Name: u.Name, Roles: roles, Password: u.Hash, NoPassword: u.NoPassword})); err != nil {
 			return nil, 0, fmt.Errorf("user %q: %w", u.Name, err)
 		}
 	}

@@ -147,6 +147,9 @@ func (f *file) Access(context.Context) (a Access, err error) {
 			if err := proto.Unmarshal(message, &u); err != nil {
 				return err
 			}
+			if u.GetOptions().GetNoPassword() {
+				u.Password = nil // etcd 3.4 stores one, and never accepts it
+			}
 			a.Users = append(a.Users, User{
 				Name: string(u.GetName()), Roles: u.GetRoles(), Hash: string(u.GetPassword()), NoPassword: u.GetOptions().GetNoPassword(),
 			})

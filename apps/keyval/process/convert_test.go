@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -270,6 +271,9 @@ func TestStartsOnEtcdWithAuthentication(t *testing.T) {
 	if got := putAll(); got != "b" {
 		t.Errorf("the writes to %q were allowed, want only b", got)
 	}
+	login, _ := metadata.FromOutgoingContext(etcdLogin(n, "root"))
+	n.c.http.Transport = withToken{n.c.http.Transport, login.Get("token")[0]}
+	n.awaitAnswer(http.MethodGet, "/settings", "", http.StatusOK, `"hide_compacted":1`)
 }
 
 func fileSizes(t *testing.T, dir string) (list string) {

@@ -104,7 +104,7 @@ func (s *server) openConversion(ctx context.Context, files *datadir.EtcdFiles) (
 		return nil, err
 	}
 	s.onClose(c.close)
-	return c, c.prepare(ctx, s.cfg.Settings)
+	return c, c.prepare(ctx, s.foundingSettings())
 }
 
 func (c *conversion) close() error {

@@ -219,7 +219,7 @@ func (s *Snapshot) users(put func(key, value []byte) bool) {
 	for _, u := range s.view.Access.Records().Users {
 		all = append(all, &authpb.User{
 			Name: []byte(u.GetName()), Password: []byte(cmp.Or(u.GetEtcdPassword(), u.GetPassword())), Roles: u.GetRoles(),
-			Options: &authpb.UserAddOptions{},
+			Options: &authpb.UserAddOptions{NoPassword: u.GetNoPassword()},
 		})
 	}
 	slices.SortFunc(all, func(a, b *authpb.User) int { return bytes.Compare(a.GetName(), b.GetName()) })
