@@ -16,15 +16,18 @@ import (
 // TestAccessMatrix tries every credential, with every way to lose it, in every place, at the leader
 // and at a follower of a secured cluster of three:
 //
-//	matrix_test.go         the credentials of users, and what ends them
-//	matrixnodes_test.go    the same for nodes
-//	matrixoutages_test.go  restarts and partitions
-//	matrixpeerport_test.go clusters with etcd's flags, and one CA or no TLS
-//	matrixplaces_test.go   the places, and what each needs
-//	matrixroutes_test.go   all routes, and the proof that the tables are complete
-//	matrixcells_test.go    how a cell is judged
-//	matrixsetup_test.go    the cluster, and how credentials are issued
-//	matrixclient_test.go   the protocols
+//	matrix_test.go             the credentials of users, and what ends them
+//	matrixnodes_test.go        the same for nodes
+//	matrixoutages_test.go      restarts and partitions
+//	matrixlag_test.go          a member that lags behind an ending
+//	matrixpeerport_test.go     clusters with etcd's flags, and one CA or no TLS
+//	matrixetcd_test.go         etcd's password changes and compactions
+//	matrixcertificates_test.go certificates that expire or lose their CA
+//	matrixplaces_test.go       the places, and what each needs
+//	matrixroutes_test.go       all routes, and the proof that the tables are complete
+//	matrixcells_test.go        how a cell is judged
+//	matrixsetup_test.go        the cluster, and how credentials are issued
+//	matrixclient_test.go       the protocols
 //
 // The rows of a cluster run one after the other, so that no change is noticed because of another.
 // The clusters mostly wait, so they run at the same time and count as one parallel test.
@@ -33,7 +36,7 @@ func TestAccessMatrix(t *testing.T) {
 	var running sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){
 		"users": testUserEndings, "nodes": testNodeEndings, "node off": testNodeOff, "partition": testPartition,
-		"without TLS": testWithoutTLS, "one CA": testOneAuthority,
+		"without TLS": testWithoutTLS, "one CA": testOneAuthority, "lagging member": testLaggingMember,
 	} {
 		running.Go(func() { t.Run(name, test) })
 	}
@@ -118,6 +121,10 @@ var userEndings = []userEnding{
 		[...]loss{ends, stays, stays, ends, ends, ends, stays, stays},
 	},
 	{
+		"password changed through etcd's API", "set_password", setEtcdPassword("another"), setEtcdPassword(matrixPassword),
+		[...]loss{ends, ends, ends, ends, ends, ends, ends, ends}, // all derive from the password
+	},
+	{
 		"user deleted", "delete_user", onAccount(http.MethodDelete, "/users/%s"), (*account).addUser,
 		[...]loss{ends, ends, ends, ends, ends, ends, ends, ends},
 	},
@@ -161,6 +168,10 @@ func testUserEndings(t *testing.T) {
 	for _, e := range userEndings {
 		m.row(e.name, func() { m.tryUserEnding(e) })
 	}
+	m.row("derived tokens", func() {
+		holdings, end := m.derivedTokens()
+		m.try(end, holdings...)
+	})
 }
 
 func (m *matrix) tryUserEnding(e userEnding) {

@@ -306,12 +306,16 @@ const leaderlessFor = 3 * time.Second
 // noneGranted tries the places that the credential has lost, at a node without a leader, where any
 // error is acceptable. It tries them concurrently, because some wait for a leader.
 func (tr *trial) noneGranted() error {
-	ctx, cancel := context.WithTimeout(context.Background(), leaderlessFor)
-	defer cancel()
 	places := slices.Clone(matrixRequests)
 	for _, s := range matrixStreams {
 		places = append(places, request{s.name, s.needs, s.tryOpen})
 	}
+	return tr.noneGrantedOf(places)
+}
+
+func (tr *trial) noneGrantedOf(places []request) error {
+	ctx, cancel := context.WithTimeout(context.Background(), leaderlessFor)
+	defer cancel()
 	return inParallel(places, func(r request) error {
 		isLost := tr.can.include(r.needs) && !tr.after().include(r.needs)
 		if isLost && !tr.servedWithoutLeader(r.name) && r.try(ctx, tr.kept) == nil {

@@ -162,7 +162,7 @@ func (v *visitor) tls() *tls.Config {
 // acts.
 func (c *credential) asUser() http.Header {
 	const rootID = "1"
-	if c.certificate == nil {
+	if c.certificate == nil || c.ofClient {
 		return nil
 	}
 	return http.Header{api.HeaderUser: {rootID}}

@@ -41,6 +41,7 @@ var nodeEndings = []struct {
 	try     func(*matrix)
 }{
 	{"never valid", "", (*matrix).tryInvalidNodes},
+	{"certificate expired", "", (*matrix).tryMemberExpiry},
 	{"voter removed", "remove_member", func(m *matrix) { m.tryRemoval() }},
 	{"non-voter removed", "remove_member", func(m *matrix) { m.tryRemoval("-nonvoter") }},
 	{"voter demoted", "set_member", (*matrix).tryDemotion},

@@ -88,8 +88,8 @@ func testNodeOff(t *testing.T) {
 // maxUnled is how long a node without a leader trusts its own state. SECURITY.md states it.
 const maxUnled = 30 * time.Second
 
-// testPartition revokes access while a follower is partitioned from the majority.
-func testPartition(t *testing.T) {
+// startMatrixWithLink starts a cluster whose third member is reached through a link.
+func startMatrixWithLink(t *testing.T) *matrix {
 	o := startOwn(t, 2, matrixTimings...)
 	cut := o.node("-join", o.nodes[0].haddr, "-join-token-file", o.join)
 	link := startLink(t, cut.raddr)
@@ -98,7 +98,14 @@ func testPartition(t *testing.T) {
 	bound := cut.raddr
 	cut.raddr = link.addr // the address in the member list
 	m := newMatrix(o)
-	cut.raddr = bound
+	cut.raddr, m.linked, m.link = bound, cut, link
+	return m
+}
+
+// testPartition revokes access while a follower is partitioned from the majority.
+func testPartition(t *testing.T) {
+	m := startMatrixWithLink(t)
+	cut, link := m.linked, m.link
 	holdings, end := m.outageHoldings()
 	m.makeLeader(m.voters[0])
 	all := m.newTrials(append(holdings, m.bystander), map[string]*node{"node in the minority": cut})

@@ -37,8 +37,11 @@ func testOneAuthority(t *testing.T) {
 	}
 	unknown := ca.issueClient(t, "unknown")
 	c.http.Transport = overTLS(t, unknown)
+	link := linkEtcdMember(c.nodes[2], "https")
 	c.startAll(c.nodes...)
 	m := newPeerPortMatrix(c, &unknown)
+	m.linked, m.link = c.nodes[2], link
+	m.prepareLag(fmt.Sprint("--election-timeout=", lagTimeout.Milliseconds()))
 
 	cert, key := ca.issue(t, c.nodes[0])
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
@@ -48,6 +51,20 @@ func testOneAuthority(t *testing.T) {
 	peer.certificate = func() (*tls.Certificate, error) { return &pair, nil }
 	m.tryPeerPortRows(peer)
 	m.row("client certificate at the peer port", func() { m.expectTunnel(m.newCredential("client certificate", nothing), false) })
+
+	m.bystander.credential = m.newAccount(0).issue(userCredentials[1])
+	m.row("password changed while a member lags", func() {
+		a := m.newAccount(0)
+		var all []holding
+		for _, kind := range []userCredential{userCredentials[0], userCredentials[1], userCredentials[5]} {
+			all = append(all, holding{credential: a.issue(kind), loss: ends})
+		}
+		m.tryLagging(func() { setEtcdPassword("another")(a) }, all...)
+	})
+	m.row("user without a password", m.tryNoPassword)
+	m.row("compaction", m.tryCompaction)
+	m.row("certificates expired", func() { m.tryCertificateExpiry(ca) })
+	m.row("CA removed", func() { m.tryAuthorityRemoved(ca) })
 }
 
 // newPeerPortMatrix enables authentication in c. Clients present certificate unless they have their own.
@@ -97,27 +114,33 @@ func (m *matrix) expectTunnel(c *credential, granted bool) {
 	v := m.visit(c, m.voters[0])
 	defer v.close()
 	m.check(expect(granted, nil, func(ctx context.Context) error {
-		const request, reply = "\xc1keyval\x02\x05\x00\x00\x00\x00\x00\x06tunnel", "\xc1keyval\x02\x07"
-		conn, err := v.dial(ctx, v.at.raddr)
-		if err != nil {
-			return err
-		}
-		_, _ = io.WriteString(conn, request) // the read has the better error
-		frame := make([]byte, len(reply)+2+len(m.clusterID)+2+len(v.at.id)+2)
-		if _, err := io.ReadFull(conn, frame); err != nil {
-			return networkVerdict(err)
-		}
-		if !strings.HasPrefix(string(frame), reply) {
-			return fmt.Errorf("the handshake was answered with %q", frame)
-		}
-		_, _ = io.WriteString(conn, "GET /checksums HTTP/1.1\r\nHost: node\r\n\r\n") // as above
-		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close() //nolint:errcheck // read-only
-		return httpVerdict(resp.StatusCode, nil)
+		_, err := v.openTunnel(ctx)
+		return err
 	}))
+}
+
+// openTunnel returns a tunnel on which a route for nodes was served. It is closed when ctx ends.
+func (v *visitor) openTunnel(ctx context.Context) (net.Conn, error) {
+	const request, reply = "\xc1keyval\x02\x05\x00\x00\x00\x00\x00\x06tunnel", "\xc1keyval\x02\x07"
+	conn, err := v.dial(ctx, v.at.raddr)
+	if err != nil {
+		return nil, err
+	}
+	_, _ = io.WriteString(conn, request) // the read has the better error
+	frame := make([]byte, len(reply)+2+len(v.m.clusterID)+2+len(v.at.id)+2)
+	if _, err := io.ReadFull(conn, frame); err != nil {
+		return nil, networkVerdict(err)
+	}
+	if !strings.HasPrefix(string(frame), reply) {
+		return nil, fmt.Errorf("the handshake was answered with %q", frame)
+	}
+	_, _ = io.WriteString(conn, "GET /checksums HTTP/1.1\r\nHost: node\r\n\r\n") // as above
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close() //nolint:errcheck // read-only
+	return conn, httpVerdict(resp.StatusCode, nil)
 }
 
 // dialPlain stands in for a TLS dialer in a cluster without TLS.

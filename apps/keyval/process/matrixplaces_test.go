@@ -261,7 +261,7 @@ func idleOperations(via func(*visitor) *http.Transport) func(context.Context, *v
 	return func(ctx context.Context, v *visitor, opened func()) error {
 		// Go's HTTP/1.1 client reports a TLS alert only after the request body has ended.
 		if v.certificate != nil {
-			if err := plainGet("/healthz")(ctx, v); isAlert(err) {
+			if err := plainGet("/healthz")(ctx, v); isAlert(err) || errors.Is(err, errClosed) {
 				return err
 			}
 		}

@@ -73,7 +73,7 @@ var protectedMethods = map[string]string{
 var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthStatus", "grpc.health.v1.Health": "Check List Watch"}
 
 // harmlessCommands never revoke access. Every other command needs a row.
-var harmlessCommands = strings.Fields(`noop write txn revert purge compact configure stage_backup grant_lease keep_lease revoke_lease
+var harmlessCommands = strings.Fields(`noop write txn revert purge configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token
 	announce_member withdraw_member set_quota`)
 
@@ -249,7 +249,7 @@ func TestAccessMatrixIsComplete(t *testing.T) {
 			t.Errorf("tokens of %s are not in the matrix: add them to userCredentials", name)
 		}
 	}
-	covered := append([]string{"change_access", "enforce"}, harmlessCommands...) // see tryEnforcement
+	covered := append([]string{"change_access", "enforce", "compact"}, harmlessCommands...) // see tryEnforcement and tryCompaction
 	for _, e := range userEndings {
 		covered = append(covered, e.command)
 	}

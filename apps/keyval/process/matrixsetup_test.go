@@ -3,6 +3,7 @@
 package process_test
 
 import (
+	"context"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -46,6 +47,11 @@ type matrix struct {
 	backup    string
 	tried     map[string]bool // credentials that were tried in every place
 	swept     map[string]bool // credentials that were tried at every route
+
+	// For a cluster in which a member can be cut off.
+	linked    *node
+	link      *link     // to its Raft port
+	lagsSince time.Time // zero unless it lags
 
 	// For a cluster without a CA of its own.
 	absent    abilities        // the places that need one of these are not tried
@@ -187,6 +193,7 @@ type credential struct {
 	login       api.Login // for POST /login; zero if it has no secret
 	tokenID     string    // of the underlying token, if any
 	certificate func() (*tls.Certificate, error)
+	ofClient    bool                   // the certificate names a user, not a node
 	sessions    tls.ClientSessionCache // saves CPU time; nil with a certificate
 
 	// The node for which it requests a join or a renewal: the one in its certificate, or else a member.
@@ -330,13 +337,16 @@ func (a *account) issueCookie(c *credential, login api.Login) {
 }
 
 func (a *account) issueEtcdToken(c *credential) {
-	r := &etcdpb.AuthenticateRequest{Name: a.name, Password: matrixPassword}
-	a.m.use(c, func(v *visitor) error {
-		return overGRPC(a.m.t.Context(), v, etcdpb.Auth_Authenticate_FullMethodName, r, func(response proto.Message) error {
-			m := response.ProtoReflect()
-			c.setToken(m.Get(m.Descriptor().Fields().ByName("token")).String())
-			return nil
-		})
+	a.m.use(c, func(v *visitor) error { return c.authenticate(a.m.t.Context(), v, a.passwordLogin()) })
+}
+
+// authenticate makes c the token that etcd's API returns to v for a password.
+func (c *credential) authenticate(ctx context.Context, v *visitor, login api.Login) error {
+	r := &etcdpb.AuthenticateRequest{Name: login.Name, Password: login.Password}
+	return overGRPC(ctx, v, etcdpb.Auth_Authenticate_FullMethodName, r, func(response proto.Message) error {
+		m := response.ProtoReflect()
+		c.setToken(m.Get(m.Descriptor().Fields().ByName("token")).String())
+		return nil
 	})
 }
 
