@@ -190,9 +190,12 @@ const longestRestoration = 1000 * time.Hour
 
 // awaitNoLeader returns when the cluster has had no leader for the call timeout, or ctx ends.
 func (c *Client) awaitNoLeader(ctx context.Context) {
-	for led := time.Now(); ctx.Err() == nil && time.Since(led) < c.timeout; sleep(ctx, time.Second) {
+	const interval = 2 * time.Second // leaves requests for the restore under the lowest rate limit
+	for led := time.Now(); ctx.Err() == nil; sleep(ctx, interval) {
 		if now, err := c.Members(ctx); err == nil && now.Leader != "" {
 			led = time.Now()
+		} else if time.Since(led) >= c.timeout {
+			return
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
+
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
@@ -152,4 +154,21 @@ func TestImportRefusesToDiscard(t *testing.T) {
 		step{from, "(?s)has the earlier versions of deleted keys.*exit code 2"},
 		step{"get -at r1 invoice", "paid"},
 		step{from + " -replace -prefix app/", "imported 1 key"})
+}
+
+// An identity encrypts the saved state, even if the backup does not need it.
+func TestSavedStateIsEncrypted(t *testing.T) {
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "key"), []byte(identity.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	file := func(name string) string { return " '" + filepath.Join(dir, name) + "'" }
+	play(t, serveInMemory(t), step{"backup" + file("plain"), ""},
+		step{"restore -identity" + file("key") + " -save" + file("saved") + file("plain"), "restored"},
+		step{"backup verify" + file("saved"), "(?s)is encrypted.*exit code 1"},
+		step{"backup verify -identity" + file("key") + file("saved"), "revision"})
 }

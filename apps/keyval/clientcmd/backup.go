@@ -256,6 +256,13 @@ func (o *ageOptions) secret(ctx context.Context, s *session) (string, error) {
 }
 
 func (o *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
+	if o.opened == nil && o.identity != "" { // it has decrypted nothing
+		identities, err := o.identities(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		o.opened = recipientsOf(identities)
+	}
 	switch {
 	case o.opened != nil:
 		return age.Encrypt(to, o.opened...)

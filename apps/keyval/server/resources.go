@@ -49,15 +49,11 @@ type resources struct {
 }
 
 // findResources determines the limits. Unless GOMEMLIMIT is set, it also sets Go's memory limit to
-// stay below the container's and the rlimit.
+// stay below that of the machine, the container and the rlimits.
 func findResources(log *slog.Logger) resources {
-	before := debug.SetMemoryLimit(-1)
 	total := sizing.Budget()
-	limit := debug.SetMemoryLimit(-1)
-	if limit != before {
-		log.Info("set the Go memory limit from the limit of the container or the process", "limit_bytes", sizing.Limit())
-	}
-	limit = min(limit, sizing.Rlimit())
+	log.Debug("found the memory limit", "limit_bytes", total)
+	limit := min(debug.SetMemoryLimit(-1), sizing.Rlimit())
 	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: total}
 }
 

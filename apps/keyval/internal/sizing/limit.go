@@ -24,21 +24,17 @@ func Limit() uint64 {
 	return limit
 }
 
-// Budget sets Go's memory limit below the container's and the rlimit, unless GOMEMLIMIT has set it. It
-// returns the memory that the process may then use, or 0 if that is unknown.
+// Budget sets Go's memory limit below [Limit], unless GOMEMLIMIT has set it, so that garbage cannot
+// exhaust the memory. It returns the memory that the process may then use, or 0 if that is unknown.
 func Budget() uint64 {
-	hard := mappable()
-	if container, err := memlimit.FromCgroup(); err == nil && container > 0 {
-		hard = min(hard, container)
+	budget := min(mappable(), cmp.Or(Limit(), math.MaxInt64))
+	if budget < math.MaxInt64 {
+		budget = budget / 10 * 9 // the rest is for memory that Go does not count
+		if os.Getenv("GOMEMLIMIT") == "" {
+			debug.SetMemoryLimit(int64(budget))
+		}
 	}
-	if hard < math.MaxInt64 {
-		hard = hard / 10 * 9 // the rest is for memory that Go does not count
-	}
-	if hard < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(int64(hard))
-	}
-	budget := min(hard, uint64(debug.SetMemoryLimit(-1)), cmp.Or(Limit(), math.MaxInt64)) //nolint:gosec // likewise
-	if budget == math.MaxInt64 {
+	if budget = min(budget, uint64(debug.SetMemoryLimit(-1))); budget == math.MaxInt64 { //nolint:gosec // it is not negative
 		return 0
 	}
 	return budget
