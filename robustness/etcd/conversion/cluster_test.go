@@ -45,6 +45,7 @@ type cluster struct {
 type member struct {
 	name, dir, client, peer string
 	initial                 []string // the flags for its first start
+	learner                 bool     // it answers few requests
 	conn                    *grpc.ClientConn
 	process                 *fleet.Process // nil while it is down
 }
@@ -152,8 +153,9 @@ func (c *cluster) killAll() {
 	}
 }
 
+// running returns the voters that are not down.
 func (c *cluster) running() []*member {
-	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.process == nil })
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.process == nil || m.learner })
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }

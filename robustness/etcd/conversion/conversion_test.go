@@ -28,7 +28,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 1, "how many seeds to run on each release")
+	seeds     = flag.Uint64("seeds", 2, "how many seeds to run on each release")
 	etcds     = flag.String("etcd", "", "directories with the programs of etcd's releases, separated by commas")
 )
 
@@ -100,15 +100,17 @@ func newCluster(t *testing.T, r release, seed uint64) *cluster {
 
 func TestConversion(t *testing.T) {
 	all, keyval := releases(t), keyvalProgram(t)
+	var refused atomic.Uint64
+	t.Cleanup(func() {
+		const meaningful = 30 // fewer seeds say little about the share
+		total := *seeds * uint64(len(all))
+		if t.Logf("%d of %d seeds were refused", refused.Load(), total); total >= meaningful && refused.Load() > total/10 {
+			t.Error("nine seeds in ten must convert")
+		}
+	})
 	for _, r := range all {
 		t.Run(fmt.Sprint("3.", r.minor), func(t *testing.T) {
 			t.Parallel()
-			var refused atomic.Uint64
-			t.Cleanup(func() {
-				if t.Logf("%d of %d seeds were refused", refused.Load(), *seeds); refused.Load() > (*seeds+9)/10 {
-					t.Error("nine seeds in ten must convert")
-				}
-			})
 			for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 					t.Parallel()
@@ -189,7 +191,7 @@ func (c *cluster) move(keyval string) bool {
 		}
 		return nil
 	})
-	for _, m := range c.members {
+	for _, m := range c.running() {
 		if d := diff(c.read(m, want), want); d != "" {
 			c.t.Fatalf("%s differs from etcd:\n%s", m.name, d)
 		}

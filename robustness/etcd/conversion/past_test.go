@@ -131,6 +131,7 @@ func (c *cluster) stopInTurn() {
 		time.Sleep(time.Duration(c.rand.IntN(200)) * time.Millisecond)
 		m.stop(c.rand.IntN(3) > 0)
 	}
+	c.killAll()
 }
 
 func key(r *rand.Rand) []byte { return fmt.Appendf(nil, "%c/%d", 'a'+r.IntN(3), r.IntN(8)) }
@@ -358,13 +359,12 @@ func (c *cluster) addLearner() *member {
 	c.changeMembers("the learner has started", func(_ context.Context, _ pb.ClusterClient, all []*pb.Member) (bool, error) {
 		return slices.ContainsFunc(all, func(listed *pb.Member) bool { return listed.GetName() == m.name }), nil
 	})
-	c.members = append(c.members, m)
+	c.members, m.learner = append(c.members, m), true
 	return m
 }
 
 func (c *cluster) replaceMember() {
 	old, m := pick(c.rand, c.members...), c.addLearner()
-	c.members = c.members[:len(c.members)-1] // a learner answers few requests
 	c.changeMembers("the learner is promoted", func(ctx context.Context, api pb.ClusterClient, all []*pb.Member) (done bool, err error) {
 		listed := all[slices.IndexFunc(all, m.is)]
 		if listed.GetIsLearner() {
@@ -372,7 +372,7 @@ func (c *cluster) replaceMember() {
 		}
 		return !listed.GetIsLearner(), err
 	})
-	c.members[slices.Index(c.members, old)] = m
+	c.members, m.learner = slices.DeleteFunc(c.members, func(m *member) bool { return m == old }), false
 	c.awaitServing(m)
 	old.stop(true)
 	c.remove(old.is)
