@@ -78,7 +78,7 @@ func OpenDamaged(dir string, readOnly bool) (*Dir, error) {
 func (d *Dir) openDamaged() (err error) {
 	_, err = d.readMarker()
 	switch marked := exists(d.path, markerName); {
-	case !d.readOnly && d.IsSetAside() && !exists(d.path, lockName): // no node has run there
+	case !d.readOnly && d.IsSetAside() && !d.WasUsed():
 		return fmt.Errorf("%s holds files that were set aside: read them with keyval log backup, or name the node's data directory", d.path)
 	case err == nil, errors.Is(err, ErrDamagedMarker):
 	case marked:
@@ -171,6 +171,10 @@ func (d *Dir) SetAsideDir() string { return d.file(setAsideName) }
 
 // IsSetAside reports whether the directory is one of the [Dir.SetAsideFolders] of another.
 func (d *Dir) IsSetAside() bool { return filepath.Base(filepath.Dir(d.path)) == setAsideName }
+
+// WasUsed reports whether a node or a command that writes has opened the directory. That is not so for a
+// folder that was only set aside and read.
+func (d *Dir) WasUsed() bool { return exists(d.path, lockName) }
 
 // SetAsideFolders returns the folders that [Dir.SetAside] has made, oldest first.
 func (d *Dir) SetAsideFolders() (folders []string) {

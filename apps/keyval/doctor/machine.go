@@ -99,8 +99,8 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		}
 		for _, folder := range d.SetAsideFolders() {
 			r.add("set-aside", ThisMachine, "%s holds the files that keyval rejoin has set aside", folder)
-			if d.Rejoining() {
-				r.last().Remedy = "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + m.Dir + " again"
+			if why := keepSetAside(d, m.Dir); why != "" {
+				r.last().Remedy = why
 			}
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
@@ -110,6 +110,22 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 	judgeFiles(r, m.Dir, info)
 	environmentOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
 	return logDir, nil
+}
+
+// keepSetAside returns the advice for set-aside files that may be the only copy of the data, or "".
+func keepSetAside(d *datadir.Dir, dir string) string {
+	if d.Rejoining() {
+		return "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + dir + " again"
+	}
+	for _, folder := range d.SetAsideFolders() {
+		if aside, err := datadir.Inspect(folder); err == nil && aside.WasUsed() {
+			return "a node was recovered or started in " + folder + ", so that is a data directory: delete nothing; stop that node, move the folder out of set-aside, and start the node there"
+		}
+	}
+	if d.LastSetAside() != "" {
+		return "the node has not joined a cluster since, so they may be the only copy of the data: delete nothing until it has"
+	}
+	return ""
 }
 
 // environment is what the operating system reports about the log's location.

@@ -551,11 +551,18 @@ func TestRecoveryFromDataThatWasSetAside(t *testing.T) {
 	if got := succeedsIn(t, o.dir, "log", "verify", n.dir); !strings.Contains(got.stdout, folder) {
 		t.Errorf("log verify: got %+v, want the folder", got)
 	}
-	overwrite(t, n.dir, "rejoin.json")
-	if got := runIn(t, o.dir, "doctor", n.dir); strings.Contains(got.stdout, "separate disk") || !strings.Contains(got.stdout, "delete nothing") {
-		t.Errorf("doctor during a rejoin: got %+v, want a warning against deleting, and nothing about the log's disk", got)
+	keeps := func(why string) {
+		t.Helper()
+		got := runIn(t, o.dir, "doctor", n.dir)
+		if !strings.Contains(got.stdout, why) || strings.Contains(got.stdout, "then delete") || strings.Contains(got.stdout, "separate disk") {
+			t.Errorf("doctor: got %+v, want %q, no advice to delete, and nothing about the log's disk", got, why)
+		}
 	}
+	keeps("the only copy")
 	succeedsIn(t, o.dir, "recover", folder)
+	keeps("move the folder out of set-aside")
+	overwrite(t, n.dir, "rejoin.json")
+	keeps("was interrupted")
 	n.dir = folder
 	n.start()
 	o.awaitKey("user1", "batman", n)
