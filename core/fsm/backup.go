@@ -162,6 +162,8 @@ func (s *State) restoreWith(read *State, at int, e Entry, results []Result) (nex
 	results[at] = Result{Revision: next.revision, Err: err}
 	if next != s {
 		s.successor = next
+	} else if err == nil && s.since(version10) { // a retry, which other writes may have preceded
+		results[at].Revision = s.history.resumed
 	}
 	return next
 }

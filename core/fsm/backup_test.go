@@ -373,3 +373,14 @@ func TestExpandedSize(t *testing.T) {
 		}
 	}
 }
+
+// The retry of a restore gets the restore's own revision, although writes have followed it.
+func TestRepeatedRestoreKeepsItsRevision(t *testing.T) {
+	commands := restoration(1, snapshotOf(t, follow(t, New(), put("a", "1"))), 1<<20, false)
+	s := follow(t, New(), commands...)
+	want := s.Revision()
+	s = restored(t, follow(t, s, put("b", "1")))
+	if r := applyNewest(s, commands[1]); r.Err != nil || r.Revision != want || s.Keys() != 2 {
+		t.Errorf("got %+v and %d keys, want revision %d and 2 keys", r, s.Keys(), want)
+	}
+}

@@ -100,7 +100,7 @@ func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
 	s.index, s.term = o.Index, o.Term
 	s.revision, s.history.oldest = o.Revision, o.Revision-min(o.Revisions, o.Revision)
 	s.upgradeTo(newest)
-	s.history.compacted = 0 // what the other store has compacted is gone
+	s.history.compacted = 0         // what the other store has compacted is gone
 	for i := range s.journal.lost { // any key may have been deleted before
 		s.journal.lost[i] = o.Revision
 	}

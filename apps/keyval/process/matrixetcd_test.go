@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -155,7 +156,7 @@ func (m *matrix) tryCompaction() {
 	user, root := []holding{{credential: a.issue(userCredentials[1])}}, []holding{{credential: admin.issue(userCredentials[5])}}
 	m.awaitApplied()
 	current, lagging := m.newTrials(user, m.leaderAndFollower()), m.newTrials(user, map[string]*node{"lagging member": m.linked})
-	everywhere, ofRoot := append(current, lagging...), m.newTrials(root, m.leaderAndFollower())
+	everywhere, ofRoot := slices.Concat(current, lagging), m.newTrials(root, m.leaderAndFollower())
 	defer append(ofRoot, everywhere...).close()
 	expectAll := func(all trials, granted bool, places ...[]request) {
 		m.t.Helper()
