@@ -227,7 +227,7 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 		case !f.Chosen() || f.Name == "endpoints" || !slices.Contains(repeated, f.Name):
 		case f.IsBoolFlag():
 			words = append(words, "-"+f.Name+"="+f.String())
-		case f.Arg == "FILE" && f.String() != stdinName:
+		case f.Arg == "FILE" && !f.Given():
 			words = append(words, "-"+f.Name, shellWord(fullName(f.String())))
 		default:
 			words = append(words, "-"+f.Name, shellWord(f.String()))

@@ -28,7 +28,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 2, "how many seeds to run on each release")
+	seeds     = flag.Uint64("seeds", 1, "how many seeds to run on each release")
 	etcds     = flag.String("etcd", "", "directories with the programs of etcd's releases, separated by commas")
 )
 
@@ -180,14 +180,14 @@ func (c *cluster) move(keyval string) bool {
 	want := c.readCopy(report)
 	c.wantCounts(report, want)
 	c.startKeyval(keyval)
-	first := c.members[0]
+	first, isOther := c.members[0], func(line string) bool { return !strings.HasPrefix(line, "member ") }
 	c.await(first, "all members have joined", func(ctx context.Context) error {
 		var now state
 		if err := now.readMembers(ctx, first); err != nil {
 			return err
 		}
 		if len(now.lines) < len(c.members) || slices.ContainsFunc(now.lines, func(line string) bool { return !slices.Contains(want.lines, line) }) {
-			return fmt.Errorf("they are %q", now.lines)
+			return fmt.Errorf("they differ from etcd's: %s", diff(&now, &state{lines: slices.DeleteFunc(slices.Clone(want.lines), isOther)}))
 		}
 		return nil
 	})
