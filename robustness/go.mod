@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
-	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
+	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00
-	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
+	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231094419-e38be51aac1f
 	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f
 	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01

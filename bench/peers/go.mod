@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
-	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3
+	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.27.1

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/bench v0.0.0-20270101053242-b1a9a238b1c0
-	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
+	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 )
@@ -43,9 +43,9 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261227054528-01702c3d77a3 // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect

@@ -26,7 +26,7 @@ require (
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/boltdb/bolt v1.3.1 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261231074241-16f047d52246
+	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect
 	github.com/hashicorp/go-metrics v0.5.4 // indirect

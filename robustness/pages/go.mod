@@ -9,6 +9,6 @@ require (
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )

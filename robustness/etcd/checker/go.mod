@@ -29,7 +29,7 @@ require (
 	github.com/creack/pty v1.1.18 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261230164446-37470daf0784 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
