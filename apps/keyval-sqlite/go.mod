@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261231094419-e38be51aac1f
-	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270101122645-4e349750b65f
+	github.com/forkbikash/keyval/storage v0.0.0-20270101122645-4e349750b65f
 )
 
 require (
@@ -40,7 +40,7 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270101122645-4e349750b65f // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

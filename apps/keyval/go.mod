@@ -9,8 +9,8 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
-	github.com/forkbikash/keyval/storage v0.0.0-20261231094419-e38be51aac1f
-	github.com/forkbikash/keyval/transport v0.0.0-20261229062127-915b70319f01
+	github.com/forkbikash/keyval/storage v0.0.0-20270101122645-4e349750b65f
+	github.com/forkbikash/keyval/transport v0.0.0-20270101122645-4e349750b65f
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
