@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
 	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407
-	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00
+	github.com/forkbikash/keyval/core v0.0.0-20270101122646-87636ad3ef93
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270101122645-4e349750b65f

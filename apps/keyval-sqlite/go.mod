@@ -38,7 +38,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270101122646-87636ad3ef93 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270101122645-4e349750b65f // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect

@@ -30,7 +30,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261231133525-1d8499cd6c00 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270101122646-87636ad3ef93 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang-jwt/jwt/v5 v5.3.1 // indirect
