@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101053241-f735c56108c3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101122647-004057bfcbe5
 )
 
 require (
