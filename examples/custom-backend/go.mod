@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101122647-004057bfcbe5
-	github.com/forkbikash/keyval/bench v0.0.0-20270101053242-b1a9a238b1c0
+	github.com/forkbikash/keyval/bench v0.0.0-20270101122648-cd9e578b6952
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101115640-f2da1e561407
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

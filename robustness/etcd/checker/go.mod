@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101122647-004057bfcbe5
-	github.com/forkbikash/keyval/robustness v0.0.0-20270101053242-b1a9a238b1c0
+	github.com/forkbikash/keyval/robustness v0.0.0-20270101122648-cd9e578b6952
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.etcd.io/etcd/tests/v3 v3.7.4
