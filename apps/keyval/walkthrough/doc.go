@@ -10,6 +10,8 @@
 //   - keyval get and its other commands, curl and the rest run to their end; lines that
 //     begin with "# => " are what they print, "..." standing for anything. What
 //     they print at once counts: nothing is asked for again;
+//   - a ```text block directly after the bash block is the whole output of its last
+//     command. Its words must match, except those with digits, such as times and sizes;
 //   - "# on 192.168.0.1" says whose home directory is seen from there on;
 //   - "# on each machine" runs each command on 192.168.0.1 to 192.168.0.3, with NAME
 //     and IP set, as to node1 and 192.168.0.1;

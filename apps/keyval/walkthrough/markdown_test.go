@@ -5,6 +5,7 @@ package walkthrough
 import (
 	"bufio"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -29,6 +30,22 @@ func read(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return string(b)
+}
+
+// manual returns the names of all pages, relative to the root.
+func manual(t *testing.T) (names []string) {
+	t.Helper()
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/reference/*.md", "docs/reference/*/*.md"} {
+		found, err := fs.Glob(os.DirFS(root(t)), pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, found...)
+	}
+	if len(names) == 0 {
+		t.Fatal("found no pages")
+	}
+	return names
 }
 
 // fence is one fenced block of a Markdown file.
@@ -68,6 +85,7 @@ type command struct {
 	line    int
 	text    string
 	want    []string // the expected output; nil if the page shows none
+	example bool     // want is a text block, in which the numbers are examples
 	machine string   // the machine on which the reader types it; empty for the local one
 }
 
@@ -110,6 +128,54 @@ func commands(f fence) (all []command, err error) {
 	return all, nil
 }
 
+// script returns the commands of all bash blocks. A text block that directly follows one is the
+// output of its last command.
+func script(text string) (all []command, err error) {
+	blocks, err := fences(text)
+	if err != nil {
+		return nil, err
+	}
+	for i, b := range blocks {
+		if b.language != "bash" {
+			continue
+		}
+		some, err := commands(b)
+		if err != nil {
+			return nil, err
+		}
+		const between = 3 // the two fences and a blank line
+		if i+1 < len(blocks) && blocks[i+1].language == "text" && blocks[i+1].line <= b.line+len(b.lines)+between {
+			if len(some) == 0 || some[len(some)-1].want != nil {
+				return nil, fmt.Errorf("line %d: output without a command", blocks[i+1].line)
+			}
+			last := &some[len(some)-1]
+			last.want, last.example = blocks[i+1].lines, true
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
+
+var (
+	// Column widths depend on the length of the session's addresses.
+	columns = regexp.MustCompile(` {2,}`)
+	spaces  = regexp.MustCompile(`[ \t]+`)
+	// A word with a digit, such as a time, an id or a size, with its unit. An id may lack digits.
+	number = regexp.MustCompile(`(\w*\d\w*|\b[a-f]{8,}\b)([-.,:+]?\w*\d\w*)*( ?([KMGT]iB|B|[µm]?s|min)\b)?`)
+)
+
+// shows reports whether the page shows got as the command's output.
+func (c command) shows(got string) bool {
+	plain := func(s string) string {
+		if !c.example {
+			return columns.ReplaceAllString(s, "  ")
+		}
+		s = spaces.ReplaceAllString(number.ReplaceAllString(s, "0"), " ")
+		return strings.TrimSpace(strings.NewReplacer(" \n ", "\n", " \n", "\n", "\n ", "\n").Replace(s))
+	}
+	return matches([]string{plain(strings.Join(c.want, "\n"))}, plain(got))
+}
+
 // matches reports whether got matches the pattern want.
 func matches(want []string, got string) bool {
 	parts := strings.Split(strings.Join(want, "\n"), "...")
@@ -146,6 +212,27 @@ func TestMatches(t *testing.T) {
 		if matches([]string{c.want}, c.got) != c.match {
 			t.Errorf("%s shown, %s printed: a match is %v, want %v", c.want, c.got, !c.match, c.match)
 		}
+	}
+}
+
+func TestWholeOutput(t *testing.T) {
+	all, err := script("```bash\nkeyval put a b\nkeyval status\n```\n\n```text\nid    3fa9c2d1\nsize  1.2 KiB at 09:41:07\n```\n")
+	if err != nil || len(all) != 2 || all[0].want != nil {
+		t.Fatalf("got %v, %v, want two commands, and the output of the second", all, err)
+	}
+	for got, want := range map[string]bool{
+		"id  77e0b1aa\nsize   980 B at 17:00:59":       true,
+		"id  77e0b1aa\nbytes  980 B at 17:00:59":       false,
+		"id  77e0b1aa\nsize   980 B at 17:00:59\nmore": false,
+		"id  77e0b1aa": false,
+	} {
+		if all[1].shows(got) != want {
+			t.Errorf("shows(%q) = %v, want %v", got, !want, want)
+		}
+	}
+	all, err = script("```bash\nkeyval status\n```\n\nA file:\n\n```text\nx\n```\n")
+	if err != nil || all[0].want != nil {
+		t.Errorf("got %v, %v, want no output from a block that follows a paragraph", all, err)
 	}
 }
 

@@ -23,8 +23,16 @@ import (
 	"time"
 )
 
-// walked are the files whose commands are run.
-var walked = []string{"README.md", "CLUSTERING.md", "docs/secure.md", "docs/api.md", "docs/cli.md", "docs/history.md", "docs/quotas.md", "docs/log-stores.md", "docs/alerts.md", "docs/operations.md", "docs/production.md", "docs/recovery.md"}
+// notWalked are pages whose commands need packages, Kubernetes, a browser or minutes.
+var notWalked = []string{"CONTRIBUTING.md", "docs/install.md", "docs/kubernetes.md", "docs/learn.md", "docs/performance.md"}
+
+// walked returns the pages whose commands are run.
+func walked(t *testing.T) []string {
+	t.Helper()
+	return slices.DeleteFunc(manual(t), func(name string) bool {
+		return slices.Contains(notWalked, name) || !strings.Contains(read(t, name), "```bash\n")
+	})
+}
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 
@@ -44,25 +52,16 @@ func walk(t *testing.T, name string, before ...string) {
 func (s *session) follow(name, text string) {
 	t := s.t
 	before, _, _ := strings.Cut(read(t, name), text)
-	blocks, err := fences(strings.Repeat("\n", strings.Count(before, "\n")) + text) // keeps the line numbers
+	all, err := script(strings.Repeat("\n", strings.Count(before, "\n")) + text) // keeps the line numbers
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	for _, b := range blocks {
-		if b.language != "bash" {
-			continue
+	for _, c := range all {
+		begun := time.Now()
+		if err := s.run(c); err != nil {
+			t.Fatalf("%s:%d: %s\n%v", name, c.line, c.text, err)
 		}
-		all, err := commands(b)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		for _, c := range all {
-			begun := time.Now()
-			if err := s.run(c); err != nil {
-				t.Fatalf("%s:%d: %s\n%v", name, c.line, c.text, err)
-			}
-			t.Logf("%s:%d: %s (%v)", name, c.line, c.text, time.Since(begun).Round(time.Millisecond))
-		}
+		t.Logf("%s:%d: %s (%v)", name, c.line, c.text, time.Since(begun).Round(time.Millisecond))
 	}
 	if err := s.settle(); err != nil {
 		t.Fatalf("%s: %v", name, err)
@@ -91,7 +90,8 @@ func (s *session) run(c command) error {
 	case verb == "git":
 		return s.checkClone(c.text)
 	case verb == "keyval":
-		return s.once(c, !isNode(c.text) && !showsFailure(c))
+		// The whole output of a command such as doctor shows whether it fails.
+		return s.once(c, !isNode(c.text) && !showsFailure(c) && !c.example)
 	case verb == "curl":
 		return s.curl(c)
 	case verb == "pkill":
@@ -130,7 +130,7 @@ func isNode(text string) bool {
 
 // showsFailure reports whether the file shows the command failing.
 func showsFailure(c command) bool {
-	return len(c.want) > 0 && strings.HasPrefix(c.want[len(c.want)-1], "keyval: ")
+	return slices.ContainsFunc(c.want, func(line string) bool { return strings.HasPrefix(line, "keyval: ") })
 }
 
 // installed has the go install commands that were run.
@@ -168,22 +168,18 @@ func (s *session) once(c command, mustSucceed bool) error {
 	if err != nil && (mustSucceed || ctx.Err() != nil) {
 		return fmt.Errorf("%w: %s", err, got)
 	}
-	want := strings.Join(c.want, "\n")
-	if c.want != nil && !matches([]string{columns.ReplaceAllString(want, "  ")}, columns.ReplaceAllString(got, "  ")) {
-		return fmt.Errorf("got\n%s\nwant\n%s", got, want)
+	if c.want != nil && !c.shows(got) {
+		return fmt.Errorf("got\n%s\nwant\n%s", got, strings.Join(c.want, "\n"))
 	}
 	return nil
 }
-
-// Column widths depend on the length of the session's addresses.
-var columns = regexp.MustCompile(` {2,}`)
 
 var refused = regexp.MustCompile(`"status":\d+`)
 
 // curl runs a request. It never retries, because a reader sees the first response.
 func (s *session) curl(c command) error {
 	got, err := s.ask(c)
-	if err == nil && (c.want == nil && !refused.MatchString(got) || c.want != nil && matches(c.want, got)) {
+	if err == nil && (c.want == nil && !refused.MatchString(got) || c.want != nil && c.shows(got)) {
 		return nil
 	}
 	return errors.Join(err, fmt.Errorf("got\n%s\nwant\n%s", got, strings.Join(c.want, "\n")))

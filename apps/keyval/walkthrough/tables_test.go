@@ -159,7 +159,7 @@ func explained(t *testing.T, name, heading string) (all []string) {
 func TestCommandsAreInBashBlocks(t *testing.T) {
 	looksRun := regexp.MustCompile(`^\s*(\$ |keyval (-|serve|log|cert|(get|put|del|list|txn|watch|export|import|status|members)\b|[~./])|curl |go (run|install|get|build|test) |make |pkill |rm )`)
 	target := regexp.MustCompile("`make ([a-z-]+)`")
-	for _, name := range walked {
+	for _, name := range walked(t) {
 		text := read(t, name)
 		all, err := fences(text)
 		if err != nil {
@@ -188,15 +188,7 @@ func TestCommandsAreInBashBlocks(t *testing.T) {
 // Links within the repository lead somewhere.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	pages, err := filepath.Glob(filepath.Join(root(t), "docs", "*.md"))
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("docs has %d pages: %v", len(pages), err)
-	}
-	names := []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CLUSTERING.md", "CHANGELOG.md", "SECURITY.md"}
-	for _, page := range pages {
-		names = append(names, "docs/"+filepath.Base(page))
-	}
-	for _, name := range names {
+	for _, name := range manual(t) {
 		for _, m := range link.FindAllStringSubmatch(read(t, name), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
