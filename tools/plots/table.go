@@ -109,7 +109,7 @@ var tables = []table{
 	}, optional: []row{
 		{"a follower's link is 2.5 s late: outdated reads with `max_stale=500ms`", degraded("late-link"), "outdated-reads"},
 	}},
-	{from: "flood.txt", page: "quotas.md", columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
+	{from: "flood.txt", page: "performance.md", columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
 		{"other writes that fail, %", selection{"Degraded", "store=keyval"}, "%-others-failed"},
 		{"the same on etcd", selection{"Degraded", "store=etcd"}, "%-others-failed"},
 		{"p99 of the other writes, ms", selection{"Degraded", "store=keyval"}, "others-p99-ms"},
