@@ -145,6 +145,17 @@ func TestRevert(t *testing.T) {
 	})
 }
 
+func TestRevertWithoutMessageNamesItsTarget(t *testing.T) {
+	for _, body := range []string{`{"to_revision":1}`, `{"to":"2000-01-01T00:00:30Z"}`} {
+		withHistory(t, func(t *testing.T, h *Handler) {
+			call(h, "POST", "/revert?key=a", body)
+			if got, want := changesOf(t, h, "since_revision=4", 9), "a@5revert to r1"; got != want {
+				t.Errorf("%s: got %q, want %q", body, got, want)
+			}
+		})
+	}
+}
+
 // crowdedNode has more keys than a revert can cover.
 type crowdedNode struct{ stateNode }
 

@@ -4,6 +4,7 @@ package httpapi
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -47,11 +48,13 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		return proposal{}, err
 	}
 	revert := &commandpb.Revert{From: []byte(keys.From), To: []byte(keys.To), Revision: to.First, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial}
+	message := fmt.Sprintf("revert to r%d", to.First) // the request's own message replaces it
 	if to.Last > to.First {
 		revert.LastRevision = to.Last
+		message = fmt.Sprintf("revert to a time between r%d and r%d", to.First, to.Last)
 	}
 	p := proposal{
-		command: command.Revert(revert),
+		command: command.WithMessage(command.Revert(revert), message),
 		check:   h.checkRevert,
 		reply: func(w *response, result fsm.Result) error {
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.Reverted{
