@@ -54,7 +54,7 @@ type moment struct {
 	value    string
 }
 
-// file is a copy of a cluster's state that a command has named. It must stay as it is.
+// file is a copy of a cluster's state that a command has named. It must not change.
 type file struct {
 	path     string
 	content  []byte

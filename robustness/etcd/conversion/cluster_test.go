@@ -158,6 +158,15 @@ func (c *cluster) running() []*member {
 	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.process == nil || m.learner })
 }
 
+func (c *cluster) leader(ctx context.Context) (*member, error) {
+	for _, m := range c.running() {
+		if r, err := pb.NewMaintenanceClient(m.conn).Status(ctx, &pb.StatusRequest{}); err == nil && r.GetLeader() == r.GetHeader().GetMemberId() {
+			return m, nil
+		}
+	}
+	return nil, errors.New("no member leads")
+}
+
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 const rootPassword = "secret"

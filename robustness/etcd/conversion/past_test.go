@@ -302,6 +302,9 @@ func (c *cluster) askForImpossible() {
 		one, other := list.GetMembers()[0], list.GetMembers()[1]
 		_, _ = api.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: c.running()[0].urls(), IsLearner: c.rand.IntN(2) == 0})
 		_, _ = api.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: one.GetID(), PeerURLs: other.GetPeerURLs()})
+		if c.release.minor >= 7 { // at its next start, it applies the update that it refused
+			_, _ = api.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: one.GetID(), PeerURLs: one.GetPeerURLs()})
+		}
 		_, _ = api.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: c.rand.Uint64()})
 		return nil
 	})
@@ -365,12 +368,16 @@ func (c *cluster) addLearner() *member {
 
 func (c *cluster) replaceMember() {
 	old, m := pick(c.rand, c.members...), c.addLearner()
-	c.changeMembers("the learner is promoted", func(ctx context.Context, api pb.ClusterClient, all []*pb.Member) (done bool, err error) {
+	c.changeMembers("the learner is promoted", func(ctx context.Context, _ pb.ClusterClient, all []*pb.Member) (bool, error) {
 		listed := all[slices.IndexFunc(all, m.is)]
-		if listed.GetIsLearner() {
-			_, err = api.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+		if !listed.GetIsLearner() {
+			return true, nil
 		}
-		return !listed.GetIsLearner(), err
+		leader, err := c.leader(ctx) // with authentication, etcd 3.4 cannot forward this request
+		if err == nil {
+			_, err = pb.NewClusterClient(leader.conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+		}
+		return false, err
 	})
 	c.members, m.learner = slices.DeleteFunc(c.members, func(m *member) bool { return m == old }), false
 	c.awaitServing(m)
