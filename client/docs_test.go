@@ -1,4 +1,4 @@
-package recipes_test
+package client_test
 
 import (
 	"errors"
@@ -11,7 +11,7 @@ import (
 
 // The program at the top of docs/go-client.md is Example_quickStart, so it compiles.
 func TestQuickStartMatchesDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/go-client.md")
+	page, err := os.ReadFile("../docs/go-client.md")
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skip("the module is outside its repository")
 	}
@@ -22,8 +22,8 @@ func TestQuickStartMatchesDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := regexp.MustCompile(`(?m)^//.*\n| //nolint.*`).ReplaceAllString(string(example), "")
-	want = strings.NewReplacer("package recipes_test", "package main", "Example_quickStart", "main").Replace(want)
+	want := regexp.MustCompile(`(?m)^//.*\n`).ReplaceAllString(string(example), "")
+	want = strings.NewReplacer("package client_test", "package main", "Example_quickStart", "main").Replace(want)
 	if !strings.Contains(string(page), "```go\n"+want+"```") {
 		t.Errorf("docs/go-client.md does not show this program:\n%s", want)
 	}

@@ -1,23 +1,19 @@
-package recipes_test
+package client_test
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/forkbikash/keyval/client"
-	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// This example connects to a running node, writes and reads a key, takes a lock and watches for
-// changes.
+// This example connects to a running node, writes and reads a key, and watches for changes.
 func Example_quickStart() {
 	ctx := context.Background()
 	c := must(client.New([]string{"localhost:11000"}, client.Options{}))
 	must(c.Put(ctx, "user/1", []byte("batman")))
 	user := must(c.Get(ctx, "user/1"))
 	fmt.Println(string(user.Value))
-	lock := must(recipes.Acquire(ctx, c, "report", recipes.Options{}))
-	defer lock.Release() //nolint:errcheck // its lease expires anyway
 	for event, err := range c.Watch(ctx, client.Prefix("user/"), client.AfterRevision(user.Revision)) {
 		fmt.Println(must(event, err).Key, "changed")
 	}
