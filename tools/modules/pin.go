@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/mod/modfile"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 )
@@ -35,7 +37,7 @@ func (w workspace) pinNow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s\nPush these commits unchanged: a rebase or a squash invalidates the pins.\n", log)
+	fmt.Printf("%s\nPush this unchanged: a rebase or a squash invalidates the pins.\n", log)
 	// The commits are dated a second apart. Wait for the clock, so that the next one is newer.
 	time.Sleep(min(time.Until(after.time.Add(time.Second)), 10*time.Second))
 	return nil
@@ -43,9 +45,9 @@ func (w workspace) pinNow(ctx context.Context) error {
 
 // pin replaces each stale pin, with commits that are dated no earlier than earliest.
 //
-// A go.mod cannot name the commit that contains it, and users get the go.mod files of the pinned
-// commits, too. So each layer takes a commit: a module is pinned only after its own
-// requirements are. Every pinned module then equals the one at HEAD, including its go.mod.
+// A go.mod cannot name the commit that contains it, so a pinned module's own go.mod has the previous
+// pins. They are usually harmless, and one commit is enough: see [workspace.staleRequirement].
+// Otherwise the next commit pins that module again.
 func (w workspace) pin(ctx context.Context, s shell, earliest time.Time) error {
 	changes, err := s.git(ctx, "status", "--porcelain", "--untracked-files=normal")
 	if err != nil {
@@ -54,25 +56,21 @@ func (w workspace) pin(ctx context.Context, s shell, earliest time.Time) error {
 	if changes != "" {
 		return errors.New("the working tree has changes, and a pin can only name a commit: commit or remove what git status shows")
 	}
-	layers, err := w.layers()
-	if err != nil {
+	if err := w.checkCycles(); err != nil {
 		return err
 	}
 	versions := w.versions()
-	for _, layer := range layers {
+	for {
+		pins, err := w.stalePins(ctx, s, versions)
+		if err != nil {
+			return err
+		}
 		var dirs []string
-		for _, m := range layer {
-			reason, err := stale(ctx, s, m, versions[m.path()])
-			if err != nil {
+		for _, p := range pins {
+			if versions[p.path()], err = headVersion(ctx, s, p.member); err != nil {
 				return err
 			}
-			if reason == "" {
-				continue
-			}
-			if versions[m.path()], err = headVersion(ctx, s, m); err != nil {
-				return err
-			}
-			dirs = append(dirs, m.dir)
+			dirs = append(dirs, p.dir)
 		}
 		if err := w.setVersions(versions); err != nil {
 			return err
@@ -82,8 +80,10 @@ func (w workspace) pin(ctx context.Context, s shell, earliest time.Time) error {
 			_, undo := s.git(context.WithoutCancel(ctx), "checkout", "HEAD", "--", "*go.mod", "*go.work")
 			return errors.Join(err, undo)
 		}
+		if len(pins) == 0 {
+			return nil
+		}
 	}
-	return nil
 }
 
 func pinMessage(dirs []string) string {
@@ -94,34 +94,24 @@ func pinMessage(dirs []string) string {
 	return subject + "\n\ngo install and go get use the commits that the go.mod files require."
 }
 
-// layers returns the modules that others require. Each requires only those of earlier layers.
-func (w workspace) layers() ([][]member, error) {
+// checkCycles fails if modules require each other in a cycle.
+func (w workspace) checkCycles() error {
 	versions := w.versions()
 	left := slices.DeleteFunc(slices.Clone(w.modules), func(m member) bool { return versions[m.path()] == "" })
-	var layers [][]member
 	for len(left) > 0 {
-		var layer, blocked []member
+		var blocked []member
+		var dirs []string
 		for _, m := range left {
-			waits := false
-			for _, r := range w.requirements(m) {
-				waits = waits || slices.ContainsFunc(left, func(other member) bool { return other.path() == r.Mod.Path })
-			}
-			if waits {
-				blocked = append(blocked, m)
-			} else {
-				layer = append(layer, m)
+			if slices.ContainsFunc(left, m.requires) {
+				blocked, dirs = append(blocked, m), append(dirs, m.dir)
 			}
 		}
-		if len(layer) == 0 {
-			var dirs []string
-			for _, m := range blocked {
-				dirs = append(dirs, m.dir)
-			}
-			return nil, fmt.Errorf("cannot pin %s: their requirements form a cycle; remove the import that closes it, and run make tidy", strings.Join(dirs, ", "))
+		if len(blocked) == len(left) {
+			return fmt.Errorf("cannot pin %s: their requirements form a cycle; remove the import that closes it, and run make tidy", strings.Join(dirs, ", "))
 		}
-		layers, left = append(layers, layer), blocked
+		left = blocked
 	}
-	return layers, nil
+	return nil
 }
 
 // headVersion returns the version that the go command gives m at HEAD: a tag of that commit, or
@@ -151,25 +141,34 @@ func headVersion(ctx context.Context, s shell, m member) (string, error) {
 	return module.PseudoVersion("v0", base, head.time, head.hash[:12]), nil
 }
 
-// stale returns the reason why version does not give users the m of HEAD, or "" if it does.
-func stale(ctx context.Context, s shell, m member, version string) (string, error) {
-	revision, missing := "refs/tags/"+m.dir+"/"+version, "there is no such tag in the history of HEAD"
-	if hash, err := module.PseudoVersionRev(version); err == nil {
-		revision, missing = hash, "the commit is not an ancestor of HEAD, as after a rebase"
+type stalePin struct {
+	member
+	reason string
+}
+
+// stalePins returns the modules whose versions do not give users the code of HEAD.
+func (w workspace) stalePins(ctx context.Context, s shell, versions map[string]string) ([]stalePin, error) {
+	var pins []stalePin
+	for _, m := range w.modules {
+		if versions[m.path()] == "" {
+			continue
+		}
+		reason, err := w.stale(ctx, s, m, versions)
+		if err != nil {
+			return nil, err
+		}
+		if reason != "" {
+			pins = append(pins, stalePin{m, reason})
+		}
 	}
-	if module.IsZeroPseudoVersion(version) {
-		return "it has never been pinned", nil
-	}
-	pinned, err := s.lookup(ctx, revision)
-	if err != nil {
-		return missing, ctx.Err()
-	}
-	ahead, err := s.git(ctx, "rev-list", "--max-count=1", "HEAD.."+pinned.hash)
-	if err != nil || ahead != "" {
+	return pins, nil
+}
+
+// stale returns the reason why m's version does not give users the code of HEAD, or "" if it does.
+func (w workspace) stale(ctx context.Context, s shell, m member, versions map[string]string) (string, error) {
+	pinned, missing, err := resolve(ctx, s, m, versions[m.path()])
+	if err != nil || missing != "" {
 		return missing, err
-	}
-	if date, err := module.PseudoVersionTime(version); err == nil && !date.Equal(pinned.time) {
-		return "the commit has another date", nil
 	}
 
 	// Nested modules are not part of m.
@@ -177,16 +176,100 @@ func stale(ctx context.Context, s shell, m member, version string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	args := []string{"diff", "--name-only", pinned.hash, "HEAD", "--", m.dir}
+	args := []string{"diff", "--name-only", pinned.hash, "HEAD", "--", m.dir, ":(exclude)" + m.dir + "/go.mod"}
 	for name := range strings.FieldsSeq(nested) {
 		args = append(args, ":(exclude)"+path.Dir(name))
 	}
 	changed, err := s.git(ctx, args...)
-	if err != nil || changed == "" {
+	if err != nil {
 		return "", err
 	}
-	first, _, _ := strings.Cut(changed, "\n")
-	return "the module has changed since then, for example " + first, nil
+	if changed != "" {
+		first, _, _ := strings.Cut(changed, "\n")
+		return "the module has changed since then, for example " + first, nil
+	}
+
+	then, err := memberAt(ctx, s, m.dir, pinned.hash)
+	if err != nil {
+		return "", err
+	}
+	now, err := memberAt(ctx, s, m.dir, "HEAD")
+	if err != nil {
+		return "", err
+	}
+	for _, other := range w.modules {
+		if !then.requires(other) || !now.requires(other) {
+			continue
+		}
+		if reason, err := w.staleRequirement(ctx, s, then, other, versions[other.path()]); err != nil || reason != "" {
+			return reason, err
+		}
+	}
+	w.setRequirements(then, versions)
+	w.setRequirements(now, versions)
+	if !bytes.Equal(modfile.Format(then.file.Syntax), modfile.Format(now.file.Syntax)) {
+		return "its go.mod has changed since then", nil
+	}
+	return "", nil
+}
+
+// staleRequirement returns the reason why the version of other that the pinned module requires could
+// harm users, or "" if it cannot.
+//
+// A user gets some module at HEAD, whose go.mod has the current pins. The go command selects the
+// highest version that any go.mod requires, so the current pin wins over an older one, provided that
+// the go.mod at HEAD lists it. It lists only the modules whose packages it needs.
+func (w workspace) staleRequirement(ctx context.Context, s shell, pinned, other member, current string) (string, error) {
+	version := pinned.required(other)
+	if version == current {
+		return "", nil
+	}
+	requires := fmt.Sprintf("it requires %s %s", other.dir, version)
+	if _, missing, err := resolve(ctx, s, other, version); err != nil || missing != "" {
+		return requires + ": " + missing, err
+	}
+	if semver.Compare(version, current) > 0 {
+		return requires + ", which would win over the pin", nil
+	}
+	for _, m := range w.modules {
+		if m.requires(pinned) && !m.requires(other) {
+			return requires + ", which users of " + m.dir + " would get", nil
+		}
+	}
+	return "", nil
+}
+
+// resolve returns the commit of a version of m, or else the reason why HEAD's history lacks it.
+func resolve(ctx context.Context, s shell, m member, version string) (c commit, missing string, err error) {
+	if module.IsZeroPseudoVersion(version) {
+		return commit{}, "it has never been pinned", nil
+	}
+	revision, missing := "refs/tags/"+m.dir+"/"+version, "there is no such tag in the history of HEAD"
+	if hash, err := module.PseudoVersionRev(version); err == nil {
+		revision, missing = hash, "the commit is not an ancestor of HEAD, as after a rebase"
+	}
+	if c, err = s.lookup(ctx, revision); err != nil {
+		return commit{}, missing, ctx.Err()
+	}
+	ahead, err := s.git(ctx, "rev-list", "--max-count=1", "HEAD.."+c.hash)
+	if err != nil || ahead != "" {
+		return commit{}, missing, err
+	}
+	if date, err := module.PseudoVersionTime(version); err == nil && !date.Equal(c.time) {
+		return commit{}, "the commit has another date", nil
+	}
+	return c, "", nil
+}
+
+// memberAt returns the module in dir at a revision.
+func memberAt(ctx context.Context, s shell, dir, revision string) (member, error) {
+	name := revision + ":" + dir + "/go.mod"
+	text, err := s.git(ctx, "cat-file", "blob", name)
+	if err != nil {
+		return member{}, err
+	}
+	file, err := modfile.Parse(name, []byte(text), nil)
+	return member{dir, file}, err
 }
 
 // checkPins fails unless every pin gives users the code of HEAD.
@@ -196,22 +279,16 @@ func (w workspace) checkPins(ctx context.Context, s shell) error {
 		problems = append(problems, err.Error())
 	}
 	versions := w.versions()
-	for _, m := range w.modules {
-		version := versions[m.path()]
-		if version == "" {
-			continue
-		}
-		reason, err := stale(ctx, s, m, version)
-		if err != nil {
-			return err
-		}
-		if reason != "" {
-			problems = append(problems, fmt.Sprintf("%s %s: %s", m.dir, version, reason))
-		}
+	pins, err := w.stalePins(ctx, s, versions)
+	if err != nil {
+		return err
+	}
+	for _, p := range pins {
+		problems = append(problems, fmt.Sprintf("%s %s: %s", p.dir, versions[p.path()], p.reason))
 	}
 	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the pins are stale, so go install and go get would fail or use old code:\n\t%s\nrun make pin on main, and push its commits without a rebase",
+	return fmt.Errorf("the pins are stale, so go install and go get would fail or use old code:\n\t%s\nrun make pin on main, and push the result without a rebase",
 		strings.Join(problems, "\n\t"))
 }

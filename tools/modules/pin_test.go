@@ -95,8 +95,23 @@ func (f fixture) workspace() workspace {
 func (f fixture) pin() error       { return f.workspace().pin(f.t.Context(), f.shell, time.Now()) }
 func (f fixture) checkPins() error { return f.workspace().checkPins(f.t.Context(), f.shell) }
 
+// pinCommits pins, checks the pins, and returns the number of new commits.
+func (f fixture) pinCommits() int {
+	f.t.Helper()
+	before := f.must("git", "rev-parse", "HEAD")
+	f.check(f.pin())
+	f.check(f.checkPins())
+	return len(strings.Fields(f.must("git", "rev-list", before+"..")))
+}
+
 // installed returns what app prints when it is installed from the git URL of HEAD.
 func (f fixture) installed() string {
+	f.t.Helper()
+	return f.user().must("go", "run", repository+"/app@main")
+}
+
+// user returns an empty directory, from which HEAD is reachable through the git URL.
+func (f fixture) user() fixture {
 	f.t.Helper()
 	ctx, tmp := f.t.Context(), f.t.TempDir()
 	f.t.Cleanup(func() { f.check(removeAll(tmp)) })
@@ -104,7 +119,7 @@ func (f fixture) installed() string {
 	f.check(err)
 	s, err := userShell(ctx, tmp, clone)
 	f.check(err)
-	return fixture{f.t, s}.must("go", "run", repository+"/app@main")
+	return fixture{f.t, s}
 }
 
 func TestPin(t *testing.T) {
@@ -133,6 +148,67 @@ func TestPin(t *testing.T) {
 	}
 	f.check(f.pin())
 	f.check(f.checkPins())
+	if got := f.installed(); got != "2" {
+		t.Errorf("the program prints %s, want 2", got)
+	}
+}
+
+func TestPinTakesOneCommit(t *testing.T) {
+	f := newFixture(t)
+	f.check(f.pin())
+
+	// The pinned mid requires the old base, with which it does not compile.
+	f.write("base/code.go", "package base\nconst Old, New = 2, 2\n")
+	f.write("mid/new.go", "package mid\nimport \""+repository+"/base\"\nconst _ = base.New\n")
+	f.commit()
+	if got := f.pinCommits(); got != 1 {
+		t.Errorf("got %d commits, want 1", got)
+	}
+	if got := f.installed(); got != "2" {
+		t.Errorf("the program prints %s, want 2", got)
+	}
+
+	f.write("mid/go.mod", f.must("git", "show", "HEAD:mid/go.mod")+"\nretract v0.0.1\n")
+	f.commit()
+	f.fails(f.checkPins(), "its go.mod has changed")
+}
+
+// The module bench needs only a package of mid that does not import base, and so does not list base.
+// A program that gets bench can still import the rest of mid.
+func TestPinCoversUnlistedModules(t *testing.T) {
+	f := newFixture(t)
+	f.module("bench", "mid")
+	f.write("bench/code.go", "package bench\nimport _ \""+repository+"/mid/leaf\"\n")
+	f.write("mid/leaf/code.go", "package leaf\n")
+	f.commit()
+	f.check(f.pin())
+
+	f.write("base/new.go", "package base\nconst New = 2\n")
+	f.write("mid/new.go", "package mid\nimport \""+repository+"/base\"\nconst New = base.New\n")
+	f.commit()
+	if got := f.pinCommits(); got != 2 {
+		t.Errorf("got %d commits, want 2", got)
+	}
+	u := f.user()
+	u = fixture{t, u.in(filepath.Join(u.dir, "program"))}
+	u.write("go.mod", "module example.com/program\ngo 1.26.0\n")
+	u.write("main.go", "package main\nimport (\n_ \""+repository+"/bench\"\n\""+repository+"/mid\"\n\"fmt\"\n)\nfunc main() { fmt.Print(mid.New) }\n")
+	u.must("go", "get", repository+"/bench@main")
+	u.must("go", "mod", "tidy")
+	if got := u.must("go", "run", "."); got != "2" {
+		t.Errorf("the program prints %s, want 2", got)
+	}
+}
+
+// A commit that is dated before the previous pin has a lower version.
+func TestPinAfterClockWentBack(t *testing.T) {
+	f := newFixture(t)
+	f.check(f.pin())
+	f.write("base/code.go", "package base\nconst Old = 2\n")
+	f.write("mid/new.go", "package mid\n")
+	f.must("git", "add", "--all")
+	fixture{t, f.with("GIT_COMMITTER_DATE=@1000000000 +0000")}.must("git", "commit", "--message=Change")
+	f.pinCommits()
 	if got := f.installed(); got != "2" {
 		t.Errorf("the program prints %s, want 2", got)
 	}

@@ -23,6 +23,13 @@ func (w workspace) requirements(m member) []*modfile.Require {
 	return slices.DeleteFunc(slices.Clone(m.file.Require), func(r *modfile.Require) bool { return !w.owns(r.Mod.Path) })
 }
 
+// setRequirements sets their versions in the syntax of m's go.mod.
+func (w workspace) setRequirements(m member, versions map[string]string) {
+	for _, r := range w.requirements(m) {
+		r.Syntax.Token[len(r.Syntax.Token)-1] = versions[r.Mod.Path]
+	}
+}
+
 // versions maps the path of each module that another requires to its version. If the go.mod
 // files disagree, as they do after a new requirement, the version in go.work wins.
 func (w workspace) versions() map[string]string {
@@ -95,11 +102,7 @@ func (w workspace) edits(versions map[string]string) (map[string][]byte, error) 
 		}
 	}
 	for _, m := range w.all() {
-		edit(m.dir+"/go.mod", m.file.Syntax, func() {
-			for _, r := range w.requirements(m) {
-				r.Syntax.Token[len(r.Syntax.Token)-1] = versions[r.Mod.Path]
-			}
-		})
+		edit(m.dir+"/go.mod", m.file.Syntax, func() { w.setRequirements(m, versions) })
 	}
 
 	// The go command reads the go.mod of a required version even if the module is in the

@@ -20,6 +20,18 @@ type member struct {
 
 func (m member) path() string { return m.file.Module.Mod.Path }
 
+// required returns the version of other that m's go.mod lists, or "".
+func (m member) required(other member) string {
+	for _, r := range m.file.Require {
+		if r.Mod.Path == other.path() {
+			return r.Mod.Version
+		}
+	}
+	return ""
+}
+
+func (m member) requires(other member) bool { return m.required(other) != "" }
+
 type workspace struct {
 	root    string
 	work    *modfile.WorkFile
