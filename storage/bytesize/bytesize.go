@@ -4,6 +4,7 @@ package bytesize
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
 	"regexp"
@@ -16,20 +17,26 @@ var units = []struct {
 	bytes int64
 }{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
-var sizePattern = regexp.MustCompile(`^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT]i)B?)$`)
+var sizePattern = regexp.MustCompile(`(?i)^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT]i)B?)$`)
+
+var decimalPattern = regexp.MustCompile(`(?i)^([0-9]+(?:\.[0-9]+)?)([KMGT]B?)$`)
 
 // Parse parses a number of bytes, or a number with a unit from B to TiB. From KiB on, the number may
 // have a fraction, which is rounded up to whole bytes, and the unit may lack its B, as in Kubernetes.
+// Case does not matter. Units such as MB are refused, because programs disagree on their meaning.
 // A value that overflows an int64 yields [math.MaxInt64], so that range checks reject it.
 func Parse(s string) (int64, error) {
 	m := sizePattern.FindStringSubmatch(s)
+	if decimal := decimalPattern.FindStringSubmatch(s); decimal != nil {
+		return 0, fmt.Errorf("%s can mean a power of 1000 or of 1024: write %s%siB, or a whole number of bytes", decimal[2], decimal[1], strings.ToUpper(decimal[2][:1]))
+	}
 	if m == nil {
 		return 0, errors.New("want a whole number of bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB")
 	}
 	whole, fraction, _ := strings.Cut(m[1]+m[2], ".")
 	n, _ := new(big.Int).SetString(whole+fraction, 10) // they are digits
 	for _, u := range units {
-		if u.name == m[3]+"B" {
+		if strings.EqualFold(u.name, m[3]+"B") {
 			n.Mul(n, big.NewInt(u.bytes))
 		}
 	}

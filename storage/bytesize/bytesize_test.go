@@ -8,14 +8,14 @@ import (
 func TestParse(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "5000": 5000, "7B": 7, "64KiB": 64 << 10, "1GiB": 1 << 30, "3TiB": 3 << 40,
-		"1.5MiB": 3 << 19, "512Mi": 512 << 20, "0.25Gi": 1 << 28, "1.1KiB": 1127, "0.0001KiB": 1, "010": 10,
+		"1.5MiB": 3 << 19, "512Mi": 512 << 20, "0.25Gi": 1 << 28, "1.1KiB": 1127, "0.0001KiB": 1, "010": 10, "512mib": 512 << 20, "2GIB": 2 << 30,
 		"9223372036854775807": math.MaxInt64, "8388608TiB": math.MaxInt64, "99999999999999999999GiB": math.MaxInt64,
 	} {
 		if got, err := Parse(text); got != want || err != nil {
 			t.Errorf("%s: got %d, %v, want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "MiB", "-4", "+4", "1.5", "1.5B", ".5GiB", "1.GiB", "1e3KiB", "1i", "64MB", "64 MiB", "64mib", "0x10"} {
+	for _, text := range []string{"", "MiB", "-4", "+4", "1.5", "1.5B", ".5GiB", "1.GiB", "1e3KiB", "1i", "64MB", "64 MiB", "64m", "0x10"} {
 		if got, err := Parse(text); err == nil {
 			t.Errorf("%q: got %d, want an error", text, got)
 		}
