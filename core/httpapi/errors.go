@@ -365,7 +365,7 @@ func refusedCommand(err error) *failure {
 const (
 	codeInvalidName       = "invalid_name"       // 400: not a valid name for a user, role or token
 	codeInvalidPassword   = "invalid_password"   // 400: not a valid password
-	codeInvalidPermission = "invalid_permission" // 400: it covers no keys, grants no access or names an unknown right
+	codeInvalidPermission = "invalid_permission" // 400: it covers no keys, grants no access or names an unknown administrative permission
 	codeMissingField      = "missing_field"      // 400: the body lacks a required field
 	codeNoLogin           = "no_login"           // 400: nothing to log out of
 

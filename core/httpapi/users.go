@@ -176,7 +176,7 @@ func permissionOf(p api.Permission) *commandpb.Permission {
 func rightOf(name string) (commandpb.Right, error) {
 	right, known := access.ParseRight(name)
 	if !known {
-		return 0, badRequest(codeInvalidPermission, "unknown right %s: the rights are %s", quote(name), strings.Join(access.RightNames(), ", "))
+		return 0, badRequest(codeInvalidPermission, "unknown permission %s: the administrative permissions are %s", quote(name), strings.Join(access.RightNames(), ", "))
 	}
 	return right, nil
 }
@@ -258,7 +258,7 @@ func (h *Handler) changeGrant(name string, body []byte, commandOf func(*commandp
 		return proposal{}, err
 	}
 	if req.Permission == nil && req.Right == "" {
-		return proposal{}, badRequest(codeMissingField, "the body has neither a permission nor a right: send a JSON object such as %s", example)
+		return proposal{}, badRequest(codeMissingField, "the body has neither the field permission nor the field right: send a JSON object such as %s", example)
 	}
 	of := &commandpb.RolePermission{Role: name}
 	if req.Permission != nil {

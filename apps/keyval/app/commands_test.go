@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // eachCommand calls visit for the commands that do more than group others.
@@ -62,6 +64,51 @@ func TestClientCommandsAreConsistent(t *testing.T) {
 			t.Errorf("the help of %s has the term %q, or repeats the connection flags:\n%s", name, word, help)
 		}
 	})
+}
+
+// An invalid KEYVAL_ENDPOINTS stops each example after its own flags and arguments were accepted.
+func TestExamplesInHelpAreValid(t *testing.T) {
+	example := regexp.MustCompile(`(?m)^  (?:\w+=\$\()?keyval ([^>)\n]*)`)
+	var covered []string
+	eachCommand(nil, clientcmd.Commands(cmdline.Process{}, Builtin()), func(path []string, _ *cli.Command) {
+		_, text, found := strings.Cut(invoke(nil, append(path, "-h")...).stdout, "\nExamples:\n")
+		if found {
+			covered = append(covered, strings.Join(path, " "))
+		}
+		for _, m := range example.FindAllStringSubmatch(text, -1) {
+			words := shellWords(t, m[1])
+			if i := slices.Index(words, "-endpoints"); i >= 0 {
+				words = slices.Delete(words, i, i+2)
+			}
+			got := invoke(map[string]string{cmdline.EndpointsVariable: "not an address"}, words...)
+			if !strings.HasPrefix(got.stderr, "keyval: "+cmdline.EndpointsVariable) {
+				t.Errorf("keyval %s: got %q, want only the endpoints to be refused", m[1], got.stderr)
+			}
+		}
+	})
+	for _, name := range []string{"get", "put", "del", "list", "txn", "watch", "history", "diff", "revert", "lease grant", "lock", "backup", "restore"} {
+		if !slices.Contains(covered, name) {
+			t.Errorf("the help of %s has no example", name)
+		}
+	}
+}
+
+// The help describes every setting, with the default that a new cluster has.
+func TestSettingsHelp(t *testing.T) {
+	node := serveInMemory(t)
+	help := strings.Join(strings.Fields(invoke(nil, "settings", "-h").stdout), " ")
+	replay(t, node, "quota list") // waits until the cluster knows that its members have all settings
+	before := replay(t, node, "settings -o json")
+	for f := range reflect.TypeFor[api.Settings]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		entry := help[strings.LastIndex(help, " "+name+" ")+1:]
+		m := regexp.MustCompile(`^` + name + ` [^(]*\(default: (\w+)`).FindStringSubmatch(entry)
+		if m == nil {
+			t.Errorf("the help does not describe %s", name)
+		} else if got := replay(t, node, "settings -o json "+name+"="+m[1]); got != before {
+			t.Errorf("%s is not the default of %s: got %s, want %s", m[1], name, got, before)
+		}
+	}
 }
 
 func TestCommandsWithResultsTakeOutputFormat(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 )
 
 const helpHead = `keyval is a key-value store that is replicated across machines with Raft.
+The storage of its Raft log is swappable: choose it with -log-store.
 
 Nodes:
   keyval [flags] DIR         run a node with the data directory DIR
@@ -36,7 +37,7 @@ Other:
 
 Examples:
   # Start a node with HTTP on localhost:11000, and a second one that joins it.
-  keyval -id node0 ~/node0
+  keyval -id node0 -log-store=wal ~/node0
   keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 \
     -join :11000 ~/node1
 

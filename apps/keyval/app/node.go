@@ -117,10 +117,17 @@ func suggestCommand(app *cli.App, word string) string {
 	return cmdline.SuggestCommand(word, commands)
 }
 
+// synonyms are words that users try for a command. Unlike those of [cmdline.IsAlias], they remain
+// valid names of a new data directory.
+var synonyms = map[string]string{"undo": "revert", "rollback": "revert", "snapshot": "backup"}
+
 // unknownCommand returns the error for a word that is neither a command nor a data directory.
 // mayBeDir reports whether the rest of the command line would suit a node.
 func unknownCommand(app *cli.App, word string, mayBeDir bool) error {
 	meant := suggestCommand(app, word)
+	if name := synonyms[word]; name != "" {
+		meant = " (did you mean " + name + "?)"
+	}
 	if info, err := os.Stat(word); err == nil && info.IsDir() {
 		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
 	}

@@ -319,9 +319,6 @@ func (s *session) done(err error, words ...any) error {
 
 const grantAbout = `ACCESS is read, write or readwrite. Without END, the permission covers the single key KEY. With END,
 it covers all keys from KEY up to, but not including, END.
-
-  keyval role grant-permission app readwrite -prefix app/
-  keyval role grant-permission nightly -right backup
 `
 
 // roleCommands are keyval role add, delete, list, get, grant-permission and revoke-permission.
@@ -397,7 +394,7 @@ func (f *grantFlags) settings() []*cmdline.Setting {
 		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
 		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
 		{
-			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", "), Words: rights,
+			Name: "right", Arg: "PERMISSION", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", "), Words: rights,
 			Parse: cmdline.OneOf(&f.right, rights...),
 		},
 	}
@@ -414,7 +411,7 @@ func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err err
 	access := api.AccessReadWrite // ignored when revoking
 	if withAccess {
 		if len(args) == 0 {
-			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or -right RIGHT ROLE")
+			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or ROLE -right PERMISSION")
 		}
 		if err := cmdline.OneOf(&access, api.AccessRead, api.AccessWrite, api.AccessReadWrite)(args[0]); err != nil {
 			return g, cmdline.Usagef("ACCESS %q: %w", args[0], err)

@@ -29,15 +29,6 @@ intervals and latency is measured from the scheduled time, so it includes time s
 slow operation.
 
 The command uses its own keys and deletes them afterwards. Ctrl-C ends a run early.
-
-  # What is the latency at 2,000 writes per second?
-  keyval bench -rate 2000
-
-  # Which log store suits this machine's disk?
-  keyval bench -log-stores bolt,wal,pebble
-
-  # What do five nodes cost, compared with three?
-  keyval bench -nodes 3,5
 `
 
 // benchFlags are the flags of keyval bench.

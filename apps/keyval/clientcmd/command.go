@@ -301,6 +301,9 @@ func (cmd *command) positional(c *cli.Context, s *session) ([]string, error) {
 	if i := slices.Index(words, "COMMAND"); i >= 0 {
 		return cmdline.Args(c, cmdline.Syntax{Max: i, Program: true})
 	}
+	if cmd.args == "[KEY]" || cmd.args == "[PREFIX]" {
+		return cmd.keyOrPrefix(c)
+	}
 	most := slices.Index(words, "[--]")
 	if most < 0 {
 		return cmdline.Args(c, cmdline.Syntax{Max: len(words)})
@@ -314,6 +317,27 @@ func (cmd *command) positional(c *cli.Context, s *session) ([]string, error) {
 		return args, nil
 	}
 	return cmdline.Args(c, cmdline.Syntax{Max: most})
+}
+
+// keyOrPrefix is positional for a command whose only argument selects keys. It reads KEY --prefix, as
+// etcdctl has it, as -prefix KEY.
+func (cmd *command) keyOrPrefix(c *cli.Context) ([]string, error) {
+	prefix, words := cmd.flag("-prefix"), c.Args().Slice()
+	i := slices.IndexFunc(words, func(word string) bool { return word == "-prefix" || word == "--prefix" })
+	if prefix == nil || prefix.Given() || i < 1 || i+1 < len(words) && cmd.flag(words[i+1]) == nil {
+		return cmdline.Args(c, cmdline.Syntax{Max: 1})
+	}
+	placeholder := prefix.Arg
+	prefix.Arg = "" // here the flag takes no value
+	args, err := cmdline.Args(c, cmdline.Syntax{Max: 1})
+	prefix.Arg = placeholder
+	switch {
+	case err != nil || !prefix.Given():
+		return args, err
+	case len(args) > 1:
+		return nil, cmdline.Usagef("-prefix takes one PREFIX, got %s", strings.Join(args, " "))
+	}
+	return nil, prefix.Set(args[0])
 }
 
 // parseArgs validates the positional arguments, and removes the "--" that ends the flags.

@@ -63,6 +63,14 @@ func failure(ctx context.Context, err error) error {
 	return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New(cause(err))}
 }
 
+// withHint appends a hint to an error for the user, and keeps its exit code.
+func withHint(reported error, hint string) error {
+	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
+	errors.As(reported, &exit)
+	exit.Err = fmt.Errorf("%w; %s", reported, hint)
+	return exit
+}
+
 // unauthorized explains how to log in to the command's cluster. It drops the node's own advice,
 // which is meant for HTTP clients.
 func (s *session) unauthorized(cmd *command, to route, err error) error {

@@ -67,6 +67,9 @@ func (cmd *command) help() string {
 	if cmd.about != "" {
 		text += "\n" + cmd.about
 	}
+	if example := examples[cmd.name]; example != "" {
+		text += "\nExamples:" + example
+	}
 	text += "\nFlags:\n"
 	for _, s := range cmd.settings[:len(cmd.settings)-len(new(session).connectionSettings())] {
 		text += s.Help()

@@ -95,13 +95,36 @@ func (f *prefixFlag) keys(s *session) (client.Range, error) {
 // suggestPrefix follows an empty result. It points out -prefix if KEY looks like a prefix, which is
 // what the argument of keyval list is.
 func (s *session) suggestPrefix(ctx context.Context) {
-	if s.meantPrefix(ctx) {
-		s.note("%s", prefixAdvice(s.args[0]))
+	if hint := s.prefixHint(ctx, client.Linearizable()); hint != "" {
+		s.note("%s", hint)
 	}
 }
 
+// explainMissingKey adds the hint about -prefix to err, if that reports a missing key or an unmet
+// condition.
+func (s *session) explainMissingKey(ctx context.Context, err error, level client.ReadOption) error {
+	reported := failure(ctx, err)
+	if exit, _ := errors.AsType[cmdline.ExitError](reported); exit.Code == exitNotMet {
+		if hint := s.prefixHint(ctx, level); hint != "" {
+			return withHint(reported, hint)
+		}
+	}
+	return err
+}
+
+// prefixHint returns the advice to use -prefix, or "" if KEY does not look like a prefix.
+func (s *session) prefixHint(ctx context.Context, level client.ReadOption) string {
+	// A user may be allowed to read only KEY. A script of that user must not fill the audit log with
+	// denied requests for the keys after it.
+	unattended := (s.login != nil || s.token != nil || s.tlsConfig != nil) && !cmdline.IsTerminal(s.stderr)
+	if len(s.args) == 0 || unattended && !strings.HasSuffix(s.args[0], "/") || !s.meantPrefix(ctx, level) {
+		return ""
+	}
+	return prefixAdvice(s.args[0])
+}
+
 // meantPrefix reports whether KEY does not exist, and looks like a prefix.
-func (s *session) meantPrefix(ctx context.Context) bool {
+func (s *session) meantPrefix(ctx context.Context, level client.ReadOption) bool {
 	if len(s.args) == 0 {
 		return false
 	}
@@ -109,7 +132,7 @@ func (s *session) meantPrefix(ctx context.Context) bool {
 	defer cancel()
 	key := s.args[0]
 	exist := func(keys client.Range) bool {
-		n, _, err := s.Count(ctx, keys, client.Linearizable())
+		n, _, err := s.Count(ctx, keys, level)
 		return err == nil && n > 0
 	}
 	return (strings.HasSuffix(key, "/") || exist(client.Prefix(key))) && !exist(client.Key(key))
@@ -329,12 +352,12 @@ func diffCommand() *command {
 	return &command{
 		name: "diff", args: "[KEY]", summary: "show changes since a time or revision",
 		about:       diffAbout,
-		flagAliases: map[string]string{"from": "since", "to": "until"},
+		flagAliases: map[string]string{"since": "from", "until": "to"},
 		formats:     []format{formatTable, formatJSON},
 		settings: append([]*cmdline.Setting{
 			prefix.setting(),
-			from.setting("from", "the earlier time or revision, which is required; also -since"),
-			to.setting("to", "compare with this time or revision in the recent history, instead of now; also -until"),
+			from.setting("since", "the earlier time or revision, which is required; also -from"),
+			to.setting("until", "compare with this time or revision in the recent history, instead of now; also -to"),
 		}, read.levelSettings()...),
 		run: func(ctx context.Context, s *session) error {
 			keys, err := prefix.keys(s)
@@ -346,7 +369,7 @@ func diffCommand() *command {
 			case err != nil:
 				return err
 			case !from.given():
-				return cmdline.Usagef("diff needs -from WHEN, such as -from 2h or -from r123")
+				return cmdline.Usagef("diff needs -since WHEN, such as -since 2h or -since r123")
 			case to.given():
 				options = append(options, client.Until(to.Moment))
 			}

@@ -48,9 +48,9 @@ func getCommand() *command {
 		}
 		err = s.get(ctx, s.args[0], options)
 		if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
-			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that time", cmdline.QuoteTruncated(s.args[0]))}
+			err = cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that time", cmdline.QuoteTruncated(s.args[0]))}
 		}
-		return err
+		return s.explainMissingKey(ctx, err, f.consistency())
 	}
 	return cmd
 }
@@ -96,12 +96,16 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
 for byte. If VALUE might look like a flag, put it after --, as in keyval put KEY -- "$value".
+
+With -ttl, the key gets a new lease of its own. A later put replaces that deadline, and without -ttl
+makes the key permanent. To keep a key alive for long, renew one lease: see keyval lease grant -h.
 `
 
 // putCommand is keyval put.
 func putCommand() *command {
 	var cond conditionFlags
 	var file, lease string
+	var ttl time.Duration
 	return &command{
 		name: "put", args: "KEY [VALUE]", summary: "store a value under a key",
 		about:   putAbout,
@@ -117,11 +121,19 @@ func putCommand() *command {
 				Usage: "delete the key when this lease expires or is revoked",
 				Parse: cmdline.Text(&lease, cmdline.AnyText),
 			},
+			{
+				Name: "ttl", Arg: "TIME", NoEnv: true,
+				Usage: "delete the key after this time, in whole seconds",
+				Parse: leaseTTL(&ttl),
+			},
 		}, cond.settings()...),
 		run: func(ctx context.Context, s *session) error {
 			conditions, err := cond.conditions()
 			if err != nil {
 				return err
+			}
+			if lease != "" && ttl > 0 {
+				return cmdline.Usagef("-ttl and -lease are mutually exclusive: a lease has its own TTL")
 			}
 			value, err := s.value(file)
 			if err != nil {
@@ -134,9 +146,29 @@ func putCommand() *command {
 			if lease != "" {
 				options = append(options, client.WithLease(lease))
 			}
+			if ttl > 0 {
+				return s.written(s.putWithTTL(ctx, s.args[0], value, ttl, options))
+			}
 			return s.written(s.Put(ctx, s.args[0], value, options...))
 		},
 	}
+}
+
+// putWithTTL stores a key with a new lease, which it renews only until the write is answered.
+func (s *session) putWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options []client.PutOption) (client.Written, error) {
+	l, err := s.GrantLease(ctx, ttl)
+	if errors.Is(err, client.ErrUnknownOutcome) { // that of the lease; the key is certainly unchanged
+		err = fmt.Errorf("the key was not written, because granting its lease failed: %s", withoutOutcome.Replace(cause(err)))
+	}
+	if err != nil {
+		return client.Written{}, err
+	}
+	defer l.Detach()
+	done, err := s.Put(ctx, key, value, append(options, client.WithLease(l.ID()))...)
+	if err != nil && !errors.Is(err, client.ErrUnknownOutcome) { // otherwise the lease may hold the key
+		_ = l.Close() // if that fails, the lease expires
+	}
+	return done, err
 }
 
 // value returns the value to store: the second argument, standard input, or the contents of file.
@@ -255,7 +287,10 @@ func delCommand() *command {
 			if err == nil {
 				s.warnEvicted(holders)
 			}
-			return s.deleted(done, err)
+			if err == nil && done.Deleted == 0 {
+				s.suggestPrefix(ctx)
+			}
+			return s.explainMissingKey(ctx, s.deleted(done, err), client.Linearizable())
 		},
 	}
 }
@@ -533,20 +568,24 @@ func (f *readFlags) levelSettings() []*cmdline.Setting {
 	}
 }
 
-func (f *readFlags) options() ([]client.ReadOption, error) {
-	var options []client.ReadOption
+// consistency returns the option for the consistency alone.
+func (f *readFlags) consistency() client.ReadOption {
 	switch {
-	case f.maxStale > 0 && f.levelFlag.Given() && f.level != node.ReadStale:
-		return nil, cmdline.Usagef("-max-stale and -consistency=%v are mutually exclusive", f.level)
 	case f.maxStale > 0 || f.level == node.ReadStale:
-		options = append(options, client.Stale(f.maxStale))
+		return client.Stale(f.maxStale)
 	case f.level == node.ReadLeader:
-		options = append(options, client.FromLeader())
+		return client.FromLeader()
 	case f.level == node.ReadStrong:
-		options = append(options, client.Strong())
-	default:
-		options = append(options, client.Linearizable())
+		return client.Strong()
 	}
+	return client.Linearizable()
+}
+
+func (f *readFlags) options() ([]client.ReadOption, error) {
+	if f.maxStale > 0 && f.levelFlag.Given() && f.level != node.ReadStale {
+		return nil, cmdline.Usagef("-max-stale and -consistency=%v are mutually exclusive", f.level)
+	}
+	options := []client.ReadOption{f.consistency()}
 	if f.revision > 0 {
 		options = append(options, client.AtRevision(f.revision))
 	}
@@ -597,10 +636,7 @@ func (s *session) adviseOnRead(ctx context.Context, cmd *command, asked, reporte
 	default:
 		return reported
 	}
-	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
-	errors.As(reported, &exit)
-	exit.Err = fmt.Errorf("%w; %s", reported, hint)
-	return exit
+	return withHint(reported, hint)
 }
 
 // answersSmallRead reports whether a small read at the given level succeeds.

@@ -41,10 +41,20 @@ was reachable for most of its TTL, or it was revoked.
 	}
 }
 
+// leaseTTL returns a parser for the TTL of a lease.
+func leaseTTL(to *time.Duration) func(string) error {
+	return func(text string) (err error) {
+		if *to, err = cmdline.Time(text); err != nil || *to < time.Second || *to%time.Second != 0 {
+			return errors.New("use whole seconds, at least 1, such as 30, 30s or 10m")
+		}
+		return nil
+	}
+}
+
 func grantLease(ctx context.Context, s *session) error {
-	ttl, err := cmdline.Time(s.args[0])
-	if err != nil || ttl < time.Second || ttl%time.Second != 0 {
-		return cmdline.Usagef("invalid TTL %q: use whole seconds, at least 1, such as 30, 30s or 10m", s.args[0])
+	var ttl time.Duration
+	if err := leaseTTL(&ttl)(s.args[0]); err != nil {
+		return cmdline.Usagef("invalid TTL %q: %w", s.args[0], err)
 	}
 	l, err := s.GrantLease(ctx, ttl)
 	if err != nil {

@@ -28,9 +28,6 @@ one per line.
 Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
 against the fingerprint in a token file, or -fingerprint or -ca; otherwise you are asked once to confirm.
 A node without TLS needs an http:// URL with a loopback address.
-
-  # As the first user of a cluster that was started with -secure.
-  keyval login -token-file ~/node0/security/root.token https://node0:11000
 `
 
 // loginFlags are the flags of keyval login.
@@ -305,6 +302,9 @@ func logoutCommand() *command {
 // codeNoLogin is the error code for logging out with a token that did not come from a login.
 const codeNoLogin = "no_login"
 
+// logoutAdvice ends the description of a node that no longer accepts logins.
+const logoutAdvice = ": remove the saved login with keyval logout"
+
 // end revokes the token that l got by logging in. A token that is already invalid is not an error.
 func (s *session) end(ctx context.Context, l client.Login) error {
 	c, err := s.connectAs(l)
@@ -321,9 +321,10 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 	if l.Ends != nil {
 		until = "until " + date(l.Ends)
 	}
+	why := strings.ReplaceAll(cause(failure(ctx, err)), logoutAdvice, "")
 	return cmdline.ExitError{
 		Code: cmdline.ExitFailure,
-		Err:  fmt.Errorf("the login was removed locally, but its token stays valid %s because revoking it failed: %s", until, cause(failure(ctx, err))),
+		Err:  fmt.Errorf("the login was removed locally, but its token stays valid %s because revoking it failed: %s", until, why),
 	}
 }
 

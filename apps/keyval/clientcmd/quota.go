@@ -3,7 +3,9 @@ package clientcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -86,8 +88,8 @@ func quotaCommands() []*command {
 	all := []*command{
 		{
 			name: "quota set", args: "PREFIX [SIZE]", summary: "limit the size or the number of a prefix's keys",
-			about: `SIZE is in bytes, or has a unit as in 512MiB. The limits replace the prefix's previous ones. Quotas may nest, and a
-write must fit all of them. Deletions always work, and updates get a small allowance.
+			about: `SIZE is in bytes, or has a unit as in 512MiB. The limits replace all previous ones of the prefix, so repeat
+a limit that you want to keep. Quotas may nest, and a write must fit all of them. Deletions always work, and updates get a small allowance.
 `,
 			formats:  formats,
 			settings: []*cmdline.Setting{{Name: "keys", Arg: "N", NoEnv: true, Usage: "the maximum number of keys", Parse: cmdline.Count(&limits.MaxKeys, 1, 1<<60-1)}},
@@ -139,9 +141,13 @@ func (s *session) setQuota(ctx context.Context, limits api.QuotaLimits) error {
 	if limits == (api.QuotaLimits{}) {
 		return cmdline.Usagef("a quota needs a limit: give a SIZE, -keys N, or both")
 	}
+	dropped := s.droppedLimit(ctx, s.args[0], limits)
 	q, err := s.SetQuota(ctx, s.args[0], limits)
 	if err != nil {
 		return err
+	}
+	if dropped != "" {
+		s.note("warning: %s", dropped)
 	}
 	if q.MaxBytes > 0 && uint64(q.Bytes) > q.MaxBytes || q.MaxKeys > 0 && uint64(q.Keys) > q.MaxKeys {
 		s.note("warning: the prefix already exceeds this quota: its keys stay, but new ones are refused")
@@ -150,6 +156,32 @@ func (s *session) setQuota(ctx context.Context, limits api.QuotaLimits) error {
 		s.note("warning: * is not a wildcard: this quota covers only keys with a literal *")
 	}
 	return s.showQuotas(q)
+}
+
+// droppedLimit describes the limit that prefix would lose to the new limits, or returns "".
+func (s *session) droppedLimit(ctx context.Context, prefix string, limits api.QuotaLimits) string {
+	if limits.MaxBytes > 0 && limits.MaxKeys > 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	all, _ := s.Quotas(ctx) // if the cluster does not answer, setting the quota fails too
+	i := slices.IndexFunc(all, func(q api.Quota) bool { return q.Prefix == prefix })
+	var what string
+	switch {
+	case i < 0:
+		return ""
+	case limits.MaxBytes == 0 && all[i].MaxBytes > 0:
+		limits.MaxBytes = all[i].MaxBytes
+		what = bytesize.Format(int64(all[i].MaxBytes))
+	case limits.MaxKeys == 0 && all[i].MaxKeys > 0:
+		limits.MaxKeys = all[i].MaxKeys
+		what = keyCount(all[i].MaxKeys)
+	default:
+		return ""
+	}
+	return fmt.Sprintf("this removed the earlier limit of %s; to have both limits, run keyval quota set %s %s -keys %d",
+		what, shellWord(prefix), bytesize.Exact(int64(limits.MaxBytes)), limits.MaxKeys) //nolint:gosec // sizes fit
 }
 
 func (s *session) showQuotas(all ...api.Quota) error {

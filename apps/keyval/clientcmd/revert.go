@@ -108,7 +108,7 @@ func revertCommand() *command {
 
 // meantDirectory is like meantPrefix, but only for a directory: a key db can be absent next to db2.
 func (s *session) meantDirectory(ctx context.Context) bool {
-	if !s.meantPrefix(ctx) {
+	if !s.meantPrefix(ctx, client.Linearizable()) {
 		return false
 	}
 	if key := s.args[0]; !strings.HasSuffix(key, "/") {
@@ -265,11 +265,15 @@ func purgeCommand() *command {
 			if err != nil {
 				return err
 			}
-			if done.Versions == 0 {
-				s.suggestPrefix(ctx)
+			if done.Versions == 0 && s.meantDirectory(ctx) {
+				s.note("warning: nothing was purged, because %s", prefixAdvice(s.args[0]))
+			} else {
+				if done.Versions == 0 {
+					s.suggestPrefix(ctx)
+				}
+				s.awaitPurge(ctx)
+				s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			}
-			s.awaitPurge(ctx)
-			s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			switch {
 			case s.format == formatJSON:
 				return s.json(done)

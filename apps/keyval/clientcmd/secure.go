@@ -24,10 +24,6 @@ need no restart. At the end you are logged in as root. If the command is interru
 
 At a terminal it asks before it changes how clients must connect. In a script it prints a warning
 on standard error and continues.
-
-  # Accept both, move the clients to https://, then refuse plain text.
-  keyval secure -prepare
-  keyval secure
 `
 
 // secureCommand is keyval secure.

@@ -18,18 +18,45 @@ import (
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
-const settingsAbout = `Settings apply to all members. Sizes and durations can have a unit:
+const settingsAbout = `Settings apply to all members, and change without a restart. Sizes and durations can have a unit, as
+in 4MiB or 12h. keyval settings NAME shows one setting. The forms keyval settings list, get NAME and
+set NAME=VALUE work too.
 
-  keyval settings max_value_bytes=4MiB remove_silent_after_seconds=12h
-
-keyval settings NAME shows one setting. The forms keyval settings list, get NAME and set NAME=VALUE work too.
+Settings:
 `
+
+// settingDocs describes each setting, in the order of the help.
+var settingDocs = []struct{ name, usage, initial string }{
+	{"quota_bytes", "limit on the total size of keys, values and leases; at the limit, writes that add data are refused; 0 for no limit", "4GiB"},
+	{"reserve_percent", "the last part of quota_bytes, in which a prefix can take only half of what is free, so that one program cannot fill the cluster; at most 50", "0, or 20 under Kubernetes"},
+	{"max_key_bytes", "size of the largest key; at most 65535", "4KiB"},
+	{"max_value_bytes", "size of the largest value; at most 32MiB", "1MiB"},
+	{"max_operations", "maximum number of entries in each list of a transaction: compare, success and failure", "128"},
+	{"history_revisions", "number of revisions in the recent history, which can be read and watched", "100000"},
+	{"history_bytes", "limit on the size of the replaced and deleted values in the recent history", "64MiB"},
+	{"journal_bytes", "size of the journal, which keeps older changes for keyval history and revert; at most 1GiB; 0 turns it off", "32MiB"},
+	{"hide_compacted", "1 lets only root read or revert to the versions from before a compaction by an etcd client", "0, or 1 with etcd's flags"},
+	{"max_requests_per_second", "request rate of each client, which is a user, or an address if authentication is disabled; 0 for no limit", "0"},
+	{"max_requests_at_once", "requests that each client can have in flight and, separately, its open watches; 0 for no limit", "0"},
+	{"idempotency_requests", "number of writes with an Idempotency-Key that are remembered, so that a retry is not applied twice", "100000"},
+	{"idempotency_bytes", "limit on the size of the responses that are remembered for retries", "16MiB"},
+	{"max_sessions", "maximum number of sessions, with which clients retry writes safely; beyond it, sessions are evicted", "10000"},
+	{"remove_silent_after_seconds", "how long a member may be unreachable before the leader removes it; 0 for never", "0"},
+}
+
+func settingsHelp() string {
+	var b strings.Builder
+	for _, d := range settingDocs {
+		b.WriteString(cmdline.HelpLine("  "+d.name, d.usage+" (default: "+d.initial+")", helpColumn))
+	}
+	return b.String()
+}
 
 // settingsCommand is keyval settings.
 func settingsCommand() *command {
 	return &command{
 		name: "settings", args: "[NAME[=VALUE]]...", summary: "show or change the cluster's settings",
-		about: settingsAbout, formats: []format{formatTable, formatJSON},
+		about: settingsAbout + settingsHelp(), formats: []format{formatTable, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			shown, changes, err := parseSettingsArgs(s.args)
 			if err != nil {

@@ -49,11 +49,7 @@ func addTokenCommand() *command {
 	var ttl time.Duration
 	return &command{
 		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
-		about: `NAME is a label for your own reference. The token is shown only once:
-
-  keyval token add -user app -ttl 720h report > token
-  keyval login -token-file token https://node0:11000
-`,
+		about:   "NAME is a label for your own reference. The token is shown only once.\n",
 		formats: []format{formatRaw, formatJSON},
 		settings: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},

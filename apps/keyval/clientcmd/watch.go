@@ -46,6 +46,7 @@ func watchCommand() *command {
 			if err != nil {
 				return err
 			}
+			s.suggestPrefix(ctx)
 			return s.watch(ctx, r, id, limit)
 		},
 	}

@@ -593,6 +593,14 @@ Usage:
 The node keeps its data in DIR. Each flag defaults to the environment variable in brackets,
 and DIR to KEYVAL_DIR; empty variables are ignored. A TIME is in seconds unless it has a
 unit, as in 500ms.
+
+Examples:
+  # Start a node that keeps its Raft log in the log store wal.
+  keyval -log-store=wal ~/node0
+
+  # Start a second node on the same machine, which joins the first.
+  keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 \
+    -join :11000 ~/node1
 `
 
 const helpTail = `
