@@ -25,98 +25,95 @@ import (
 
 // Problem codes. They are stable, because programs depend on them. A join or removal that the
 // leader refuses uses its node.RefusalCode as the code.
+//
+// docs/reference/errors.md is generated from the comments, which have the form "STATUS: meaning".
 const (
-	// 400: the request is invalid, and retrying will not help.
-	codeMalformedJSON          = "malformed_json"          // not JSON, or more than one value, or text that is not valid Unicode
-	codeInvalidType            = "invalid_type"            // the JSON has the wrong shape for the call
-	codeDuplicateKey           = "duplicate_key"           // a key appears twice in one object
-	codeEmptyObject            = "empty_object"            // a write of no keys
-	codeEmptyKey               = "empty_key"               // a key of no bytes
-	codeUnknownField           = "unknown_field"           // a field that the call does not know
-	codeInvalidParameter       = "invalid_parameter"       // a query parameter with a wrong value
-	codeUnsupportedParameter   = "unsupported_parameter"   // a query parameter that this version does not know
-	codeUnsupportedConsistency = "unsupported_consistency" // an unknown consistency level
-	codeUnsupportedHeader      = "unsupported_header"      // a header that this version does not honour
-	codeDuplicateField         = "duplicate_field"         // a field appears twice in one object
-	codeInvalidOperation       = "invalid_operation"       // an unknown operation in a transaction
-	codeInvalidCondition       = "invalid_condition"       // If-Match or If-None-Match is neither * nor one ETag
-	codeInvalidCursor          = "invalid_cursor"          // a malformed cursor, or one from another listing
-	codeInvalidLease           = "invalid_lease"           // a malformed lease id
-	codeInvalidTTL             = "invalid_ttl"             // a TTL that is out of range
-	codeInvalidSetting         = "invalid_setting"         // an invalid value for a setting
-	codeInvalidIdempotencyKey  = "invalid_idempotency_key" // an Idempotency-Key that is empty, too long or repeated
-	codeInvalidSession         = "invalid_session"         // a malformed session id or Keyval-Session
-	codeMalformedFrame         = "malformed_frame"         // a frame on a stream is not an operation
-	codeUnsupportedOperation   = "unsupported_operation"   // a stream does not carry this call
-	codeFutureRevision         = "future_revision"         // a revision that this node has not reached
-	codeFutureTime             = "future_time"             // a revert to a time that has not come
-	codeInvalidMessage         = "invalid_message"         // a Keyval-Message that is too long or is not text
-	codeUnsupportedBody        = "unsupported_body"        // the call takes no body
-	codeUnreadableBody         = "unreadable_body"         // the body ended early or is wrongly framed
+	codeMalformedJSON          = "malformed_json"          // 400: the body is not one JSON value, or is not valid Unicode
+	codeInvalidType            = "invalid_type"            // 400: a JSON value has the wrong type for the call
+	codeDuplicateKey           = "duplicate_key"           // 400: a key appears twice in one object
+	codeEmptyObject            = "empty_object"            // 400: the body names nothing to write
+	codeEmptyKey               = "empty_key"               // 400: a key is empty
+	codeUnknownField           = "unknown_field"           // 400: the body has a field that the call does not know
+	codeInvalidParameter       = "invalid_parameter"       // 400: a query parameter has an invalid value
+	codeUnsupportedParameter   = "unsupported_parameter"   // 400: the call does not know a query parameter
+	codeUnsupportedConsistency = "unsupported_consistency" // 400: the read level is unknown
+	codeUnsupportedHeader      = "unsupported_header"      // 400: the call does not support a header, or the headers are too long to forward
+	codeDuplicateField         = "duplicate_field"         // 400: a field appears twice in one object
+	codeInvalidOperation       = "invalid_operation"       // 400: a transaction has an invalid operation
+	codeInvalidCondition       = "invalid_condition"       // 400: If-Match or If-None-Match is neither * nor one ETag
+	codeInvalidCursor          = "invalid_cursor"          // 400: the cursor is malformed, or belongs to another listing
+	codeInvalidLease           = "invalid_lease"           // 400: the lease id is malformed
+	codeInvalidTTL             = "invalid_ttl"             // 400: the TTL is out of range
+	codeInvalidSetting         = "invalid_setting"         // 400: the value of a setting is out of range
+	codeInvalidIdempotencyKey  = "invalid_idempotency_key" // 400: the Idempotency-Key is empty, too long, or sent twice
+	codeInvalidSession         = "invalid_session"         // 400: the session id or Keyval-Session is malformed
+	codeMalformedFrame         = "malformed_frame"         // 400: a frame on a stream is not an operation
+	codeUnsupportedOperation   = "unsupported_operation"   // 400: a stream cannot carry this call
+	codeFutureRevision         = "future_revision"         // 400: this node has not reached the revision
+	codeFutureTime             = "future_time"             // 400: a revert names a time in the future
+	codeInvalidMessage         = "invalid_message"         // 400: the Keyval-Message is too long, or is not text
+	codeUnsupportedBody        = "unsupported_body"        // 400: the call takes no body
+	codeUnreadableBody         = "unreadable_body"         // 400: the body ended early, or is wrongly framed
 
-	codeCrossOrigin      = "cross_origin"       // 403: a browser sent it for a page on another site
+	codeCrossOrigin      = "cross_origin"       // 403: a browser sent the request for a page on another site
 	codeNotFound         = "not_found"          // 404: no such path
 	codeKeyNotFound      = "key_not_found"      // 404: no such key
-	codeLeaseNotFound    = "lease_not_found"    // 404: the lease never existed or has ended
-	codeMethodNotAllowed = "method_not_allowed" // 405; Allow lists the methods
-	codeRequestTimeout   = "request_timeout"    // 408: timed out reading the body
-	codeCompacted        = "compacted"          // 410: the revision was compacted; oldest_revision is still available
+	codeLeaseNotFound    = "lease_not_found"    // 404: the lease has expired, was revoked, or never existed
+	codeMethodNotAllowed = "method_not_allowed" // 405: the path does not support the method; the header Allow lists those that it does
+	codeRequestTimeout   = "request_timeout"    // 408: the body arrived too slowly
+	codeCompacted        = "compacted"          // 410: the revision is older than oldest_revision, or the cluster never had it; read the keys again
 
-	codeChanged           = "changed"              // 409: keys changed after the expected revision of a revert
-	codeHistoryIncomplete = "history_incomplete"   // 409 for a revert, 410 for a read: earlier versions are no longer known
-	codeDiscarded         = "discarded_by_restore" // 410: the time lies between a backup and its restore
-	codeClockAhead        = "clock_ahead"          // 503: the history is ahead of this node's clock
-	codeBeforeHistory     = "before_history"       // 410: the time precedes the history
+	codeChanged           = "changed"              // 409: keys changed after the expected_revision of a revert
+	codeHistoryIncomplete = "history_incomplete"   // 409, 410: a revert (409) or a read (410) needs versions that are no longer known
+	codeDiscarded         = "discarded_by_restore" // 410: the time lies in the gap that a restore or recovery left, or in a past that another cluster's backup replaced
+	codeClockAhead        = "clock_ahead"          // 503: a time cannot be resolved, because the history is ahead of this node's clock
+	codeBeforeHistory     = "before_history"       // 410: the time is before the beginning of the history
 
-	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold
+	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold; the response has the key's current ETag
 
-	// 413; the detail names the limit.
-	codeKeyTooLong        = "key_too_long"
-	codeValueTooLarge     = "value_too_large"
-	codeBodyTooLarge      = "body_too_large"
-	codeTooManyOperations = "too_many_operations"
-	codeRevertTooLarge    = "revert_too_large"
-	codeAnswerTooLarge    = "answer_too_large" // what a transaction would read
+	codeKeyTooLong        = "key_too_long"        // 413: a key exceeds max_key_bytes
+	codeValueTooLarge     = "value_too_large"     // 413: a value exceeds max_value_bytes
+	codeBodyTooLarge      = "body_too_large"      // 413: the request body exceeds the limit that the detail names
+	codeTooManyOperations = "too_many_operations" // 413: a transaction exceeds max_operations, or is nested too deeply
+	codeRevertTooLarge    = "revert_too_large"    // 413: a revert would change too much at once; revert smaller ranges
+	codeAnswerTooLarge    = "answer_too_large"    // 413: a transaction would read too much data, or scan too many keys
 
 	codeRangeNotSatisfiable = "range_not_satisfiable" // 416: the value ends before the Range begins
 
-	codeRefused         = "command_refused"         // 422: the state machine refused the command; nothing changed
-	codeKeyReused       = "idempotency_key_reused"  // 422: the Idempotency-Key belongs to another request
-	codeKeyExpired      = "idempotency_key_expired" // 422: it is no longer known whether the write was applied
-	codeAnswerGone      = "answer_gone"             // 422: the transaction was applied before; what it read is gone
-	codeSessionNotFound = "session_not_found"       // 422: the session never existed or has ended
-	codeAcknowledged    = "request_acknowledged"    // 422: the client already acknowledged the response to this request
+	codeRefused         = "command_refused"         // 422: the cluster refused the write for the reason in the detail
+	codeKeyReused       = "idempotency_key_reused"  // 422: the Idempotency-Key belongs to a different request
+	codeKeyExpired      = "idempotency_key_expired" // 422: the cluster no longer knows whether an earlier attempt was applied; this one was not
+	codeAnswerGone      = "answer_gone"             // 422: an earlier attempt applied the transaction, and what it read has left the history
+	codeSessionNotFound = "session_not_found"       // 422: the session was closed or evicted, or never existed; an earlier attempt may have been applied
+	codeAcknowledged    = "request_acknowledged"    // 422: the client has already acknowledged the response to this request number
 	codeSessionFull     = "session_full"            // 422: the session has too many unacknowledged responses
-	codeTooManyRequests = "too_many_requests"       // 429: the client exceeds its rate limit
-	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster's quota is reached; deletes still work
+	codeTooManyRequests = "too_many_requests"       // 429: the client exceeds max_requests_per_second or max_requests_at_once
+	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster has reached quota_bytes; writes that add no data, such as deletes, still succeed
 
-	codeRestorationLost = "restoration_lost" // 409: the parts of the backup are not those that were sent
+	codeRestorationLost = "restoration_lost" // 409: the stored parts of the backup are not those that were sent; upload it again
 	codeBackupTooLarge  = "backup_too_large" // 422: the restore does not fit in a member's memory
-	codeUnusableBackup  = "unusable_backup"  // 422: damaged, newer than the cluster, or not a backup
+	codeUnusableBackup  = "unusable_backup"  // 422: the file is damaged, newer than the cluster, or not a backup
 
-	// 307 and 421 name the leader. 503: a request was forwarded to a node that is not the leader;
-	// it was not proposed.
-	codeNotLeader = "not_leader"
+	codeNotLeader = "not_leader" // 307, 421, 503: this node is not the leader; resend the request to the node in the field leader
 
 	codeOtherCluster = "other_cluster" // 421: the node is not in the cluster that Keyval-Cluster names
 
-	// 503: certainly not proposed; try again soon.
-	codeNoLeader             = "no_leader"
-	codeLeaderUnreachable    = "leader_unreachable"     // no connection to the leader
-	codeLeaderAddressUnknown = "leader_address_unknown" // the leader has not announced its HTTP address
-	codeNotCaughtUp          = "not_caught_up"          // a read on a node that has just started
-	codeTooStale             = "too_stale"              // the node's state is older than max_stale, or its permissions may be outdated
-	codeRevisionNotReached   = "revision_not_reached"   // the node did not reach min_revision in time
-	codeReadTimeout          = "read_timeout"           // leadership was not confirmed in time
-	codeTooManyWatches       = "too_many_watches"       // the node has reached its watch limit
-	codeBusy                 = "busy"
-	codeShuttingDown         = "shutting_down"
+	// After a 503, the request was certainly not proposed.
+	codeNoLeader             = "no_leader"              // 503: an election is in progress, or too few members are up
+	codeLeaderUnreachable    = "leader_unreachable"     // 503: this node cannot connect to the leader
+	codeLeaderAddressUnknown = "leader_address_unknown" // 503: the leader has not announced its HTTP address yet
+	codeNotCaughtUp          = "not_caught_up"          // 503: the node has not caught up since it started
+	codeTooStale             = "too_stale"              // 503: the node's state is older than max_stale, or too old to check permissions
+	codeRevisionNotReached   = "revision_not_reached"   // 503: the node did not reach min_revision in time
+	codeReadTimeout          = "read_timeout"           // 503: the leader could not confirm its leadership in time
+	codeTooManyWatches       = "too_many_watches"       // 503: the node has reached its limit on watches; try another node
+	codeBusy                 = "busy"                   // 503: the node is out of memory or connections, or a write would queue for more than 0.75 seconds
+	codeShuttingDown         = "shutting_down"          // 503: the node is stopping; try another node
 
-	// With "outcome": "unknown".
-	codeOutcomeUnknown = "outcome_unknown" // 504
+	codeOutcomeUnknown = "outcome_unknown" // 504: the leader was lost, or the time ran out, during a write
 	codeBadGateway     = "bad_gateway"     // 502: the server at the leader's address is not keyval
 
-	codeInternal = "internal" // 500: a bug
+	codeInternal = "internal" // 500: a bug; see the node's log
 )
 
 const outcomeUnknown = "unknown"
@@ -363,30 +360,30 @@ func refusedCommand(err error) *failure {
 
 // Problem codes for authentication, users, roles and tokens.
 const (
-	codeInvalidName       = "invalid_name"       // 400: not a valid name for a user, role or token
-	codeInvalidPassword   = "invalid_password"   // 400: not a valid password
-	codeInvalidPermission = "invalid_permission" // 400: it covers no keys, grants no access or names an unknown administrative permission
+	codeInvalidName       = "invalid_name"       // 400: the name is not valid for a user, role or token
+	codeInvalidPassword   = "invalid_password"   // 400: the password is not valid; it must have 1 to 4096 bytes
+	codeInvalidPermission = "invalid_permission" // 400: the permission covers no keys, grants no access or has an unknown name
 	codeMissingField      = "missing_field"      // 400: the body lacks a required field
-	codeNoLogin           = "no_login"           // 400: nothing to log out of
+	codeNoLogin           = "no_login"           // 400: the client is not logged in, so it cannot log out
 
-	codeUnauthorized = "unauthorized" // 401: the client is not authenticated
-	codeForbidden    = "forbidden"    // 403: the user lacks the permission or right
+	codeUnauthorized = "unauthorized" // 401: authentication is required, and the credentials are missing, wrong, expired or revoked
+	codeForbidden    = "forbidden"    // 403: the user lacks the permission that the detail names
 
-	codeUserNotFound       = "user_not_found"       // 404
-	codeRoleNotFound       = "role_not_found"       // 404: no such role, or not one of the user's
-	codePermissionNotFound = "permission_not_found" // 404: the role does not have it
-	codeTokenNotFound      = "token_not_found"      // 404
+	codeUserNotFound       = "user_not_found"       // 404: no such user
+	codeRoleNotFound       = "role_not_found"       // 404: no such role, or the user does not have it
+	codePermissionNotFound = "permission_not_found" // 404: the role does not have the permission
+	codeTokenNotFound      = "token_not_found"      // 404: no such token
 
-	codeUserExists = "user_exists" // 409
-	codeRoleExists = "role_exists" // 409
+	codeUserExists = "user_exists" // 409: a user with that name exists
+	codeRoleExists = "role_exists" // 409: a role with that name exists
 	codeRootRole   = "root_role"   // 409: the role root cannot be changed
-	codeNoRoot     = "no_root"     // 409: no user could manage users
-	codeNotSecured = "not_secured" // 409: access cannot be enforced without certificates
-	codeTooMany    = "too_many"    // 409: users, roles, permissions or tokens
+	codeNoRoot     = "no_root"     // 409: no user would be left who can manage users
+	codeNotSecured = "not_secured" // 409: authentication cannot be required until the nodes have certificates
+	codeTooMany    = "too_many"    // 409: the limit on users, roles, permissions or tokens is reached
 
-	codeTooManyAttempts = "too_many_attempts" // 429: wrong passwords
+	codeTooManyAttempts = "too_many_attempts" // 429: too many wrong passwords were sent for this name, or from this address
 
-	codeUpgradeFirst = "upgrade_first" // 503: a member runs a release without users
+	codeUpgradeFirst = "upgrade_first" // 503: a member runs a release that lacks the feature; a new cluster also returns this briefly
 )
 
 // howToLogIn ends the detail of each 401.

@@ -17,8 +17,8 @@ import (
 
 const (
 	codePrefixQuotaExceeded = "prefix_quota_exceeded" // 507: a prefix has reached its quota, or its share of the reserve
-	codeInvalidQuota        = "invalid_quota"         // 400
-	codeQuotaNotFound       = "quota_not_found"       // 404
+	codeInvalidQuota        = "invalid_quota"         // 400: the prefix or the limits of a quota are invalid
+	codeQuotaNotFound       = "quota_not_found"       // 404: the prefix has no quota
 
 	defaultUsageParts = 20
 	maxUsageParts     = 500

@@ -127,8 +127,8 @@ type Encryption interface {
 }
 
 const (
-	codeInvalidStep   = "invalid_step"   // 400: unknown encryption step
-	codeNotChangeable = "not_changeable" // 409: the encryption was fixed when the nodes started
+	codeInvalidStep   = "invalid_step"   // 400: the encryption step is unknown
+	codeNotChangeable = "not_changeable" // 409: the nodes were started with certificates, or their transport cannot change its encryption
 )
 
 // EncryptionSteps holds the names of the steps, indexed by commandpb.Encryption.

@@ -78,7 +78,8 @@ func (e *Refusal) Error() string { return e.Detail }
 type RefusalCode string
 
 const (
-	// RefusedInvalid is a request that no cluster could accept.
+	// RefusedInvalid is a join with an invalid id or address, or in which only one of the two Raft
+	// addresses is loopback.
 	RefusedInvalid RefusalCode = "invalid_join"
 	// RefusedIDClash is a join with the id of a live member.
 	RefusedIDClash RefusalCode = "id_clash"
@@ -86,19 +87,21 @@ const (
 	RefusedAddressClash RefusalCode = "address_clash"
 	// RefusedOtherCluster is a join by a node that belongs to another cluster.
 	RefusedOtherCluster RefusalCode = "other_cluster"
-	// RefusedUnreachable is a join with an address that the leader cannot reach.
+	// RefusedUnreachable is a join, promotion or leadership transfer of a node that the leader cannot
+	// reach. Check its -raddr-adv and the firewalls.
 	RefusedUnreachable RefusalCode = "unreachable"
-	// RefusedRemoved is a join by a node that was removed from the cluster.
+	// RefusedRemoved is a join by a node that was removed from the cluster. Run keyval rejoin on it.
 	RefusedRemoved RefusalCode = "removed"
-	// RefusedTooOld is a join by a node that cannot apply the cluster's commands.
+	// RefusedTooOld is a join by a node that cannot apply the cluster's commands. Upgrade it.
 	RefusedTooOld RefusalCode = "too_old"
 	// RefusedNotMember is a removal or other change of an id that is not a member.
 	RefusedNotMember RefusalCode = "not_a_member"
-	// RefusedQuorum is a removal or demotion that would cost the quorum.
+	// RefusedQuorum is a removal or demotion that would leave too few voters reachable and caught up,
+	// or a leadership transfer to a non-voter.
 	RefusedQuorum RefusalCode = "would_lose_quorum"
 	// RefusedLastVoter is the removal or demotion of the only voter, forced or not.
 	RefusedLastVoter RefusalCode = "last_voter"
-	// RefusedDrained is a leadership transfer to a drained member.
+	// RefusedDrained is a leadership transfer to a drained member, or while all others are drained.
 	RefusedDrained RefusalCode = "drained"
 	// RefusedBehind is the promotion of, or a leadership transfer to, a member that is behind the leader.
 	// It is also a transfer to a member whose disk is too slow to win the election.

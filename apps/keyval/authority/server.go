@@ -88,6 +88,14 @@ type problem struct {
 
 func (p *problem) Error() string { return p.detail }
 
+// Codes that the API does not have. docs/reference/errors.md is generated from the comments.
+const (
+	codeInvalidRequest = "invalid_request" // 400: between nodes: the request for a certificate is invalid
+	codeTokenEnded     = "token_ended"     // 401: between nodes: the join token has expired
+	codeNotRotated     = "not_rotated"     // 409: between nodes: the cluster's CA could not be replaced
+	codeNoAuthority    = "no_authority"    // 503: between nodes: this node does not have the key of the cluster's CA
+)
+
 func refuse(status int, code, detail string) error { return &problem{status, code, detail} }
 
 // ServeHTTP implements http.Handler.
@@ -148,7 +156,7 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 		return s.take(body)
 	case RotatePath:
 		if err := s.Rotate(r.Context()); err != nil {
-			return nil, refuse(http.StatusConflict, "not_rotated", err.Error())
+			return nil, refuse(http.StatusConflict, codeNotRotated, err.Error())
 		}
 		return struct{}{}, nil
 	}
@@ -166,7 +174,7 @@ func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any,
 		err = httpapi.CheckID(node.ID)
 	}
 	if err != nil {
-		return nil, refuse(http.StatusBadRequest, "invalid_request", err.Error())
+		return nil, refuse(http.StatusBadRequest, codeInvalidRequest, err.Error())
 	}
 	origin, err := s.authorize(r, request, node, authority)
 	if err != nil {
@@ -178,7 +186,7 @@ func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any,
 	node.Cluster = s.ClusterID
 	chain, err := authority.sign(request, node, origin)
 	if err != nil {
-		return nil, refuse(http.StatusBadRequest, "invalid_request", err.Error())
+		return nil, refuse(http.StatusBadRequest, codeInvalidRequest, err.Error())
 	}
 	s.Logger.Info("signed the certificate of a node", "id", node.ID, "incarnation", strconv.FormatUint(node.Incarnation, 16), "from", r.RemoteAddr)
 	return s.withAuthorities(func(all string) any { return Answer{s.ClusterID, string(chain), all} })
@@ -188,7 +196,7 @@ func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any,
 var ErrNotLeading = errors.New("only the leader checks join tokens, and it cannot be reached")
 
 var (
-	errNoKey = refuse(http.StatusServiceUnavailable, "no_authority", "this node does not have the key of the cluster's authority: ask a voter")
+	errNoKey = refuse(http.StatusServiceUnavailable, codeNoAuthority, "this node does not have the key of the cluster's authority: ask a voter")
 
 	// During a rotation both authorities are trusted. A certificate of one must not be traded for a
 	// certificate or the key of the other, or it would outlive the rotation.
@@ -232,7 +240,7 @@ func (s *Server) checkToken(r *http.Request) (Origin, error) {
 	case errors.Is(err, ErrNotLeading):
 		return Origin{}, refuse(http.StatusServiceUnavailable, "no_leader", err.Error())
 	case errors.Is(err, credentials.ErrExpired):
-		return Origin{}, refuse(http.StatusUnauthorized, "token_ended", "the join token has expired: create another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, codeTokenEnded, "the join token has expired: create another with keyval token join")
 	case err != nil:
 		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is not a join token for this cluster, or was revoked: create another with keyval token join")
 	}
@@ -267,7 +275,7 @@ func (s *Server) take(body []byte) (any, error) {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
 	}
 	if k.Certificate == "" && !s.Folder.onlyDistrusts(k.Authorities) {
-		return nil, refuse(http.StatusConflict, "not_rotated", "the new CA came without a certificate for this node, as older releases send it: upgrade all nodes first")
+		return nil, refuse(http.StatusConflict, codeNotRotated, "the new CA came without a certificate for this node, as older releases send it: upgrade all nodes first")
 	}
 	return struct{}{}, s.Take(k)
 }

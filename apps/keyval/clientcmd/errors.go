@@ -18,8 +18,8 @@ import (
 
 // Additional exit codes, for outcomes that scripts may want to distinguish.
 const (
-	exitNotMet  = 3 // the key or lease does not exist, or a condition is not met
-	exitUnknown = 4 // a write may have been applied
+	exitNotMet  = 3 // the key, lease, user, role or token does not exist, or a condition is not met
+	exitUnknown = 4 // a write got no response: it may have been applied, or may be later
 )
 
 // notMetCodes are the API error codes for users, roles, tokens and quotas that map to exitNotMet.

@@ -122,8 +122,8 @@ func (s *session) thisProcess() string {
 
 // The exit codes that shells use for a command that cannot be run or is not found.
 const (
-	exitNotRun   = 126
-	exitNotFound = 127
+	exitNotRun   = 126 // keyval lock or keyval elect cannot run the program
+	exitNotFound = 127 // keyval lock or keyval elect cannot find the program
 )
 
 // findCommand resolves the program's path. Call it before acquiring a lock, so that a missing

@@ -107,8 +107,8 @@ func Hangups() <-chan os.Signal {
 
 // Exit codes common to all commands. Some commands have more.
 const (
-	ExitFailure = 1
-	ExitUsage   = 2 // the command line is invalid
+	ExitFailure = 1 // the command failed; a write changed nothing, and an import says how far it got
+	ExitUsage   = 2 // the command line or the input is invalid, or authentication is required
 )
 
 // An ExitError makes the program exit with Code. If Err is nil, nothing is printed.

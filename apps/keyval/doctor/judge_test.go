@@ -4,9 +4,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -291,25 +288,6 @@ func TestFaults(t *testing.T) {
 				t.Errorf("what is ignored is still there: %+v", r.Findings)
 			}
 		})
-	}
-}
-
-// docs/operations.md lists exactly these conditions, by severity.
-func TestEveryConditionIsDocumented(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operations.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	codes := map[string][]string{}
-	for _, c := range Conditions {
-		severity := string(c.Severity)
-		codes[severity] = append(codes[severity], "`"+c.Code+"`")
-	}
-	for severity, all := range codes {
-		row := fmt.Sprintf("| %s | %s |", severity, strings.Join(all, ", "))
-		if !regexp.MustCompile("(?m)^" + regexp.QuoteMeta(row) + "$").Match(page) {
-			t.Errorf("the table of findings lacks the row\n%s", row)
-		}
 	}
 }
 

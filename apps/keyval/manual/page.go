@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/helptext"
 )
 
 // A Page is keyval(1).
@@ -26,7 +28,7 @@ func (p Page) Roff() string {
 	fmt.Fprintf(&b, ".TH KEYVAL 1 \"\" \"keyval %s\" \"User Commands\"\n", escape(p.Version))
 	b.WriteString(".nh\n.ad l\n") // do not hyphenate variable names
 	b.WriteString(".SH NAME\nkeyval \\- a replicated key\\-value store\n.SH DESCRIPTION\n")
-	overview := parse(p.Overview)
+	overview := helptext.Parse(p.Overview)
 	write(&b, overview)
 	b.WriteString(".SH COMMANDS\n")
 	helps := p.helps()
@@ -36,14 +38,14 @@ func (p Page) Roff() string {
 		write(&b, without(h.blocks, common))
 	}
 	b.WriteString(".SH COMMON FLAGS\nCommands that connect to a cluster also accept these flags.\n")
-	all.write(&b)
-	write(&b, parse(p.Common))
+	writeBlock(&b, all)
+	write(&b, helptext.Parse(p.Common))
 	return b.String()
 }
 
 type help struct {
 	name   string
-	blocks []block
+	blocks []helptext.Block
 }
 
 // helps returns the parsed help of each command, skipping consecutive duplicates.
@@ -51,7 +53,7 @@ func (p Page) helps() (all []help) {
 	before := ""
 	for _, c := range p.Commands {
 		if c.Help != before {
-			all = append(all, help{c.Name, parse(c.Help)})
+			all = append(all, help{c.Name, helptext.Parse(c.Help)})
 		}
 		before = c.Help
 	}
@@ -60,20 +62,20 @@ func (p Page) helps() (all []help) {
 
 // commonOf returns what need not be repeated for each command: paragraphs of the overview, and
 // flags that most commands have. It also returns those flags as a block.
-func commonOf(overview []block, helps []help) (common map[item]bool, flags block) {
-	common, flags.kind = map[item]bool{}, items
+func commonOf(overview []helptext.Block, helps []help) (common map[helptext.Item]bool, flags helptext.Block) {
+	common, flags.Kind = map[helptext.Item]bool{}, helptext.Items
 	for _, b := range overview {
-		if b.kind == paragraph {
-			common[item{text: b.text}] = true
+		if b.Kind == helptext.Paragraph {
+			common[helptext.Item{Text: b.Text}] = true
 		}
 	}
-	times := map[item]int{}
+	times := map[helptext.Item]int{}
 	for _, h := range helps {
 		for _, b := range h.blocks {
-			for _, it := range b.items {
+			for _, it := range b.Items {
 				if times[it]++; times[it] == len(helps)/2+1 {
 					common[it] = true
-					flags.items = append(flags.items, it)
+					flags.Items = append(flags.Items, it)
 				}
 			}
 		}
@@ -82,38 +84,38 @@ func commonOf(overview []block, helps []help) (common map[item]bool, flags block
 }
 
 // without removes common items, and headings that are left empty.
-func without(blocks []block, common map[item]bool) (left []block) {
+func without(blocks []helptext.Block, common map[helptext.Item]bool) (left []helptext.Block) {
 	for i, b := range blocks {
-		if b.kind == paragraph && common[item{text: b.text}] {
+		if b.Kind == helptext.Paragraph && common[helptext.Item{Text: b.Text}] {
 			continue
 		}
-		b.items = slices.DeleteFunc(slices.Clone(b.items), func(it item) bool { return common[it] })
-		if b.kind != items || len(b.items) > 0 {
+		b.Items = slices.DeleteFunc(slices.Clone(b.Items), func(it helptext.Item) bool { return common[it] })
+		if b.Kind != helptext.Items || len(b.Items) > 0 {
 			left = append(left, b)
-		} else if i > 0 && blocks[i-1].kind == heading {
+		} else if i > 0 && blocks[i-1].Kind == helptext.Heading {
 			left = left[:len(left)-1]
 		}
 	}
 	return left
 }
 
-func write(to *strings.Builder, blocks []block) {
+func write(to *strings.Builder, blocks []helptext.Block) {
 	for _, b := range blocks {
-		b.write(to)
+		writeBlock(to, b)
 	}
 }
 
-func (b block) write(to *strings.Builder) {
-	switch b.kind {
-	case heading:
-		fmt.Fprintf(to, ".PP\n\\fB%s\\fR\n", escape(b.text))
-	case paragraph:
-		fmt.Fprintf(to, ".PP\n%s\n", escape(b.text))
-	case example:
-		fmt.Fprintf(to, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(strings.Join(b.lines, "\n")))
-	case items:
-		for _, it := range b.items {
-			fmt.Fprintf(to, ".TP\n\\fB%s\\fR\n%s\n", escape(it.tag), escape(it.text))
+func writeBlock(to *strings.Builder, b helptext.Block) {
+	switch b.Kind {
+	case helptext.Heading:
+		fmt.Fprintf(to, ".PP\n\\fB%s\\fR\n", escape(b.Text))
+	case helptext.Paragraph:
+		fmt.Fprintf(to, ".PP\n%s\n", escape(b.Text))
+	case helptext.Example:
+		fmt.Fprintf(to, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(strings.Join(b.Lines, "\n")))
+	case helptext.Items:
+		for _, it := range b.Items {
+			fmt.Fprintf(to, ".TP\n\\fB%s\\fR\n%s\n", escape(it.Tag), escape(it.Text))
 		}
 	}
 }

@@ -3,56 +3,17 @@
 package walkthrough
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
 
 // serveHelp is the output of keyval serve -h. A test of the program keeps it current.
 const serveHelp = "apps/keyval/app/testdata/serve.txt"
-
-// The table in docs/configuration.md lists exactly the node's flags, with their defaults.
-func TestFlagsAreDocumented(t *testing.T) {
-	help := read(t, serveHelp)
-	want := map[string]string{}
-	// Each match is one flag: its name and value, and then its text up to the next flag.
-	for _, m := range regexp.MustCompile(`(?m)^  (-[a-z-]+(?: \S+)?|-h, -help)(?:  +|\n {20,})((?:.*\n)(?: {20,}.*\n)*)`).FindAllStringSubmatch(help, -1) {
-		words := strings.Join(strings.Fields(m[2]), " ")
-		def := regexp.MustCompile(`\(default: (.*?)\)`).FindStringSubmatch(words)
-		want[m[1]] = ""
-		if def != nil {
-			want[m[1]] = def[1]
-		}
-	}
-	if len(want) < 10 {
-		t.Fatalf("got %d flags from the help:\n%s", len(want), help)
-	}
-	got := map[string]string{}
-	for _, row := range rows(section(t, "docs/configuration.md", "## Flags")) {
-		got[strings.ReplaceAll(row[0], "`", "")] = row[1]
-	}
-	if !maps.Equal(got, want) {
-		for _, name := range slices.Sorted(maps.Keys(want)) {
-			if def, ok := got[name]; !ok || def != want[name] {
-				t.Errorf("%s: the table has it: %v, with default %q, want %q", name, ok, def, want[name])
-			}
-		}
-		for name := range got {
-			if _, ok := want[name]; !ok {
-				t.Errorf("%s is in the table, and no flag", name)
-			}
-		}
-	}
-}
 
 // Every plug that the program has is in the table of its kind.
 func TestBackendsAreDocumented(t *testing.T) {
@@ -94,65 +55,6 @@ func TestOwnStore(t *testing.T) {
 		}
 	}
 	t.Error("the README shows no Go program")
-}
-
-// The docs explain exactly the membership refusals that exist.
-func TestMembershipRefusalsAreDocumented(t *testing.T) {
-	want := codes(t, "core/node/errors.go", func(spec *ast.ValueSpec) bool {
-		kind, ok := spec.Type.(*ast.Ident)
-		return ok && kind.Name == "RefusalCode"
-	})
-	if got := explained(t, "CLUSTERING.md", "## What a refusal means"); !slices.Equal(got, want) {
-		t.Errorf("the table has %v, want %v", got, want)
-	}
-}
-
-// The same holds for every other code that a client may receive.
-func TestProblemCodesAreDocumented(t *testing.T) {
-	table := section(t, "docs/api.md", "## Problems")
-	for _, source := range []string{"core/httpapi/errors.go"} {
-		for _, code := range codes(t, source, func(spec *ast.ValueSpec) bool {
-			return strings.HasPrefix(spec.Names[0].Name, "code")
-		}) {
-			if !strings.Contains(table, "`"+code+"`") {
-				t.Errorf("the table of docs/api.md does not explain %s", code)
-			}
-		}
-	}
-}
-
-// codes lists the constants of a Go file that are codes.
-func codes(t *testing.T, source string, isCode func(*ast.ValueSpec) bool) (all []string) {
-	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root(t), source), nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ast.Inspect(file, func(n ast.Node) bool {
-		if spec, ok := n.(*ast.ValueSpec); ok && len(spec.Values) == 1 && isCode(spec) {
-			code, err := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
-			if err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, code)
-		}
-		return true
-	})
-	if len(all) == 0 {
-		t.Fatalf("%s has no codes", source)
-	}
-	slices.Sort(all)
-	return all
-}
-
-// explained returns the codes in the first column of a table.
-func explained(t *testing.T, name, heading string) (all []string) {
-	t.Helper()
-	for _, row := range rows(section(t, name, heading)) {
-		all = append(all, strings.Trim(row[0], "`"))
-	}
-	slices.Sort(all)
-	return all
 }
 
 // A command outside of a bash block would not be run.

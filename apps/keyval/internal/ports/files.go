@@ -222,7 +222,7 @@ func requireClientCert(next http.Handler) http.Handler {
 			reply.Status(w, codes.PermissionDenied, "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
-			reply.Problem(w, reply.NewProblem(http.StatusForbidden, "certificate_required",
+			reply.Problem(w, reply.NewProblem(http.StatusForbidden, reply.CodeCertificateRequired,
 				"this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl"))
 		}
 	})

@@ -340,7 +340,7 @@ func httpsRequired(host string) *api.Problem {
 	if plainHost.MatchString(host) {
 		url = "https://" + host
 	}
-	return reply.NewProblem(http.StatusBadRequest, "https_required",
+	return reply.NewProblem(http.StatusBadRequest, reply.CodeHTTPSRequired,
 		"this node requires HTTPS: log in with keyval login "+url+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
 			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }

@@ -181,9 +181,9 @@ func (c *clusterCA) checkNode(r *http.Request) *api.Problem {
 	case !c.Required() || expired || standing == authority.Member || r.URL.Path != statusPath && r.URL.Path != joinPath:
 		return nil
 	case err != nil:
-		return reply.NewProblem(http.StatusUnauthorized, "certificate_refused", err.Error())
+		return reply.NewProblem(http.StatusUnauthorized, reply.CodeCertificateRefused, err.Error())
 	case r.URL.Path == joinPath && (standing < authority.Invited || !asksFor(r, peer.Node)):
-		return reply.NewProblem(http.StatusUnauthorized, "certificate_refused",
+		return reply.NewProblem(http.StatusUnauthorized, reply.CodeCertificateRefused,
 			"the certificate of node "+peer.ID+" does not allow this join: stop the node, and run keyval rejoin -join-token-file FILE DIR")
 	case r.URL.Path == joinPath && c.bindOwnKey(r.Context()) != nil:
 		return noLeader()
