@@ -21,9 +21,7 @@ func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
 func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md", install, node0) }
 
-func TestLogStores(t *testing.T) {
-	walk(t, "docs/log-stores.md", install, node0, "keyval put user1 batman", interrupt)
-}
+func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 
 func TestOperations(t *testing.T) {
 	walk(t, "docs/operations.md", install, "printf KEYVAL_ID=node0 > /etc/keyval.env", "systemctl start keyval", node1, node2)

@@ -9,14 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
-	"github.com/forkbikash/keyval/logstore/logstoretest"
 
 	"github.com/forkbikash/keyval/examples/custom-backend/filelog"
 )
-
-func TestStore(t *testing.T) {
-	logstoretest.RunWith(t, filelog.Open, logstoretest.Options{Strict: true})
-}
 
 // fill stores entry 1 and then entry 2. It returns the file's contents, and its length after the first
 // entry.

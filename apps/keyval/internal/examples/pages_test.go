@@ -59,3 +59,16 @@ func TestPagesShowThisPackage(t *testing.T) {
 		t.Errorf("no file has this code:\n%s", block)
 	}
 }
+
+// The modules in examples compile and test their own code.
+func TestCustomBackendsShowsTheExamples(t *testing.T) {
+	var sources []string
+	for _, name := range slices.Concat(glob(t, root+"examples/*/*.go"), glob(t, root+"examples/*/*/*.go")) {
+		sources = append(sources, read(t, name))
+	}
+	for _, block := range goBlocks(t, "docs/custom-backends.md") {
+		if !slices.ContainsFunc(sources, func(code string) bool { return strings.Contains(code, block) }) {
+			t.Errorf("no file in examples has this code:\n%s", block)
+		}
+	}
+}
