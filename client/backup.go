@@ -192,9 +192,13 @@ const longestRestoration = 1000 * time.Hour
 func (c *Client) awaitNoLeader(ctx context.Context) {
 	const interval = 2 * time.Second // leaves requests for the restore under the lowest rate limit
 	for led := time.Now(); ctx.Err() == nil; sleep(ctx, interval) {
-		if now, err := c.Members(ctx); err == nil && now.Leader != "" {
+		asked := time.Now()
+		switch now, err := c.Members(ctx); {
+		case err == nil && now.Leader != "":
 			led = time.Now()
-		} else if time.Since(led) >= c.timeout {
+		case errors.Is(err, ErrTooManyRequests): // the restore itself uses up the limit, so this time does not count
+			led = led.Add(time.Since(asked) + interval)
+		case time.Since(led) >= c.timeout:
 			return
 		}
 	}

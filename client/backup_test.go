@@ -73,3 +73,25 @@ func TestRestoreReportsOutcomeInBusyCluster(t *testing.T) {
 		})
 	}
 }
+
+// The undo of a restore must work under the wrong backup's rate limit, which its own upload uses up.
+func TestRestoreOutlastsRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, busy := &network{nodes: map[string]http.HandlerFunc{}}, busyNode("a")
+		n.set("a", func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				refuses(api.Problem{Status: http.StatusTooManyRequests, Code: "too_many_requests"})(w, r)
+				return
+			}
+			busy(w, r)
+		})
+		c, err := client.New([]string{"a"}, client.Options{Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Restore(t.Context(), bytes.NewReader(make([]byte, 1<<20)), client.RestoreOptions{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
