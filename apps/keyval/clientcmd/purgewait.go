@@ -46,7 +46,7 @@ func (s *session) awaitPurge(ctx context.Context) {
 				s.note("%s still has etcd's files, which may hold the purged versions: delete member/etcd in its data directory", c.Members[i].ID)
 			}
 			if errs[i] == nil && a.Usage != nil && a.Usage.SetAsideBytes > 0 {
-				s.note("%s has files that keyval rejoin set aside, which may hold the purged versions: delete the folder set-aside, which keyval doctor DIR locates, once you need nothing from it", c.Members[i].ID)
+				s.note("%s has files that keyval rejoin set aside, which may hold the purged versions: on its machine, keyval doctor DIR says whether the folder set-aside is safe to delete", c.Members[i].ID)
 			}
 		}
 		if len(unfinished) > 0 {

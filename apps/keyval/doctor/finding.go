@@ -173,6 +173,6 @@ var Conditions = []Condition{
 	{"clock-free", Note, "this machine's clock is not synchronized", "run a time service, such as chrony"},
 	{"faster-store", Note, "another log store is at least twice as fast on this disk", "to switch to it, see keyval log migrate -h"},
 	{"etcd-files", Note, "etcd's files from before a conversion use disk space, and hold values that a purge does not remove", "once you do not want to return to them, delete member/etcd in the data directory of NODE"},
-	{"set-aside", Note, "files from before a rejoin use disk space, hold values that a purge does not remove, and keep -auto-rejoin from acting", "save what you need from them with keyval log backup, then delete the folder set-aside in the data directory of NODE"},
+	{"set-aside", Note, "files from before a rejoin use disk space, hold values that a purge does not remove, and keep -auto-rejoin from acting", "on the machine of NODE, keyval doctor DIR says whether they are safe to delete"},
 	{"old-log", Note, "the log from before a migration still uses disk space", "stop the node, and remove the old log with keyval log migrate -prune DIR"},
 }

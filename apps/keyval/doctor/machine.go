@@ -99,9 +99,7 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		}
 		for _, folder := range d.SetAsideFolders() {
 			r.add("set-aside", ThisMachine, "%s holds the files that keyval rejoin has set aside", folder)
-			if why := keepSetAside(d, m.Dir); why != "" {
-				r.last().Remedy = why
-			}
+			r.last().Remedy = setAsideAdvice(d, m.Dir)
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.IsDataDir(m.Dir) {
@@ -112,8 +110,8 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 	return logDir, nil
 }
 
-// keepSetAside returns the advice for set-aside files that may be the only copy of the data, or "".
-func keepSetAside(d *datadir.Dir, dir string) string {
+// setAsideAdvice says whether the set-aside files can be deleted, which only the directory itself tells.
+func setAsideAdvice(d *datadir.Dir, dir string) string {
 	if d.Rejoining() {
 		return "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + dir + " again"
 	}
@@ -125,7 +123,7 @@ func keepSetAside(d *datadir.Dir, dir string) string {
 	if d.LastSetAside() != "" {
 		return "the node has not joined a cluster since, so they may be the only copy of the data: delete nothing until it has"
 	}
-	return ""
+	return "save what you need from them with keyval log backup, then delete the folder " + d.SetAsideDir()
 }
 
 // environment is what the operating system reports about the log's location.

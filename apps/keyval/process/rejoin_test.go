@@ -363,8 +363,9 @@ func TestAutoRejoin(t *testing.T) {
 		t.Errorf("got %+v, want the key from before the damage, and a warning", saved)
 	}
 	for _, args := range [][]string{{"doctor", n.dir}, {"doctor"}, {"purge", "-yes", "user1"}} {
-		await(t, args[0]+" to name the files", func() error {
-			if got := runIn(t, c.dir, append(args, "-endpoints", n.haddr)...); !strings.Contains(got.stdout+got.stderr, "set-aside") {
+		await(t, args[0]+" to name the files, and only with the directory to advise deleting them", func() error {
+			got := runIn(t, c.dir, append(args, "-endpoints", n.haddr)...)
+			if said := got.stdout + got.stderr; !strings.Contains(said, "set-aside") || strings.Contains(said, "delete the folder") != slices.Contains(args, n.dir) {
 				return fmt.Errorf("got %+v", got)
 			}
 			return nil
