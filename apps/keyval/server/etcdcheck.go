@@ -80,6 +80,8 @@ func (k *conversionCheck) open(ctx context.Context, dir string) (c *conversion, 
 	return nil, false
 }
 
+const otherMachines = "the flags, memory and disks of the other members: run the check on each"
+
 // stopped checks the files of stopped members.
 func (k *conversionCheck) stopped(ctx context.Context, otherDirs []string) {
 	own, moved := k.open(ctx, k.cfg.Dir)
@@ -98,6 +100,9 @@ func (k *conversionCheck) stopped(ctx context.Context, otherDirs []string) {
 		k.problem(k.checkCapacity(own, free))
 	}
 	k.problem(k.takeEtcdMembers(own))
+	if len(own.others) > 0 && !k.cfg.ForceNewCluster {
+		k.unchecked(otherMachines)
+	}
 	if k.security != nil {
 		if running := k.runningEtcd(ctx, k.etcdPeers); len(running) > 0 {
 			k.problem(fmt.Errorf("etcd still runs at %s, and keyval cannot be in one cluster with it: stop etcd on all members", strings.Join(running, ", ")))
@@ -241,7 +246,7 @@ func (k *conversionCheck) running(ctx context.Context, connect func() (etcdsourc
 		k.unchecked("the data directory and its disk: %s has no log of etcd that this user can read", k.cfg.Dir)
 	}
 	if len(members) > 1 {
-		k.unchecked("the flags, memory and disks of the other members: run the check on each")
+		k.unchecked(otherMachines)
 	}
 	free := datadir.Free(k.cfg.Dir) // the snapshot may be on the same disk
 	c, err := k.download(ctx, api, members)

@@ -69,14 +69,34 @@ func (s *server) takeEtcdMembers(to *conversion) error {
 		to.complete.Store(true)
 		return nil
 	}
-	if own := peerAddr(from.Self); address.IsLoopback(c.peerRaftAddr()) && !address.IsLoopback(own) {
-		return fmt.Errorf("the other members know this one as %s: add --initial-advertise-peer-urls=%s", own, from.Self.PeerURLs[0])
+	if err := s.checkOwnMember(from); err != nil {
+		return err
 	}
 	for _, m := range to.leftOut {
 		s.log.Warn("leaving out a member that has never started: add it again", "peer_url", m.PeerURLs[0])
 	}
 	if c.BootstrapExpect, c.Nonvoter = 1+len(to.others), from.Self.Learner; len(c.Join) == 0 {
 		c.Peers = peerAddrs(to.others)
+	}
+	return nil
+}
+
+// checkOwnMember fails if the flags do not describe the member that the data belongs to. etcd ignores
+// the advertised peer URL after its first start, but keyval would move the member there.
+func (s *server) checkOwnMember(from *etcdsource.Dir) error {
+	own, given := from.Self, s.cfg.peerRaftAddr()
+	known := slices.ContainsFunc(own.PeerURLs, func(text string) bool {
+		u, err := url.Parse(text)
+		return err == nil && (strings.EqualFold(u.Host, given) ||
+			address.IsLoopback(u.Host) && address.IsLoopback(given) && strings.HasSuffix(given, ":"+u.Port()))
+	})
+	// With -join, the members find each other without etcd's URLs, and so may move.
+	if !known && (len(s.cfg.Join) == 0 || address.IsLoopback(given) && !address.IsLoopback(peerAddr(own))) {
+		return fmt.Errorf("the data is that of member %s, which the others know as %s, but the flags advertise %s: set --initial-advertise-peer-urls=%s",
+			nameOf(own), peerAddr(own), given, own.PeerURLs[0])
+	}
+	if slices.ContainsFunc(from.Others, func(m etcdsource.Member) bool { return m.Name != "" && m.Name == s.cfg.ID && m.Name != own.Name }) {
+		return fmt.Errorf("the data is that of member %s, and %s is another member: correct --name", nameOf(own), s.cfg.ID)
 	}
 	return nil
 }

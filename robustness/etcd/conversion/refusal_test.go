@@ -79,6 +79,23 @@ func TestForceOnOlderMember(t *testing.T) {
 	}
 }
 
+// etcd runs with an outdated peer URL in its flags, at which the converted member would be unreachable.
+func TestFlagsOfAnotherMember(t *testing.T) {
+	t.Parallel()
+	keyval, c := keyvalProgram(t), newCluster(t, newest(t), 1)
+	m, other := c.members[0], c.members[1]
+	outdated, want := "--initial-advertise-peer-urls=http://"+c.spare, "set --initial-advertise-peer-urls="+m.peerURL()
+	c.flush()
+	c.wantProblem(keyval, m, want, outdated)
+	c.killAll()
+	before := c.files()
+	c.wantProblem(keyval, m, want, outdated)
+	c.wantProblem(keyval, m, "correct --name", "--name", other.name)
+	c.runKeyval(keyval, m, outdated)
+	c.awaitRefusal(want, m)
+	c.wantFiles(before, "the refusal")
+}
+
 // A member whose keys differ does not found the cluster, although it has the newest log.
 func TestDivergedMember(t *testing.T) {
 	t.Parallel()
