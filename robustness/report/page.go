@@ -95,7 +95,7 @@ func spread(ms []int64) string {
 		return "unknown"
 	}
 	slices.Sort(ms)
-	return fmt.Sprintf("%s in half of the runs, %s in nine of ten, %s at most",
+	return fmt.Sprintf("%s (median), %s (90th percentile) and %s at worst",
 		seconds(ms[len(ms)/2]), seconds(ms[len(ms)*9/10]), seconds(ms[len(ms)-1]))
 }
 

@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -89,7 +92,7 @@ func table(all []Tally) string {
 	lived.row(&b, "clusters of real processes")
 	virtual.row(&b, "clusters in virtual time")
 	for _, what := range slices.Sorted(maps.Keys(tried)) {
-		fmt.Fprintf(&b, "| %s | %d | %d |\n", what, tried[what].N, tried[what].Broken)
+		fmt.Fprintf(&b, "| %s | %s | %d |\n", what, thousands(tried[what].N), tried[what].Broken)
 	}
 	if times != "" {
 		fmt.Fprintf(&b, "\nThe clusters of the last run have [a line each](%s). %s\n", overviewFile, times)
@@ -99,10 +102,12 @@ func table(all []Tally) string {
 
 func (l Totals) row(b *strings.Builder, what string) {
 	if l.Clusters > 0 {
-		fmt.Fprintf(b, "| %s | %d, for %.1f hours, with %d faults and %d calls answered | %d |\n",
-			what, l.Clusters, l.Hours, l.Faults, l.Calls, l.Broken)
+		fmt.Fprintf(b, "| %s | %s, for %s hours, with %s faults and %s calls answered | %d |\n",
+			what, thousands(l.Clusters), humanize.CommafWithDigits(math.Round(10*l.Hours)/10, 1), thousands(l.Faults), thousands(l.Calls), l.Broken)
 	}
 }
+
+func thousands(n int) string { return humanize.Comma(int64(n)) }
 
 // Fill replaces the section of a page that is marked as written by command.
 func Fill(page, command, text string) error {
@@ -184,7 +189,7 @@ func tallyOf(dir string) (Tally, []Run, error) {
 	}
 	if len(runs) > 0 {
 		s := sum(runs)
-		t.Times = fmt.Sprintf("Without a write: %s. Recovery: %s.", s.Gap, s.Recovery)
+		t.Times = fmt.Sprintf("The longest pause in writes during a run was %s. After the last fault, clusters recovered in %s.", s.Gap, s.Recovery)
 	}
 	virtual := SumSimulations(simulations)
 	t.Virtual = Totals{virtual.Runs, virtual.Virtual.Hours(), virtual.AllFaults, virtual.Calls, virtual.Broken}

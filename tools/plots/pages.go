@@ -32,9 +32,10 @@ func load(dir string) (p published, err error) {
 // pages returns the up-to-date text of each page, by its path.
 func (p published) pages(root string) (map[string]string, error) {
 	parts := map[string]map[string]string{
-		"README.md":                        {"commit.txt": p.commit.text("1"), "kubernetes": p.kubernetesSummary()},
-		filepath.Join("docs", performance): {"commit.txt": p.commit.text("64") + "\n" + p.files["commit.txt"].caption()},
+		"README.md":                        {"commit.txt": p.commit.summary(), "kubernetes": p.kubernetesSummary()},
+		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64")},
 	}
+	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"]}}
 	for _, t := range tables {
 		text, err := t.text(p.files[t.from])
 		if err != nil {
@@ -44,7 +45,10 @@ func (p published) pages(root string) (map[string]string, error) {
 		if parts[page] == nil {
 			parts[page] = make(map[string]string)
 		}
-		parts[page][t.from] = text + "\n" + p.files[t.from].caption()
+		parts[page][t.from], sources[page] = text, append(sources[page], p.files[t.from])
+	}
+	for page, all := range sources {
+		parts[page]["measured"] = conditions(all)
 	}
 	texts := make(map[string]string)
 	for page := range parts {
@@ -73,13 +77,12 @@ func (p published) kubernetesSummary() string {
 		ends := []string{fmt.Sprintf("%.2f", slices.Min(all)), fmt.Sprintf("%.2f", slices.Max(all))}
 		return strings.Join(slices.Compact(ends), " to ")
 	}
-	largest := func(store, unit string) string {
-		return number(nodes.sample(selection{"Nodes", "store=" + store}, unit).median())
+	largest := func(store string) string {
+		return number(nodes.sample(selection{"Nodes", "store=" + store}, "nodes").median())
 	}
-	return fmt.Sprintf("Under a real Kubernetes control plane (`make bench-kubernetes`), keyval needs %s times etcd's CPU and %s times its memory, and an update takes %s times as long. "+
-		"It sustains %s simulated Kubernetes nodes with %s MB per member; etcd sustains %s with %s MB (`make bench-kubernetes-nodes`).\n",
-		ratios("CPU-s"), ratios("peak-MB"), ratios("update-ms"),
-		largest("keyval", "nodes"), largest("keyval", "peak-MB"), largest("etcd", "nodes"), largest("etcd", "peak-MB"))
+	return fmt.Sprintf("With a real control plane on our machine, it used %s times etcd's CPU and %s times its memory. "+
+		"With a simulated API server, it kept up with the requests of %s nodes, and etcd with those of %s.\n",
+		ratios("CPU-s"), ratios("peak-MB"), largest("keyval"), largest("etcd"))
 }
 
 // fill returns the text of a file with each part between its <!-- NAME --> and <!-- end -->.

@@ -99,21 +99,32 @@ func newResult(r *benchfmt.Result) result {
 	return out
 }
 
-// caption says how, when and where the results were measured.
-func (rs *results) caption() string {
-	rounds := "one round"
-	if rs.rounds > 1 {
-		rounds = fmt.Sprintf("%d rounds", rs.rounds)
-	}
-	var runs []string
-	for _, h := range rs.headers {
-		when := h["date"]
-		if h["commit"] != "" {
-			when += " at " + h["commit"]
+// conditions lists how, when and where results were measured, with one item for all that share that.
+func conditions(all []*results) string {
+	var order []string
+	commands := make(map[string][]string)
+	for _, rs := range all {
+		rounds := "One round"
+		if rs.rounds > 1 {
+			rounds = fmt.Sprintf("%d rounds", rs.rounds)
 		}
-		runs = append(runs, fmt.Sprintf("`%s`: %s on %s, %s, %s CPUs.", h["command"], rounds, when, h["cpu"], h["cpus"]))
+		for _, h := range rs.headers {
+			when := h["date"]
+			if h["commit"] != "" {
+				when += " at " + h["commit"]
+			}
+			how := fmt.Sprintf("%s on %s, %s, %s CPUs", rounds, when, h["cpu"], h["cpus"])
+			if commands[how] == nil {
+				order = append(order, how)
+			}
+			commands[how] = append(commands[how], "`"+h["command"]+"`")
+		}
 	}
-	return strings.Join(runs, " ") + "\n"
+	var b strings.Builder
+	for _, how := range order {
+		fmt.Fprintf(&b, "- %s: %s.\n", how, strings.Join(commands[how], ", "))
+	}
+	return b.String()
 }
 
 // selection matches the results that have the given name parts, such as "nodes=3

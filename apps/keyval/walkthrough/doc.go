@@ -24,5 +24,5 @@
 //
 // A command that the tests do not know how to run fails them. Each file is
 // walked through on loopback addresses and in home directories of its own. The quick tests
-// have the README, and the long ones the other pages.
+// have the README and the tutorial, and the long ones the other pages.
 package walkthrough

@@ -36,6 +36,8 @@ func walked(t *testing.T) []string {
 
 func TestREADME(t *testing.T) { walk(t, "README.md") }
 
+func TestTutorial(t *testing.T) { walk(t, "docs/tutorial.md") }
+
 // walk runs the commands of a file, after the given setup.
 func walk(t *testing.T, name string, before ...string) {
 	t.Parallel()
@@ -87,6 +89,8 @@ func (s *session) run(c command) error {
 	case nodeEvent.MatchString(c.text):
 		m := nodeEvent.FindStringSubmatch(c.text)
 		return s.awaitEnd(m[1], m[2] == "crashes")
+	case c.text == addToPath: // the session's PATH already has the directory of go install
+		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
 	case verb == "keyval":
@@ -111,6 +115,8 @@ func (s *session) run(c command) error {
 	}
 	return errors.New("the test does not know how to run this")
 }
+
+const addToPath = `export PATH="$PATH:$(go env GOPATH)/bin"`
 
 var program = regexp.MustCompile(`^(keyval|go run \./apps/keyval\S*) `)
 
