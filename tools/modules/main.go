@@ -19,7 +19,7 @@ import (
 
 const usage = `usage: modules COMMAND
 
-  standalone           build and vet each module outside the workspace
+  standalone           build each module outside the workspace, and type-check its tests
   tidy                 complete each go.mod and go.sum
   tidy-check           print what tidy would change, and fail if there are changes
   pin                  make the modules require each other's current code, and commit

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -290,6 +291,21 @@ func TestWorkspacesBuildWithStalePins(t *testing.T) {
 	if after := f.must("git", "status", "--porcelain"); after != before {
 		t.Errorf("the status of the repository changed from\n%s\nto\n%s", before, after)
 	}
+}
+
+func TestStandaloneChecksTests(t *testing.T) {
+	f := newFixture(t)
+	f.write("base/new.go", "package base\nimport \"errors\"\nfunc New[T any](T) error { return errors.New(\"\") }\n")
+	check := func(imports, statement string) error {
+		f.write("mid/code_test.go", "//go:build long\n\npackage mid\nimport \""+repository+"/"+imports+"\"\nfunc _() { "+statement+" }\n")
+		w := f.workspace()
+		w.apart = nil
+		w.modules = slices.DeleteFunc(w.modules, func(m member) bool { return m.dir == "app" }) // it is slow to link
+		return w.standalone(t.Context(), t.TempDir())
+	}
+	f.check(check("base", "_ = base.New(1)"))
+	f.fails(check("base", "_ = base.Missing"), "mid: the tests do not compile")
+	f.fails(check("unrequired", ""), "mid: the tests do not compile")
 }
 
 func TestTidyCheckFindsSecondVersion(t *testing.T) {

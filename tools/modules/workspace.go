@@ -184,10 +184,10 @@ func (w workspace) standalone(ctx context.Context, tmp string) error {
 		if err != nil {
 			return err
 		}
-		if err := w.goCommand(ctx, m, "build", "-modfile="+name, "-o", os.DevNull, "./..."); err != nil {
+		if err := w.goCommand(ctx, m, "build", "-modfile="+name, "-ldflags=-s -w", "-o", os.DevNull, "./..."); err != nil {
 			return err
 		}
-		return w.goCommand(ctx, m, "vet", "-tags=long", "-modfile="+name, "./...")
+		return w.typecheckTests(ctx, m, name)
 	})
 }
 
