@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -45,10 +45,13 @@ package: build cross $(ETCD_DIST) ## build archives, .deb, .rpm, images and modu
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' \
 		-keyval bin/keyval $(if $(ETCD_IMAGE),-etcd-image) $(PLATFORMS)
 
-package-check: ## install, upgrade, run and remove packages in isolated root file systems: needs root and debootstrap
-	$(MAKE) package PLATFORMS=linux/amd64 ETCD_IMAGE=
+.PHONY: tools-debian
+tools-debian:
 	sh scripts/debianroot.sh bin/debian
-	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -count=1 -v .
+
+package-check: tools-debian ## install, upgrade, run and remove packages in isolated root file systems: needs root and debootstrap
+	$(MAKE) package PLATFORMS=linux/amd64 ETCD_IMAGE=
+	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -vet=off -count=1 -v .
 
 DIR       ?= data
 LOG_STORE ?=
@@ -74,6 +77,10 @@ STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/
 SEQUENTIAL := apps/keyval/demo/scenes apps/keyval/walkthrough core/fsm robustness/sim
 CONCURRENT := TestReadersDuringWrites|TestListingsWhileKeysAreDeleted
 RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
+# The tests of these packages start first, so that none is left running alone at the end.
+SLOWEST := apps/keyval/process apps/keyval/etcdapi core/httpapi core/node apps/keyval/clientcmd apps/keyval/walkthrough \
+	robustness/operator robustness/etcd/conversion storage core/fsm robustness/sim robustness/process apps/keyval/offline \
+	logstore/logstoretest transport/tcp transport/grpctransport sqlitestore
 
 # Tests.
 
@@ -84,7 +91,7 @@ TESTFLAGS ?=
 # Some tests run the built program, whose source the test cache does not track, so results are
 # never cached. Tests in files with the build constraint long run only in test-long.
 TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='$(RACELESS)' STORES='$(STORES)' APART='$(APART)' \
-	SEQUENTIAL='$(SEQUENTIAL)' CONCURRENT='$(CONCURRENT)' \
+	SEQUENTIAL='$(SEQUENTIAL)' CONCURRENT='$(CONCURRENT)' SLOWEST='$(SLOWEST)' \
 	sh scripts/test.sh
 
 test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 TESTFLAGS='-run NAME'
@@ -96,6 +103,11 @@ test-long: tools-test tools-etcd tools-etcdctl build ## run only the tests that 
 
 test-all: ## run all tests, including those that need root, Chromium, FUSE and other programs
 	@$(MAKE) -k test test-long
+
+LEVEL ?= quick
+
+slowest: tools-test ## list the slowest tests of the last make test, or of make test-long with LEVEL=long
+	@$(TEST_TOOLS)/gotestsum tool slowest --jsonfile bin/test-$(LEVEL).json --num 40
 
 race: ## run the quick tests with the race detector
 	@$(MAKE) test RACE=1
@@ -291,7 +303,10 @@ lint-proto: tools-buf tools-generate
 # Node.js and npm are needed only for this and for the tests of the pages.
 JS_TOOLS = tools/js/node_modules
 
-lint-js: $(JS_TOOLS)/.package-lock.json ## check the types of the pages' JavaScript, and lint it
+.PHONY: tools-js
+tools-js: $(JS_TOOLS)/.package-lock.json
+
+lint-js: tools-js ## check the types of the pages' JavaScript, and lint it
 	$(JS_TOOLS)/.bin/tsc -p tools/js
 	$(JS_TOOLS)/.bin/eslint -c tools/js/eslint.config.js apps/keyval/ui/assets apps/keyval/demo/page
 
@@ -304,6 +319,9 @@ fmt: tools-lint ## format the Go source
 
 generate: tools-buf tools-generate ## generate Go from the .proto files
 	PATH="$(GENERATE_TOOLS):$$PATH" $(BUF_TOOLS)/buf generate
+
+reference: ## generate docs/reference from the program and openapi.json
+	$(GO) test ./apps/keyval/walkthrough -count=1 -run TestReference -update
 
 # The modules, as seen without go.work.
 
@@ -325,12 +343,12 @@ tidy-check: ## check that each go.mod and go.sum is complete
 	cd tools/vuln && GOWORK=off $(GO) mod tidy -diff
 	cd tools/package && GOWORK=off $(GO) mod tidy -diff
 
-standalone: ## build and vet each module outside the workspace
+standalone: ## build each module outside the workspace, and type-check its tests
 	cd tools && GOWORK=off $(MODULES) standalone
 
 .PHONY: test-tools
 test-tools: ## test the program that maintains the modules
-	cd tools && GOWORK=off $(GO) test ./modules
+	cd tools && GOWORK=off $(GO) test -vet=off ./modules
 
 install-check: test-tools ## pin the working tree in a temporary clone, and go install and go get from its git URL
 	cd tools && GOWORK=off $(MODULES) install-check

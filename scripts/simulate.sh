@@ -12,7 +12,7 @@ case $results in /*) ;; *) results=$PWD/$results ;; esac
 commit=$(git describe --always --dirty --exclude '*')
 export GOMAXPROCS=1 GODEBUG=adaptivestackstart=1 KEYVAL_SIM_MINUTES=30 KEYVAL_SIM_RESULTS="$results" KEYVAL_SIM_COMMIT="$commit"
 
-"$go" test -C robustness -c -o ../bin/simulate ./sim
+"$go" test -C robustness -vet=off -c -o ../bin/simulate ./sim
 simulate='bin/simulate -test.run ^TestFaults$ -test.timeout 30m'
 failed=0
 seq "$seed" $((seed + hours * 2 - 1)) |

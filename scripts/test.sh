@@ -3,16 +3,24 @@
 #
 # Runs the quick tests, or the long ones: those in files with the build constraint long.
 # FOLDERS are patterns such as ./core/node or ./core/..., or empty for all modules. The flags go
-# to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, STORES,
-# APART, SEQUENTIAL and CONCURRENT (see the Makefile), RACELESS for what runs without the race detector, and BINARY
-# for the program that the tests run (empty if they build it).
+# to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, APART,
+# SLOWEST, STORES, SEQUENTIAL, CONCURRENT and RACELESS (see the Makefile), and BINARY for the program
+# that the tests of the RACELESS modules run (empty if they build it).
 set -u
 
-level=$1 folders=$2
-shift 2
+# The tests take several go commands. gotestsum runs this script again, reads the events of all of
+# them, and prints one summary.
+if [ "$1" != events ]; then
+	exec "$GOTESTSUM" --format pkgname --format-hide-empty-pkg --jsonfile "bin/test-$1.json" --raw-command -- sh "$0" events "$@"
+fi
+level=$2 folders=$3
+shift 3
 failed=
 # By default, a program built with the race detector sleeps for a second before it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+# Without debug information, the programs that the tests build are linked in half the time.
+GOFLAGS="-ldflags=-w $("$GO" env GOFLAGS)"
+export GOFLAGS
 
 # group tests PACKAGES, which share a module or the workspace, relative to DIR. The other
 # groups still run if one fails.
@@ -24,11 +32,14 @@ group() { # DIR 'PACKAGES' [FLAG...]
 		case "$dir/" in "$raceless"/* | "./$raceless"/*) race= binary=${binary:-${BINARY:-}} ;; esac
 	done
 	if [ "$level" = quick ]; then
-		find_quick || return 0
-		set -- -timeout=60m "$@"
+		find_tests || return 0
+		# Tests wait for much of their time, so more packages run at once than there are processors.
+		set -- -p=$(($(getconf _NPROCESSORS_ONLN) + 3)) "$@"
 	else
-		find_long || return 0
-		set -- -timeout=60m -tags=long -run="^($names)\$" "$@"
+		find_tests -tags=long || return 0
+		# They are selected by name, so that no quick test runs twice.
+		names=$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(.*/\1/p' $files | sort -u | paste -sd '|' -)
+		set -- -tags=long -run="^($names)\$" "$@"
 	fi
 	cgo=${CGO_ENABLED:-}
 	if [ -n "$race" ] && [ "$cgo" = 0 ]; then
@@ -36,24 +47,43 @@ group() { # DIR 'PACKAGES' [FLAG...]
 		cgo=1
 		set -- -exec 'env CGO_ENABLED=0' "$@"
 	fi
-	(cd "$dir" && CGO_ENABLED=$cgo KEYVAL_TEST_BINARY=$binary "$GOTESTSUM" --format pkgname --format-hide-empty-pkg -- -count=1 $race "$@" $packages) ||
+	# make lint runs go vet, which here would analyze every dependency again.
+	(cd "$dir" && CGO_ENABLED=$cgo KEYVAL_TEST_BINARY=$binary "$GO" test -json -vet=off -count=1 -timeout=60m $race "$@" $packages) ||
 		failed="$failed $dir"
 }
 
-# find_quick leaves out packages without tests, which go test would build.
-find_quick() {
-	packages=$(cd "$dir" && "$GO" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $packages) ||
-		{ failed="$failed $dir"; return 1; }
-	[ -n "$packages" ]
+# find_tests sets files to the files that have tests of this level, and packages to their directories.
+# go test would also build the other packages.
+find_tests() { # [FLAG...]
+	of='{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}'
+	files=$(cd "$dir" && "$GO" list -find "$@" -f "$of" $packages) || { failed="$failed $dir"; return 1; }
+	[ "$level" = quick ] || files=$(grep -lw '^//go:build .*long' /dev/null $files)
+	files=$(grep -lE '^func (Test|Example|Fuzz)' /dev/null $files) || return 1
+	packages=$(printf '%s\n' "$files" | sed 's|/[^/]*$||' | awk '!seen[$0]++')
 }
 
-# find_long finds the names and packages of the long tests, so that no quick one runs twice.
-find_long() {
-	of='{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}'
-	files=$(cd "$dir" && "$GO" list -tags long -f "$of" $packages) || { failed="$failed $dir"; return 1; }
-	files=$(grep -lw '^//go:build .*long' /dev/null $files) || return 1
-	names=$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(.*/\1/p' $files | sort -u | paste -sd '|' -)
-	packages=$(printf '%s\n' "$files" | sed 's|/[^/]*$||' | sort -u)
+# test_workspace tests the workspace. With the race detector, it leaves some packages to test_rest.
+test_workspace() {
+	# Packages start in the order listed.
+	all=$("$GO" list -find $(printf './%s ' $SLOWEST) work) || { failed="$failed ."; return; }
+	if [ -z "$RACE" ]; then
+		group . "$all" "$@"
+		return
+	fi
+	exempt=$(printf '/%s$|' $SEQUENTIAL $STORES)
+	group . "$(printf '%s\n' "$all" | grep -vE "${exempt%|}")" "$@"
+	[ "$level" = long ] || group core/fsm . -run="^($CONCURRENT)\$" "$@"
+}
+
+test_rest() {
+	with_race=$RACE RACE=
+	[ -z "$with_race" ] || group . "$(printf './%s ' $SEQUENTIAL $STORES)" "$@"
+	RACE=$with_race
+	for module in $APART; do group "$module" ./... "$@"; done
+}
+
+report() {
+	[ -z "$failed" ] || { echo "tests failed in:$failed" >&2; exit 1; }
 }
 
 if [ -n "$folders" ]; then
@@ -63,20 +93,25 @@ if [ -n "$folders" ]; then
 		*) group "$folder" . "$@" ;;
 		esac
 	done
-else
-	# Packages start in the order listed, so the slowest come first.
-	stores=$(printf '/%s$|' $STORES)
-	if [ -n "$RACE" ]; then
-		group . "./apps/keyval/process $("$GO" list work | grep -vE "$(printf '/%s$|' $SEQUENTIAL)${stores%|}")" "$@"
-		[ "$level" = long ] || group core/fsm . -run="^($CONCURRENT)\$" "$@"
-	else
-		group . "./apps/keyval/process ./apps/keyval/walkthrough $("$GO" list work | grep -vE "${stores%|}")" "$@"
-	fi
-	for module in $APART; do group "$module" ./... "$@"; done
-	if [ -n "$RACE" ]; then
-		RACE=
-		group . "$(printf './%s ' $SEQUENTIAL)" "$@"
-	fi
-	for module in $STORES; do group "$module" . "$@"; done
+	report
+	exit
 fi
-[ -z "$failed" ] || { echo "tests failed in:$failed" >&2; exit 1; }
+
+# Both halves need these packages, and would compile them at the same time. The tests report errors.
+"$GO" build ./apps/keyval/app 2>/dev/null
+
+events=$(mktemp) || exit
+trap 'rm -f "$events"' EXIT
+trap 'exit 1' INT TERM
+# The halves run at once. One keeps its events in a file, so that lines do not mix. This is a pipeline
+# because a job in the background, and every program that its tests start, would ignore Ctrl-C.
+{
+	test_rest "$@" >"$events"
+	echo "$failed"
+} | {
+	test_workspace "$@" </dev/null
+	read -r others || others='the other modules'
+	cat "$events"
+	failed=$failed${others:+ $others}
+	report
+}
