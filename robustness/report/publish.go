@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -103,7 +102,7 @@ func table(all []Tally) string {
 func (l Totals) row(b *strings.Builder, what string) {
 	if l.Clusters > 0 {
 		fmt.Fprintf(b, "| %s | %s, for %s hours, with %s faults and %s calls answered | %d |\n",
-			what, thousands(l.Clusters), humanize.CommafWithDigits(math.Round(10*l.Hours)/10, 1), thousands(l.Faults), thousands(l.Calls), l.Broken)
+			what, thousands(l.Clusters), humanize.FormatFloat("#,###.#", l.Hours), thousands(l.Faults), thousands(l.Calls), l.Broken)
 	}
 }
 

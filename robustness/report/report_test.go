@@ -151,7 +151,7 @@ func TestPublish(t *testing.T) {
 	}
 	want := "before\n<!-- written by soak -publish -->\n| from 2000-01-01 to 2020-01-02 | how often | promises broken |\n|---|---|---|\n" +
 		"| clusters of real processes | 300, for 1.2 hours, with 3,600 faults and 0 calls answered | 1 |\n" +
-		"| clusters in virtual time | 3, for 7 hours, with 9 faults and 18 calls answered | 1 |\n" +
+		"| clusters in virtual time | 3, for 7.0 hours, with 9 faults and 18 calls answered | 1 |\n" +
 		"| a file missing | 3 | 0 |\n| power cuts of a log store | 42 | 1 |\n" +
 		"\nThe clusters of the last run have [a line each](reliability-runs.html). " +
 		"The longest pause in writes during a run was 0.0 s (median), 0.0 s (90th percentile) and 0.0 s at worst. " +
