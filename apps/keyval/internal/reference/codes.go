@@ -137,7 +137,7 @@ func retry(statuses string) string {
 	switch statuses[len(statuses)-3:] {
 	case "408", "429", "503":
 		return "yes"
-	case "500", "502", "504":
+	case "500", "504":
 		return "**check first**"
 	}
 	return "no"
@@ -148,7 +148,7 @@ func (g *generator) errorCodes(src *source) {
 	p.printf("## HTTP errors\n\nEvery error of the HTTP API has a stable `code` for programs, and a `detail` that tells a person what to fix. " +
 		"The column \"retry\" says whether to send the same request again:\n\n" +
 		"- **yes**: the request changed nothing, and may succeed later or at another node. Wait for `Retry-After` if the response has it.\n" +
-		"- **no**: the request changed nothing. Resending it is safe, but fails the same way until you fix the cause.\n" +
+		"- **no**: the request changed nothing. Resending it is safe, but will not help until the cause is fixed.\n" +
 		"- **check first**: a write may have been applied, or may still be. Read the key, or resend the write with its " +
 		"[`Idempotency-Key`](../api.md#writes-that-are-safe-to-send-again). The same holds for any error with `\"outcome\":\"unknown\"`.")
 	described, used := map[string]bool{}, src.literals

@@ -10,15 +10,29 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/helptext"
 )
 
-// commandNames returns the sections of the manual page, which the program derives from its table of
-// commands. Subcommands that share the help text of their group have no section.
-func commandNames(run func(...string) string) (names []string) {
-	for line := range strings.Lines(run("__manual")) {
+// findCommands starts from the sections of the manual page, which the program derives from its table
+// of commands. The usage of a command names further subcommands, which may share its help text.
+func (g *generator) findCommands() {
+	var all []string
+	for line := range strings.Lines(g.run("__manual")) {
 		if name, ok := strings.CutPrefix(line, ".SS keyval "); ok {
-			names = append(names, strings.ReplaceAll(strings.TrimSpace(name), `\-`, "-"))
+			all = append(all, strings.ReplaceAll(strings.TrimSpace(name), `\-`, "-"))
 		}
 	}
-	return names
+	for _, name := range slices.Clone(all) {
+		g.commands = append(g.commands, name)
+		help := g.run(append(strings.Fields(name), "-h")...)
+		for _, m := range regexp.MustCompile(`(?m)^  keyval (`+name+` [a-z]+) \[flags\]`).FindAllStringSubmatch(help, -1) {
+			if slices.Contains(all, m[1]) {
+				continue
+			}
+			all = append(all, m[1])
+			if g.run(append(strings.Fields(m[1]), "-h")...) != help {
+				g.commands = append(g.commands, m[1])
+			}
+		}
+	}
+	g.prose = newProse(all)
 }
 
 func (g *generator) helpOf(command string) []helptext.Block {
@@ -73,7 +87,7 @@ func (g *generator) flags(src *source) {
 		"A `TIME` is in seconds unless it has a unit, as in `500ms`. Limits that apply to the whole cluster are [settings](settings.md).")
 	p.printf("Further down are the flags that [connect a command to a cluster](#connection-flags), and [etcd's flags](#etcds-flags).")
 	_, flags := g.usageAndFlags("serve")
-	p.help(flags, "##", nil)
+	p.help(flags[:len(flags)-2], "##", nil) // the last group has only -h
 	p.help(helptext.Parse(g.run("help", "client")), "##", nil)
 
 	p.printf("## etcd's flags\n\n[`keyval etcd`](commands/etcd.md) accepts these flags. " +
@@ -125,11 +139,17 @@ func (p *page) help(blocks []helptext.Block, level string, target func(tag strin
 			p.printf("```%s\n%s\n```", language, text)
 		case isFlags(b):
 			p.flagTable(b.Items)
+		case b.Kind == helptext.Items && strings.Contains(b.Items[0].Text, " >"): // shell commands
+			var lines []string
+			for _, it := range b.Items {
+				lines = append(lines, fmt.Sprintf("%-6s %s", it.Tag, it.Text))
+			}
+			p.printf("```text\n%s\n```", strings.Join(lines, "\n"))
 		case b.Kind == helptext.Items:
 			p.itemTable(b.Items, target)
 		default:
 			const topic = "`keyval help client`"
-			p.printf("%s", strings.ReplaceAll(p.text(b.Text), topic, "["+topic+"]("+p.docs+"reference/flags.md#connection-flags)"))
+			p.printf("%s", strings.ReplaceAll(p.text(b.Text), topic, "["+topic+"]("+p.up+"flags.md#connection-flags)"))
 		}
 	}
 }

@@ -12,7 +12,7 @@ type page struct {
 	strings.Builder
 	prose *prose
 	title string
-	docs  string // the relative path to the folder docs
+	up    string // the relative path to Dir
 }
 
 // printf adds a block.
@@ -46,15 +46,20 @@ func newProse(commands []string) *prose {
 	const (
 		flag    = `--?[a-z][a-z0-9]*(?:-[a-z0-9]+)*(?:=\w+)?`
 		name    = `[A-Za-z]+_\w*(?:=\w+)?|Keyval-[\w-]+|Idempotency-Key` // of a variable, setting, field or header
+		url     = `https?://(?:[\w.:]*\w)?`
+		call    = `(?:GET|PUT|POST|PATCH|DELETE) /[\w/]+`
 		docPage = `docs/[\w/-]+\.md`
+		// An argument differs from the prose after a command by its case or its punctuation.
+		argument = url + `|\w+:\d+|[a-z]+\d+\b|` + name + `|[A-Z]{2,}(?:=[A-Z]+)?\b|\d+\b`
+		option   = `-o json|-log-store wal|` + flag + `(?: [A-Z]{2,}(?::\d+)?\b)?`
 	)
 	longestFirst := slices.Clone(commands)
 	slices.SortStableFunc(longestFirst, func(a, b string) int { return len(b) - len(a) })
-	command := `keyval (?:help client|` + strings.Join(longestFirst, "|") + `|` + flag + `)\b(?: (?:` + flag + `|` + name + `|[A-Z]{2,}(?:=[A-Z]+)?\b))*`
-	return &prose{regexp.MustCompile(`(^|[ (])(` + docPage + `|` + command + `|` + flag + `|` + name + `)`)}
+	command := `keyval (?:help client|` + strings.Join(longestFirst, "|") + `|` + option + `)\b(?: (?:` + option + `|` + argument + `|etcd\b))*`
+	return &prose{regexp.MustCompile(`(^|[ (])(` + strings.Join([]string{docPage, command, option, name, url, call}, "|") + `)`)}
 }
 
-var escaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "<", `\<`, "`", "\\`", "~", `\~`, "$", `\$`, "http://", `http\://`, "https://", `https\://`)
+var escaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "<", `\<`, "`", "\\`", "~", `\~`, "$", `\$`)
 
 // text converts plain text to Markdown: literals become code, and pages become links.
 func (p *page) text(plain string) string {
@@ -64,7 +69,7 @@ func (p *page) text(plain string) string {
 		b.WriteString(escaper.Replace(plain[end:m[4]]))
 		literal := plain[m[4]:m[5]]
 		if name, ok := strings.CutPrefix(literal, "docs/"); ok {
-			fmt.Fprintf(&b, "[%s](%s%s)", literal, p.docs, name)
+			fmt.Fprintf(&b, "[%s](%s../%s)", literal, p.up, name)
 		} else {
 			b.WriteString(code(literal))
 		}

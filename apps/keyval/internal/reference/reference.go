@@ -36,7 +36,7 @@ const startMarker = "<!-- Generated from the program by `make reference`. Edit o
 type generator struct {
 	repo     fs.FS
 	run      func(args ...string) string
-	commands []string // with their subcommands, as in "lease" and "lease grant"
+	commands []string // those that have their own help text, such as "lease" and "lease grant"
 	prose    *prose
 	pages    map[string]*page
 	errs     []error
@@ -45,8 +45,8 @@ type generator struct {
 // Pages returns the text of every generated page by its path in repo. run returns what keyval prints.
 // It is an error if something lacks a description.
 func Pages(repo fs.FS, run func(args ...string) string) (map[string]string, error) {
-	g := &generator{repo: repo, run: run, commands: commandNames(run), pages: map[string]*page{}}
-	g.prose = newProse(g.commands)
+	g := &generator{repo: repo, run: run, pages: map[string]*page{}}
+	g.findCommands()
 	spec, source := g.readSpec(), g.readSource()
 	g.commandPages()
 	g.flags(source)
@@ -77,7 +77,7 @@ func (g *generator) read(name string) []byte {
 }
 
 func (g *generator) newPage(name, title string) *page {
-	p := &page{prose: g.prose, title: title, docs: strings.Repeat("../", 1+strings.Count(name, "/"))}
+	p := &page{prose: g.prose, title: title, up: strings.Repeat("../", strings.Count(name, "/"))}
 	p.printf("# %s", title)
 	g.pages[name] = p
 	return p
