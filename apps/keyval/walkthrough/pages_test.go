@@ -15,6 +15,8 @@ const (
 
 func TestAPI(t *testing.T) { walk(t, "docs/api.md", install, node0) }
 
+func TestAPIRules(t *testing.T) { walk(t, "docs/reference/api.md", install, node0) }
+
 func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md", install, node0) }
 
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
