@@ -33,8 +33,6 @@ group() { # DIR 'PACKAGES' [FLAG...]
 	done
 	if [ "$level" = quick ]; then
 		find_tests || return 0
-		# Tests wait for much of their time, so more packages run at once than there are processors.
-		set -- -p=$(($(getconf _NPROCESSORS_ONLN) + 3)) "$@"
 	else
 		find_tests -tags=long || return 0
 		# They are selected by name, so that no quick test runs twice.
@@ -62,22 +60,21 @@ find_tests() { # [FLAG...]
 	packages=$(printf '%s\n' "$files" | sed 's|/[^/]*$||' | awk '!seen[$0]++')
 }
 
-# test_workspace tests the workspace. With the race detector, it leaves some packages to test_rest.
-test_workspace() {
-	# Packages start in the order listed.
-	all=$("$GO" list -find $(printf './%s ' $SLOWEST) work) || { failed="$failed ."; return; }
-	if [ -z "$RACE" ]; then
-		group . "$all" "$@"
-		return
+# test_most tests the workspace, except for the packages in $rest.
+test_most() {
+	if [ "$level" = quick ] && [ -z "$RACE" ]; then
+		# These tests wait for much of their time, so more packages run at once than there are
+		# processors. A test binary that is kept is linked again only after its code changes.
+		set -- -p=$(($(getconf _NPROCESSORS_ONLN) + 3)) -o=bin/tests/ -ldflags='-s -w' "$@"
 	fi
-	exempt=$(printf '/%s$|' $SEQUENTIAL $STORES)
-	group . "$(printf '%s\n' "$all" | grep -vE "${exempt%|}")" "$@"
-	[ "$level" = long ] || group core/fsm . -run="^($CONCURRENT)\$" "$@"
+	group . "$(printf '%s\n' "$all" | grep -vxF "${rest:-none}")" "$@"
+	[ "$level" = long ] || [ -z "$RACE" ] || group core/fsm . -run="^($CONCURRENT)\$" "$@"
 }
 
+# test_rest tests those packages, without the race detector, and the other modules.
 test_rest() {
 	with_race=$RACE RACE=
-	[ -z "$with_race" ] || group . "$(printf './%s ' $SEQUENTIAL $STORES)" "$@"
+	[ -z "$rest" ] || group . "$rest" "$@"
 	RACE=$with_race
 	for module in $APART; do group "$module" ./... "$@"; done
 }
@@ -97,6 +94,16 @@ if [ -n "$folders" ]; then
 	exit
 fi
 
+# Packages start in the order listed.
+all=$("$GO" list -find $(printf './%s ' $SLOWEST) work) || exit
+rest=
+if [ -n "$RACE" ]; then
+	rest=$("$GO" list -find $(printf './%s ' $SEQUENTIAL $STORES)) || exit
+elif [ "$level" = quick ]; then
+	# bin/tests can hold only one binary of each name.
+	rest=$(printf '%s\n' "$all" | awk -F / 'seen[$NF]++')
+fi
+
 # Both halves need these packages, and would compile them at the same time. The tests report errors.
 "$GO" build ./apps/keyval/app 2>/dev/null
 
@@ -109,7 +116,7 @@ trap 'exit 1' INT TERM
 	test_rest "$@" >"$events"
 	echo "$failed"
 } | {
-	test_workspace "$@" </dev/null
+	test_most "$@" </dev/null
 	read -r others || others='the other modules'
 	cat "$events"
 	failed=$failed${others:+ $others}
