@@ -17,6 +17,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
 )
 
 // A reader follows docs/kubernetes.md, with a kubectl that implements only what the page needs.
@@ -26,10 +27,13 @@ type reader struct {
 	backup batchv1.CronJob
 	doomed []string // claims to delete with their pods
 	said   string   // output of the last command
+
+	repair   corev1.Pod // repair.yaml
+	repaired string     // its log
 }
 
-// follow runs the commands below a heading.
-func (r *reader) follow(heading string) {
+// section returns the text below a heading.
+func (r *reader) section(heading string) string {
 	r.c.t.Helper()
 	page, err := os.ReadFile("../../docs/kubernetes.md")
 	if err != nil {
@@ -40,7 +44,24 @@ func (r *reader) follow(heading string) {
 		r.c.t.Fatalf("the page has no %q", heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(section, -1) {
+	return section
+}
+
+// saveRepairPod saves the page's repair.yaml.
+func (r *reader) saveRepairPod() {
+	r.c.t.Helper()
+	_, text, _ := strings.Cut(r.section("Rejoin a node"), "```yaml\n")
+	text, _, _ = strings.Cut(text, "```")
+	text = strings.ReplaceAll(text, "registry.example/keyval:VERSION", imageName)
+	if err := yaml.UnmarshalStrict([]byte(text), &r.repair); err != nil {
+		r.c.t.Fatal(err)
+	}
+}
+
+// follow runs the commands below a heading.
+func (r *reader) follow(heading string) {
+	r.c.t.Helper()
+	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(r.section(heading), -1) {
 		for line := range strings.Lines(block[1]) {
 			line = strings.TrimSuffix(strings.TrimSpace(line), " &&") // a failure ends the test anyway
 			if want, is := strings.CutPrefix(line, "# => "); is {
@@ -86,7 +107,13 @@ func (r *reader) run(line string) error {
 func (r *reader) kubectl(input string, words ...string) (string, error) {
 	last := words[len(words)-1]
 	switch strings.Join(words[:2], " ") {
-	case "create namespace", "config set-context":
+	case "create namespace", "config set-context", "wait pod", "wait pod/" + r.repair.Name: // the simulation is synchronous
+	case "apply -f":
+		var err error
+		r.repaired, err = r.c.runPod(r.repair.Name, r.repair.Spec)
+		return "", err
+	case "logs " + r.repair.Name:
+		return r.repaired, nil
 	case "apply -k":
 		r.c.apply()
 	case "rollout restart":
@@ -105,14 +132,18 @@ func (r *reader) kubectl(input string, words ...string) (string, error) {
 		r.c.secrets[words[3]] = map[string]string{name: string(text)}
 		return "", err
 	case "delete pvc":
-		r.doomed = append(r.doomed, words[2])
+		r.doomed = append(r.doomed, slices.DeleteFunc(words[2:], func(w string) bool { return w[0] == '-' })...)
 		return "", r.deleteUnused()
 	case "delete pod":
+		if last == r.repair.Name {
+			break
+		}
 		i := slices.IndexFunc(r.c.running(), func(p *pod) bool { return p.name == last })
 		r.c.replace(i, r.c.newHost(), slices.Contains(r.doomed, "data-"+last))
 		r.doomed = nil
 	case "create job":
-		return "", r.c.runJob(last+"-x7k2p", r.backup.Spec.JobTemplate.Spec.Template.Spec)
+		r.c.names.put(service, r.c.running()[0].ip)
+		return r.c.runPod(last+"-x7k2p", r.backup.Spec.JobTemplate.Spec.Template.Spec)
 	default:
 		if words[0] != "exec" {
 			return "", errors.New("the tests do not know this command")
@@ -154,26 +185,25 @@ func (c *cluster) scale(replicas int) error {
 	return nil
 }
 
-// runJob runs the containers of a job to completion.
-func (c *cluster) runJob(name string, job corev1.PodSpec) error {
-	volumes, err := c.volumes(name, job)
+// runPod runs the containers of a pod to completion, and returns the output of the last.
+func (c *cluster) runPod(name string, spec corev1.PodSpec) (said string, err error) {
+	volumes, err := c.volumes(name, spec)
 	if err != nil {
-		return err
+		return "", err
 	}
-	c.names.put(service, c.running()[0].ip)
-	for _, one := range slices.Concat(job.InitContainers, job.Containers) {
-		p := &pod{name: name, spec: job, root: filepath.Join(c.dir, name), ip: []byte{10, 244, 0, c.newHost()}}
+	for _, one := range slices.Concat(spec.InitContainers, spec.Containers) {
+		p := &pod{name: name, spec: spec, root: filepath.Join(c.dir, name), ip: []byte{10, 244, 0, c.newHost()}}
 		p.spec.Containers = []corev1.Container{one}
 		if err := c.prepare(p, volumes); err != nil {
-			return err
+			return "", err
 		}
-		_, err := p.exec(context.Background(), "", p.arguments()...)
+		said, err = p.exec(context.Background(), "", p.arguments()...)
 		p.remove()
 		if err != nil {
-			return fmt.Errorf("container %s: %w", one.Name, err)
+			return "", fmt.Errorf("container %s: %w", one.Name, err)
 		}
 	}
-	return nil
+	return said, nil
 }
 
 // checkBackups checks that the job's backup is complete, and that the newest ones are kept.

@@ -56,13 +56,33 @@ func TestPage(t *testing.T) {
 	c.trust()
 	c.checkMetrics()
 	w := c.startWriting()
-	for _, heading := range []string{"Upgrade", "Scale", "Replace a volume", "Back up"} {
+	for _, heading := range []string{"Connect applications", "Back up", "Upgrade", "Scale", "Replace a volume"} {
 		r.follow(heading)
 		w.awaitSame(heading)
 	}
 	r.checkBackups()
+
+	r.saveRepairPod()
+	if err := r.run("kubectl exec keyval-0 -- keyval members remove keyval-2"); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.running()[2].terminate(); err != nil { // it would exit by itself
+		t.Fatal(err)
+	}
+	r.follow("Rejoin a node")
+	w.awaitSame("a rejoin")
 	c.scatter()
 	w.awaitSame("new addresses for all")
+	w.check()
+
+	for _, p := range c.running()[:2] {
+		if err := p.terminate(); err != nil {
+			t.Fatal(err)
+		}
+		c.empty(p)
+	}
+	r.repair.Spec.Containers[0].Args[0] = "recover"
+	r.follow("Recover from one volume")
 	w.check()
 }
 

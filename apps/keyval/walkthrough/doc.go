@@ -11,7 +11,9 @@
 //     begin with "# => " are what they print, "..." standing for anything. What
 //     they print at once counts: nothing is asked for again;
 //   - a ```text block directly after the bash block is the whole output of its last
-//     command. Its words must match, except those with digits, such as times and sizes;
+//     command. Its words must match, except those with digits, such as times and sizes.
+//     status, members, doctor and events may print more lines, and in another order;
+//   - in an output, /root and /home/NAME stand for the home directory;
 //   - "# on 192.168.0.1" says whose home directory is seen from there on;
 //   - "# on each machine" runs each command on 192.168.0.1 to 192.168.0.3, with NAME
 //     and IP set, as to node1 and 192.168.0.1;

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -161,7 +162,9 @@ var (
 	columns = regexp.MustCompile(` {2,}`)
 	spaces  = regexp.MustCompile(`[ \t]+`)
 	// A word with a digit, such as a time, an id or a size, with its unit. An id may lack digits.
-	number = regexp.MustCompile(`(\w*\d\w*|\b[a-f]{8,}\b)([-.,:+]?\w*\d\w*)*( ?([KMGT]iB|B|[µm]?s|min)\b)?`)
+	number = regexp.MustCompile(`(\w*\d\w*|\b[a-f]{8,}\b|\b[A-Z]{26}\b)([-.,:+]?\w*\d\w*)*( ?([KMGT]iB|B|[µm]?s|min)\b)?`)
+	// These commands also report on the machine and its load, which may even change the leader.
+	diagnosis = regexp.MustCompile(`^keyval (doctor|events|members|status)( -| /|$)`)
 )
 
 // shows reports whether the page shows got as the command's output.
@@ -173,7 +176,35 @@ func (c command) shows(got string) bool {
 		s = spaces.ReplaceAllString(number.ReplaceAllString(s, "0"), " ")
 		return strings.TrimSpace(strings.NewReplacer(" \n ", "\n", " \n", "\n", "\n ", "\n").Replace(s))
 	}
+	if c.example && diagnosis.MatchString(c.text) && !slices.Contains(c.want, "...") {
+		return hasLines(plain(strings.Join(c.want, "\n")), plain(got))
+	}
 	return matches([]string{plain(strings.Join(c.want, "\n"))}, plain(got))
+}
+
+// hasLines reports whether each line of want matches a different line of got, in any order.
+func hasLines(want, got string) bool {
+	rest := strings.Split(got, "\n")
+	for line := range strings.SplitSeq(want, "\n") {
+		i := slices.IndexFunc(rest, func(got string) bool { return matches([]string{line}, got) })
+		if i < 0 {
+			return false
+		}
+		rest = slices.Delete(rest, i, i+1)
+	}
+	return true
+}
+
+func TestDiagnosisMayHaveMoreLines(t *testing.T) {
+	c := command{text: "keyval members", want: []string{"node1  leader", "node2  voter", "node3  voter"}, example: true}
+	for got, want := range map[string]bool{
+		"node1 voter\nnode2 leader\nnode3 voter\ndisk space is low": true,
+		"node1 leader\nnode2 voter\nnode3 nonvoter":                 false,
+	} {
+		if c.shows(got) != want {
+			t.Errorf("shows(%q) = %v, want %v", got, !want, want)
+		}
+	}
 }
 
 // matches reports whether got matches the pattern want.

@@ -25,10 +25,6 @@ func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md", install, node0) }
 
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 
-func TestOperations(t *testing.T) {
-	walk(t, "docs/operations.md", install, "printf KEYVAL_ID=node0 > /etc/keyval.env", "systemctl start keyval", node1, node2)
-}
-
 func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }
 
 func TestCLUSTERING(t *testing.T) { walk(t, "CLUSTERING.md", install) }

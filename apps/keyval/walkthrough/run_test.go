@@ -170,7 +170,7 @@ func (s *session) once(c command, mustSucceed bool) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), within)
 	defer cancel()
 	out, err := s.shell(ctx, c).CombinedOutput()
-	got := s.leases.shown(strings.Join(c.want, "\n"), strings.TrimSpace(s.net.shown(string(out))))
+	got := s.leases.shown(strings.Join(c.want, "\n"), strings.TrimSpace(s.net.shown(s.shownPaths(c, string(out)))))
 	if err != nil && (mustSucceed || ctx.Err() != nil) {
 		return fmt.Errorf("%w: %s", err, got)
 	}

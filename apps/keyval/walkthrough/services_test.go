@@ -39,6 +39,21 @@ func (s *session) localPaths(machine, text string) string {
 	return systemPath.ReplaceAllString(text, "${1}"+s.homeOf(machine)+"/keyval")
 }
 
+var readersHome = regexp.MustCompile(`/home/\w+|/root\b`)
+
+// shownPaths returns a command's output with the data directory and the home directory that its page shows.
+func (s *session) shownPaths(c command, output string) string {
+	const data = "/var/lib/keyval"
+	page := strings.Join(c.want, "\n")
+	if strings.Contains(page, data) {
+		output = strings.ReplaceAll(output, s.localPaths(c.machine, data), data)
+	}
+	if home := readersHome.FindString(page); home != "" {
+		output = strings.ReplaceAll(output, s.homeOf(c.machine), home)
+	}
+	return output
+}
+
 // unitFiles are the units that the packages install.
 var unitFiles = map[string]string{
 	"keyval":              "scripts/keyval.service",

@@ -1,0 +1,77 @@
+//go:build linux && long
+
+package walkthrough
+
+import (
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+const (
+	production = "docs/production.md"
+	operations = "docs/operations.md"
+	recovery   = "docs/recovery.md"
+	backups    = "docs/backups.md"
+
+	// nightly is the part of the backups page that needs the production page's cluster.
+	nightly = "## Back up every night"
+)
+
+// The test plays the failures whose output the page shows.
+func TestOperations(t *testing.T) {
+	t.Parallel()
+	first, last := threeMachines[0], threeMachines[2]
+	s := newSession(t)
+	restart := func(machine string) {
+		s.do(machine, "systemctl start keyval")
+		s.do(machine, "keyval ready -wait 60s -haddr $IP:11000")
+	}
+	s.do("", install)
+	s.follow(production, section(t, production, "## Start the cluster"))
+	s.follow(operations, section(t, operations, "## Check the cluster"))
+
+	s.crash(last)
+	s.follow(operations, section(t, operations, "## Find the problem"))
+	restart(last)
+
+	s.do(first, "keyval members lead -timeout 60s node1")
+	s.crash(first)
+	s.do(first, "keyval get -timeout 60s shop/currency || true") // waits for an election
+	restart(first)
+	s.do(first, "keyval put -timeout 60s shop/currency EUR")
+	s.follow(operations, section(t, operations, "## Timeline"))
+	s.follow(operations, section(t, operations, "## Upgrades and restarts"))
+}
+
+func TestBackups(t *testing.T) {
+	t.Parallel()
+	s := newSession(t)
+	s.do("", install)
+	s.do("", node0)
+	before, after, _ := strings.Cut(read(t, backups), section(t, backups, nightly))
+	s.follow(backups, before)
+	s.follow(backups, after)
+	s.follow("docs/reference/backups.md", read(t, "docs/reference/backups.md"))
+}
+
+// do runs a command that no page shows.
+func (s *session) do(machine, text string, want ...string) {
+	s.t.Helper()
+	if err := s.run(command{text: text, machine: machine, want: want}); err != nil {
+		s.t.Fatalf("%s: %v", text, err)
+	}
+}
+
+// crash kills a machine's service.
+func (s *session) crash(machine string) {
+	n := s.serviceOn(machine)
+	if n == nil {
+		s.t.Fatalf("no node runs on %s", machine)
+	}
+	n.signal(syscall.SIGKILL)
+	if err := s.ended(n, &exec.ExitError{}); err != nil {
+		s.t.Fatal(err)
+	}
+}
