@@ -5,12 +5,10 @@ package walkthrough
 import "testing"
 
 // The pages assume that the program was installed as in the README, and most that its first node
-// or all three run.
+// runs.
 const (
 	install = "go install ./apps/keyval"
 	node0   = "keyval -id node0 ~/node0"
-	node1   = "keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ~/node1"
-	node2   = "keyval -id node2 -haddr localhost:11002 -raddr localhost:12002 -join :11000 ~/node2"
 )
 
 func TestAPI(t *testing.T) { walk(t, "docs/api.md", install, node0) }
