@@ -56,19 +56,20 @@ func (s *State) authorize(c *pb.Command) error {
 
 // checkOwner rejects a command that touches another user's lease or session. Ids can be guessed.
 func (s *State) checkOwner(u *access.User, c *pb.Command) error {
+	checked := map[uint64]bool{0: true}
 	switch op := c.GetOp().(type) {
 	case *pb.Command_Write:
 		for _, m := range op.Write.GetMutations() {
-			if err := s.checkLease(u, m.GetLease()); err != nil {
+			if err := s.checkLease(u, m.GetLease(), checked); err != nil {
 				return err
 			}
 		}
 	case *pb.Command_Txn:
-		return s.checkLeases(u, op.Txn)
+		return s.checkLeases(u, op.Txn, checked)
 	case *pb.Command_KeepLease:
-		return s.checkLease(u, op.KeepLease.GetId())
+		return s.checkLease(u, op.KeepLease.GetId(), checked)
 	case *pb.Command_RevokeLease:
-		if err := s.checkLease(u, op.RevokeLease.GetId()); err != nil {
+		if err := s.checkLease(u, op.RevokeLease.GetId(), checked); err != nil {
 			return err
 		}
 		return s.checkLeased(u, op.RevokeLease.GetId())
@@ -81,12 +82,12 @@ func (s *State) checkOwner(u *access.User, c *pb.Command) error {
 }
 
 // checkLeases checks every lease that a transaction names, including in nested transactions.
-func (s *State) checkLeases(u *access.User, t *pb.Txn) error {
+func (s *State) checkLeases(u *access.User, t *pb.Txn, checked map[uint64]bool) error {
 	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {
 		for _, o := range branch {
-			err := s.checkLease(u, o.GetMutation().GetLease())
+			err := s.checkLease(u, o.GetMutation().GetLease(), checked)
 			if within := o.GetTxn(); within != nil {
-				err = s.checkLeases(u, within)
+				err = s.checkLeases(u, within, checked)
 			}
 			if err != nil {
 				return err
@@ -96,12 +97,19 @@ func (s *State) checkLeases(u *access.User, t *pb.Txn) error {
 	return nil
 }
 
-func (s *State) checkLease(u *access.User, id uint64) error {
-	if id == 0 {
+// checkLease checks that the user may use a lease, unless it is among the checked ones. As in etcd, a
+// lease without an owner is open to those who may write all of its keys.
+func (s *State) checkLease(u *access.User, id uint64, checked map[uint64]bool) error {
+	if checked[id] {
 		return nil
 	}
-	if at, found := s.leases.find(id); found && !sameOwner(s.leases.all[at].owner, u.ID()) {
+	switch at, found := s.leases.find(id); {
+	case !found:
+	case !sameOwner(s.leases.all[at].owner, u.ID()):
 		return ErrNotOwner
+	case s.leases.all[at].owner == 0 && s.since(version10):
+		checked[id] = true
+		return s.checkLeased(u, id)
 	}
 	return nil
 }
@@ -169,7 +177,7 @@ func (s *State) changeAccess(by *pb.Command) (id uint64, err error) {
 }
 
 // sameOwner reports whether user may use something that belongs to owner. Anything created while
-// access was not enforced has no owner and is open to all users.
+// access was not enforced has no owner.
 func sameOwner(owner, user uint64) bool { return owner == 0 || user == 0 || owner == user }
 
 // appendOwner appends owner to a hash input unless it is 0, so that hashes from before owners

@@ -126,6 +126,21 @@ func TestLeaseWithKeysOfOthers(t *testing.T) {
 	}
 }
 
+// A lease from etcd, or from before access was enforced, may hold another user's lock.
+func TestLeaseWithoutOwner(t *testing.T) {
+	for key, allowed := range map[string]bool{"a": true, "b": false} {
+		s := withUsers(t)
+		lease := applyNewest(s, command.GrantLease(time.Minute)).ID
+		applyNewest(s, command.Write(command.PutLeased([]byte(key), nil, lease)))
+		attach := command.PutLeased([]byte("a2"), nil, lease)
+		for _, c := range []*pb.Command{command.KeepLease(lease), command.Write(attach), command.Txn(nil, []*pb.Operation{command.Do(attach)}, nil)} {
+			if r := applyNewest(s, command.As(c, 2)); (r.Err == nil) != allowed {
+				t.Errorf("with the key %s, %v gave %v, want it allowed: %t", key, c, r.Err, allowed)
+			}
+		}
+	}
+}
+
 // Older nodes would stop at a change of the rules, so none is applied until all nodes are upgraded.
 func TestRulesNeedTheVersion(t *testing.T) {
 	s := New()

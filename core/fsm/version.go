@@ -33,6 +33,7 @@ const (
 	// Commands carry their credential, and tokens record whose password they derive from. A password change
 	// through etcd's API revokes those, and gives no password to a user who was added without one.
 	// Records how far clients have compacted, and adds the setting hide_compacted.
+	// Using a lease without an owner needs permission to write its keys.
 	version10 = 10
 
 	newest = command.Version
