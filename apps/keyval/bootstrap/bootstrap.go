@@ -20,7 +20,7 @@ type Config struct {
 
 	// Data is what the node has from etcd. Either all nodes have some, or none.
 	Data Data
-	// Contradicts reports whether the node's keys differed from another member's. It may be nil.
+	// Contradicts reports whether the node's state differed from another member's. It may be nil.
 	Contradicts func(Checkpoint) bool
 
 	// Promised is the last value passed to Keep, in this or an earlier run.

@@ -24,11 +24,13 @@ type Data struct {
 	AccessChecksum uint64 `json:"access_checksum,omitempty"`
 }
 
-// A Checkpoint describes a member's keys after an entry of etcd's log that is committed.
+// A Checkpoint describes a member's state after an entry of etcd's log that is committed.
 type Checkpoint struct {
 	Index    uint64 `json:"index"`
 	Revision uint64 `json:"revision"`
 	Checksum uint64 `json:"checksum"`
+	Leases   uint64 `json:"leases,omitempty"`
+	Access   uint64 `json:"access,omitempty"`
 }
 
 // Supersedes reports whether d has entries that other lacks, of the same run of the same cluster.
@@ -105,8 +107,8 @@ func (n *Node) objection(all []Greeting) string {
 	}
 	switch {
 	case len(differ) > 0:
-		return fmt.Sprintf("the members have diverged: node %s has the newest log, but its keys differ from those of %s at a revision that they share: "+
-			"start etcd on all members once more, and replace the one that etcdctl endpoint hashkv --cluster shows to differ from the majority",
+		return fmt.Sprintf("the members have diverged: node %s has the newest log, but its keys, leases or users differ from those of %s after an entry that they share: "+
+			"start etcd on all members once more, and replace the one that differs from the majority; etcdctl endpoint hashkv --cluster compares their keys",
 			n.self.ID, strings.Join(differ, " and "))
 	case len(all) == n.self.Expect && voters < n.self.Data.Voters:
 		return "a member has missed that it was promoted: start etcd on all members once more, until they are up to date"

@@ -209,7 +209,7 @@ func (s *Server) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPer
 	switch {
 	case r.Perm == nil:
 		return nil, rpctypes.ErrGRPCPermissionNotGiven
-	case len(r.Perm.Key) == 0:
+	case len(r.Perm.Key) == 0, authpb.Permission_Type_name[int32(r.Perm.PermType)] == "":
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	case r.Name == access.Root:
 		header, err := s.replayedHeader()

@@ -64,7 +64,10 @@ func (a *Access) add(name string, permissions []*authpb.Permission) {
 	}
 	r := api.Role{Name: name, Permissions: []api.Permission{}, Rights: []string{}}
 	for _, p := range permissions {
-		r.Permissions = append(r.Permissions, permission(p))
+		// etcd has stored permissions without a key or of an unknown type, which grant nothing there.
+		if _, known := authpb.Permission_Type_name[int32(p.GetPermType())]; known && len(p.GetKey()) > 0 {
+			r.Permissions = append(r.Permissions, permission(p))
+		}
 	}
 	a.Roles = append(a.Roles, r)
 }

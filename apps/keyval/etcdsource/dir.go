@@ -49,8 +49,8 @@ type Dir struct {
 
 	Extras *etcdsnap.Extras // nil unless the data descends from a snapshot that keyval wrote
 
-	saved   *saved
-	changes []change
+	saved *saved
+	log   *wal
 }
 
 // restartEtcd is the remedy for files that only etcd can make sense of.
@@ -162,14 +162,16 @@ func (f *file) readKeys(ctx context.Context, w *wal, extras *etcdsnap.Extras) (*
 	}
 	d := &Dir{
 		Source: f, Contents: s, Cluster: w.cluster, Term: w.last.term, Index: w.last.index,
-		AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras, saved: s, changes: w.changes,
+		AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras, saved: s, log: w,
 	}
 	if w.applied > d.Index { // a follower applies committed entries while it stores them
 		d.Term, d.Index = max(d.Term, f.number(bucketMeta, keyAppliedTerm)), w.applied
 	}
 	if committed >= h.oldest {
-		d.Committed = Checkpoint{max(w.commit, w.applied), keyvalRevision(committed), s.checksumAt(committed)}
+		index := max(w.commit, w.applied)
+		d.Committed = Checkpoint{index, keyvalRevision(committed), s.checksumAt(committed), d.leasesAt(index), d.accessAt(index)}
 	}
+	w.requests = nil
 	return d, nil
 }
 

@@ -162,22 +162,50 @@ func (s *saved) checksumAt(revision int64) uint64 {
 	return sum
 }
 
-// A Checkpoint describes the keys after an entry of etcd's log that is known to be committed. Every
-// member that has the entry must have had the same keys.
+// A Checkpoint describes the state after an entry of etcd's log that is known to be committed. Every
+// member that has the entry must have had the same state.
 type Checkpoint struct {
 	Index    uint64
 	Revision uint64
-	Checksum uint64
+	Checksum uint64 // of the keys
+	// These are 0 if they are unknown.
+	Leases uint64 // a checksum
+	Access uint64 // see [Dir.AccessRevision]; passwords cannot be compared, since each member of 3.4 salts its own
 }
 
-// Contradicts reports whether d had other keys than a member at its checkpoint. d must have the newest
-// log of the cluster. A checkpoint that precedes d's history cannot be compared, and does not contradict it.
+// leasesAt returns a checksum of the leases after an entry, or 0 if later entries may have changed them.
+func (d *Dir) leasesAt(index uint64) uint64 {
+	if index+1 < d.log.first || index < d.log.lastOfLeases {
+		return 0
+	}
+	sum := uint64(1)
+	for id := range d.saved.leases {
+		sum += xxhash.Sum64(binary.AppendVarint(nil, id))
+	}
+	return sum
+}
+
+// accessAt returns the number of changes of users and roles up to an entry, or 0 if the database may
+// have more or fewer.
+func (d *Dir) accessAt(index uint64) uint64 {
+	if index+1 < d.log.first || min(index, d.log.applied) < d.log.lastOfAccess {
+		return 0
+	}
+	return d.AccessRevision
+}
+
+// Contradicts reports whether d had other keys, leases or users than a member at its checkpoint. d must
+// have the newest log of the cluster. What d no longer knows of that time does not contradict it.
 func (d *Dir) Contradicts(c Checkpoint) bool {
 	if c.Index > d.Index {
 		return false
 	}
+	differ := func(a, b uint64) bool { return a != 0 && b != 0 && a != b }
+	if differ(c.Leases, d.leasesAt(c.Index)) || differ(c.Access, d.accessAt(c.Index)) {
+		return true
+	}
 	writes := d.Index - c.Index // each entry takes at most one revision
-	for _, one := range d.changes {
+	for _, one := range d.log.changes {
 		if one.index > c.Index {
 			writes--
 		}

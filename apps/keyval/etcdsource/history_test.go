@@ -52,20 +52,23 @@ func TestHistoryBeginsWhereKeyvalCanFollow(t *testing.T) {
 
 func TestContradicts(t *testing.T) {
 	events := writes(t, "k", "a", "b", "c")
-	s := &saved{revision: 4, history: &history{oldest: 2, events: events[1:]}, checksum: events[2].after.hash()}
-	d := &Dir{Contents: s, saved: s, Index: 20, changes: []change{{index: 20, kind: changeNothing}}}
+	s := &saved{revision: 4, history: &history{oldest: 2, events: events[1:]}, checksum: events[2].after.hash(), leases: map[int64]int64{7: 60}}
+	log := &wal{first: 10, applied: 20, lastOfLeases: 19, lastOfAccess: 19, changes: []change{{index: 20, kind: changeNothing}}}
+	d := &Dir{Contents: s, saved: s, Index: 20, AccessRevision: 4, log: log}
 	other := writes(t, "k", "a", "x")[1].after.hash()
 	for _, tt := range []struct {
 		name string
 		at   Checkpoint
 		want bool
 	}{
-		{"same keys", Checkpoint{20, 3, s.checksum}, false},
-		{"same keys earlier", Checkpoint{18, 2, events[1].after.hash()}, false},
-		{"other keys earlier", Checkpoint{18, 2, other}, true},
-		{"a revision that d lacks", Checkpoint{19, 4, other}, true},
-		{"a revision that no entry explains", Checkpoint{19, 2, events[1].after.hash()}, true},
-		{"before the history", Checkpoint{5, 0, 0}, false},
+		{"same state", Checkpoint{20, 3, s.checksum, d.leasesAt(20), 4}, false},
+		{"same keys earlier, before leases and users changed", Checkpoint{18, 2, events[1].after.hash(), 1, 3}, false},
+		{"other keys earlier", Checkpoint{18, 2, other, 0, 0}, true},
+		{"a revision that d lacks", Checkpoint{19, 4, other, 0, 0}, true},
+		{"a revision that no entry explains", Checkpoint{19, 2, events[1].after.hash(), 0, 0}, true},
+		{"other leases", Checkpoint{19, 3, s.checksum, 1, 4}, true},
+		{"a change of users that d has missed", Checkpoint{19, 3, s.checksum, 0, 5}, true},
+		{"before the history", Checkpoint{5, 0, 0, 1, 1}, false},
 	} {
 		if got := d.Contradicts(tt.at); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)

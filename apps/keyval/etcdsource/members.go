@@ -284,18 +284,18 @@ const (
 	changeNothing // a leader was elected
 )
 
-// parseChange returns the change that an entry makes, if it is one. It keeps no reference to e.
-func parseChange(kind uint64, e entry) (c change, ok bool, err error) {
+// parseChange returns the change that an entry makes, if it is one. m is the entry's data. It keeps no
+// reference to either.
+func parseChange(kind uint64, e entry, m message) (c change, ok bool, err error) {
 	const (
 		v2Path, v2Value = 3, 4 // before 3.6, a member announces its name through the v2 API
 		v3Attributes    = 1301
 	)
-	m, err := parseMessage(e.data)
 	path, isMember := strings.CutPrefix(string(m.bytes[v2Path]), "/0/members/")
 	id, isAttributes := strings.CutSuffix(path, "/attributes")
 	switch {
 	case kind == entryMembers:
-		return change{e.index, m.number(2), m.number(3), bytes.Clone(m.bytes[4])}, true, err
+		return change{e.index, m.number(2), m.number(3), bytes.Clone(m.bytes[4])}, true, nil
 	case len(e.data) == 0:
 		return change{index: e.index, kind: changeNothing}, true, nil
 	case isMember && isAttributes:
@@ -307,5 +307,5 @@ func parseChange(kind uint64, e entry) (c change, ok bool, err error) {
 		named, _ := json.Marshal(Member{Name: string(attributes.bytes[1])}) // never fails
 		return change{e.index, changeName, request.number(1), named}, true, cmp.Or(err, invalid)
 	}
-	return change{}, false, nil // a request, which is decoded if the database lacks it
+	return change{}, false, nil
 }

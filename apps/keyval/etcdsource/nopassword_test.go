@@ -47,3 +47,15 @@ func TestUserWithoutPasswordGetsNone(t *testing.T) {
 		}
 	}
 }
+
+func TestPermissionsThatGrantNothing(t *testing.T) {
+	var a Access
+	a.add("odd", []*authpb.Permission{
+		{PermType: authpb.Permission_READWRITE, RangeEnd: []byte{0}},
+		{PermType: authpb.Permission_READ, RangeEnd: []byte("m")},
+		{PermType: 3, Key: []byte("secret")},
+	})
+	if got := a.Roles[0].Permissions; len(got) != 0 {
+		t.Errorf("got %v, want none", got)
+	}
+}

@@ -86,6 +86,8 @@ type wal struct {
 	snapshots       []position // the database included the entries up to each
 	requests        []entry    // all entries after applied, without the data of changes
 	changes         []change
+	// No entry after these changes a lease, or a user or role.
+	lastOfLeases, lastOfAccess uint64
 
 	checksum uint32
 }
@@ -224,14 +226,29 @@ func (w *wal) add(raw []byte) error {
 	return nil
 }
 
+// The fields of etcd's InternalRaftRequest that change leases, and those that change users or roles.
+var (
+	leaseFields  = []protowire.Number{8, 9}
+	accessFields = []protowire.Number{1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204}
+)
+
 // append adds an entry, which replaces any with the same or a higher index.
 func (w *wal) append(kind uint64, e entry) error {
 	if kind != entryRequest && kind != entryMembers {
 		return fmt.Errorf("its entry is of the unknown kind %d", kind)
 	}
-	c, isChange, err := parseChange(kind, e)
+	m, invalid := parseMessage(e.data)
+	c, isChange, err := parseChange(kind, e, m)
+	if isChange { // a request is decoded only if the database lacks it
+		err = cmp.Or(invalid, err)
+	}
 	if err != nil {
 		return err
+	}
+	if has := func(field protowire.Number) bool { _, found := m.bytes[field]; return found }; slices.ContainsFunc(leaseFields, has) {
+		w.lastOfLeases = max(w.lastOfLeases, e.index)
+	} else if slices.ContainsFunc(accessFields, has) {
+		w.lastOfAccess = max(w.lastOfAccess, e.index)
 	}
 	if e.index > w.last.index+1 || e.index < w.first {
 		w.first = e.index

@@ -246,6 +246,7 @@ func (k *conversionCheck) running(ctx context.Context, connect func() (etcdsourc
 		k.unchecked("the data directory and its disk: %s has no log of etcd that this user can read", k.cfg.Dir)
 	}
 	if len(members) > 1 {
+		k.unchecked("whether the members have the same leases and users: once etcd is stopped, --other-data-dirs compares them")
 		k.unchecked(otherMachines)
 	}
 	free := datadir.Free(k.cfg.Dir) // the snapshot may be on the same disk
