@@ -247,7 +247,7 @@ func TestMatches(t *testing.T) {
 }
 
 func TestWholeOutput(t *testing.T) {
-	all, err := script("```bash\nkeyval put a b\nkeyval status\n```\n\n```text\nid    3fa9c2d1\nsize  1.2 KiB at 09:41:07\n```\n")
+	all, err := script("```bash\nkeyval put a b\nkeyval usage\n```\n\n```text\nid    3fa9c2d1\nsize  1.2 KiB at 09:41:07\n```\n")
 	if err != nil || len(all) != 2 || all[0].want != nil {
 		t.Fatalf("got %v, %v, want two commands, and the output of the second", all, err)
 	}
