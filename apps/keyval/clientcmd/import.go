@@ -16,14 +16,15 @@ import (
 
 const importAbout = `Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
 fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
-  keyval    objects with "key" and "value", as from keyval export, list -o json and GET /keys
-  json      an object of keys and values: {"user/ann": "admin"}
-  csv, tsv  a table whose header names the columns key and value, or with two columns and no header;
-            options can follow, as in csv:no-header,semicolon,trim
-  env       NAME=VALUE
-  etcd      the output of etcdctl get --prefix "" -w json
-  consul    the output of consul kv export
-  redis     the output of redis-cli --csv HGETALL
+  keyval      objects with "key" and "value", as from keyval export, list -o json and GET /keys
+  json        an object of keys and values: {"user/ann": "admin"}
+  csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
+              options can follow, as in csv:no-header,semicolon,trim
+  env         NAME=VALUE; env:literal keeps $NAME as it is, instead of refusing it
+  etcd        the output of etcdctl get --prefix "" -w json
+  consul      the output of consul kv export
+  redis       the output of redis-cli --csv HGETALL
+  properties  a Java properties file; it is detected only by its extension
 
 Existing keys are overwritten. Keys with a lease are skipped, since they would become permanent. A
 file's syntax is checked in full before anything is stored; standard input is stored as it arrives.

@@ -124,7 +124,8 @@ func readLine(r io.Reader) (string, error) {
 // maxSecretFile, in bytes, exceeds the size of any password or token.
 const maxSecretFile = 64 << 10
 
-// SecretFile reads a file that contains only a password, with or without a trailing newline.
+// SecretFile reads a file that contains only a password, with or without a trailing newline
+// or blank lines.
 func SecretFile(name string) (string, error) {
 	written, err := ReadFile(name, maxSecretFile)
 	if err != nil {
@@ -138,12 +139,15 @@ func SecretFile(name string) (string, error) {
 	if err != nil {
 		return "", Usagef("%s: %w", name, err)
 	}
-	secret := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
+	secret, rest := string(b), ""
+	if i := strings.IndexAny(secret, "\r\n"); i >= 0 {
+		secret, rest = secret[:i], secret[i:]
+	}
 	switch {
+	case strings.TrimSpace(rest) != "":
+		return "", Usagef("%s has several lines: expected a password on one line", name)
 	case secret == "":
 		return "", Usagef("%s is empty: expected a password", name)
-	case strings.ContainsAny(secret, "\r\n"):
-		return "", Usagef("%s has several lines: expected a password on one line", name)
 	}
 	return secret, nil
 }

@@ -16,6 +16,7 @@ func TestSecretFile(t *testing.T) {
 		{text: "\ufeff密码\r\n", want: "密码"},
 		{text: " spaces are typed \n", want: " spaces are typed "},
 		{text: "\xff\xfep\x00w\x00\r\x00\n\x00", want: "pw"}, // as PowerShell writes it
+		{text: "blank lines \r\n\r\n \n", want: "blank lines "},
 		{text: "", refused: "is empty"},
 		{text: "\n", refused: "is empty"},
 		{text: "geheim\ngeheim\n", refused: "several lines"},

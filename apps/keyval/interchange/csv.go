@@ -45,7 +45,7 @@ const maxHeaderRow = 20
 
 // layout determines the columns from the first rows. If it is unclear whether the first row is a
 // header, question describes the ambiguity.
-func (t *table) layout(rows [][]cell, known tableHints) (question string, err error) {
+func (t *table) layout(rows [][]cell, known hints) (question string, err error) {
 	t.encoding, t.trim = -1, known.trim
 	if known.header != no {
 		for i, row := range rows[:min(len(rows), maxHeaderRow)] {
@@ -155,12 +155,29 @@ var titles = strings.Fields(`key name id path property setting parameter option 
 	login host hostname code label item word term title type role group email mail phone city country address url uri ip port
 	val content contents data text description comment status state date time number count amount price quantity token password`)
 
+// valueTitles lists names of a value column, in several languages. Whatever is next to one may be a title too.
+var valueTitles = strings.Fields(`value values wert werte valeur valeurs valor valore waarde värde verdi værdi arvo wartość hodnota
+	érték değer valoare значение значення τιμή 值 値 값`)
+
+// capitalized matches a word such as Setting.
+var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
+
 // looksLikeHeader reports whether a row may be a header, because of its words or because it looks
 // different from all later rows.
 func looksLikeHeader(row []cell, others [][]cell) bool {
 	others = slices.DeleteFunc(slices.Clone(others), func(r []cell) bool { return isEmpty(r) || len(r) < 2 })
 	isWord := func(c cell) bool { return slices.Contains(titles, strings.ToLower(strings.TrimSpace(c.text))) }
 	if isWord(row[0]) && isWord(row[1]) {
+		return true
+	}
+	namesValues := func(r []cell) bool {
+		return slices.Contains(valueTitles, strings.ToLower(strings.TrimSpace(r[1].text)))
+	}
+	if namesValues(row) && !slices.ContainsFunc(others, namesValues) {
+		return true
+	}
+	if capitalized.MatchString(row[0].text) && capitalized.MatchString(row[1].text) && len(others) > 0 &&
+		all(others, func(r []cell) bool { return !capitalized.MatchString(r[0].text) }) {
 		return true
 	}
 	if filled(row) == 1 && len(others) > 0 && all(others, func(r []cell) bool { return filled(r) > 1 }) {

@@ -48,6 +48,11 @@ func recognise(in *input, o Options) (reading, error) {
 	}
 	begin := bytes.TrimLeft(sample, " \t\r\n")
 	switch {
+	case name == FormatProperties, name == FormatAuto && strings.HasSuffix(plainName(o.Name), ".properties"):
+		return reading{
+			format: string(FormatProperties), what: named("Java properties"), uniqueKeys: always,
+			read: func(in *input, _ *notes, item func(Item, int) error) error { return readProperties(in, item) },
+		}, nil
 	case len(begin) == 0 && len(sample) < sampleSize:
 		return reading{what: named("an empty file"), uniqueKeys: always, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
@@ -84,7 +89,7 @@ func jsonReading(f Format) reading {
 }
 
 // attempts tries the formats other than JSON on the sample.
-func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
+func attempts(name Format, known hints, sample []byte) (all []attempt) {
 	if slices.Contains([]Format{FormatAuto, FormatCSV, FormatTSV}, name) {
 		for _, separator := range []byte{',', ';', '\t'} {
 			if known.separator == 0 || known.separator == separator {
@@ -95,7 +100,9 @@ func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	if name == FormatAuto || name == FormatEnv {
 		r := reading{
 			format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: always,
-			read: func(in *input, _ *notes, item func(Item, int) error) error { return readEnv(in, item) },
+			read: func(in *input, n *notes, item func(Item, int) error) error {
+				return (&envReader{in: in, notes: n, literal: known.literal}).read(item)
+			},
 		}
 		begins, quoted := beginsEnv(sample)
 		a := try(r, sample, name == FormatEnv || begins)
@@ -204,7 +211,7 @@ func try(r reading, sample []byte, fits bool) attempt {
 	return a
 }
 
-func tryTable(separator byte, known tableHints, sample []byte) attempt {
+func tryTable(separator byte, known hints, sample []byte) attempt {
 	t := &table{separator: separator}
 	r := reading{format: map[byte]string{',': "csv:comma", ';': "csv:semicolon", '\t': "tsv"}[separator], what: t.String, uniqueKeys: always, read: t.read}
 	rows, wrong := sampleRows(separator, sample)

@@ -1,5 +1,5 @@
 // Package interchange reads and writes keys and values in common file formats: keyval's JSON lines,
-// JSON, CSV, .env, and the exports of etcd, Consul and Redis.
+// JSON, CSV, .env, Java properties, and the exports of etcd, Consul and Redis.
 //
 // [NewReader] detects the format, and requires a [Format] if the input is ambiguous: it never
 // guesses, and never silently drops what it does not understand. [NewWriter] writes files that the

@@ -1,8 +1,10 @@
 package interchange
 
 import (
+	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -15,43 +17,63 @@ var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 // the line look like a table row.
 var envBare = regexp.MustCompile("^[^\\x00-\\x20'\"`#$,;\\x7f-\\x{10ffff}]+$")
 
-// readEnv reads NAME=VALUE lines in the syntax that all .env tools agree on. It rejects anything
-// that they interpret differently.
-func readEnv(in *input, item func(Item, int) error) error {
+// envReader reads NAME=VALUE lines in the syntax that all .env tools agree on, and rejects what they
+// interpret differently. Where they agree with each other but not with a shell, it warns. A line that
+// begins with export is meant for a shell, and can have several assignments.
+type envReader struct {
+	in      *input
+	notes   *notes
+	literal bool // $ has no special meaning
+
+	line     int
+	exported bool // the line begins with export
+	more     bool // another assignment follows on the line
+	warned   []string
+}
+
+func (r *envReader) read(item func(Item, int) error) error {
 	for {
-		if end, err := in.ended(); end || err != nil {
+		if end, err := r.in.ended(); end || err != nil {
 			return err
 		}
-		line := in.lines.now()
-		name, last, err := in.until("=\r\n")
+		r.line, r.exported, r.more = r.in.lines.now(), r.more, false
+		text, last, err := r.in.until("=\r\n")
 		if err != nil {
 			return err
 		}
-		name = strings.TrimSpace(name)
+		name := strings.TrimSpace(text)
 		if name == "" && last != '=' {
 			continue
 		}
 		if strings.HasPrefix(name, "#") {
 			if last == '=' {
-				if _, _, err = in.until("\r\n"); err != nil {
+				if _, _, err = r.in.until("\r\n"); err != nil {
 					return err
 				}
 			}
 			continue
 		}
 		if words := strings.Fields(name); len(words) == 2 && words[0] == "export" {
-			name = words[1]
+			name, r.exported = words[1], true
 		}
 		if last != '=' || !envName.MatchString(name) {
-			return refusef(line, "expected NAME=VALUE, not %s", shortened(name))
+			return refusef(r.line, "expected NAME=VALUE, not %s", shortened(name))
 		}
-		value, err := envValue(in, line)
+		value, err := r.value(!strings.HasSuffix(text, name))
 		if err != nil {
 			return err
 		}
-		if err := item(Item{Key: name, Value: []byte(value)}, line); err != nil {
+		if err := item(Item{Key: name, Value: []byte(value)}, r.line); err != nil {
 			return err
 		}
+	}
+}
+
+// warn reports a line that a shell would read differently, once for each reason.
+func (r *envReader) warn(how string) {
+	if !slices.Contains(r.warned, how) {
+		r.warned = append(r.warned, how)
+		r.notes.add(fmt.Sprintf("warning: line %d, and any like it: %s", r.line, how))
 	}
 }
 
@@ -73,50 +95,131 @@ func (in *input) until(ends string) (text string, last byte, err error) {
 	}
 }
 
-func envValue(in *input, line int) (string, error) {
+// value reads what follows the equals sign. spaced reports whether a space came before that sign.
+func (r *envReader) value(spaced bool) (string, error) {
+	r.exported = r.exported && !spaced // no shell accepts that line
+	indented := false
 	for {
-		c, err := in.peek()
+		if more, err := r.skipToAssignment(); more || err != nil {
+			return "", err
+		}
+		c, err := r.in.peek()
 		if err != nil {
 			return "", err
 		}
 		if c == '"' || c == '\'' {
-			return envQuoted(in, line)
+			return r.quoted()
 		}
 		if c != ' ' && c != '\t' {
-			break
+			return r.bare(indented, spaced)
 		}
-		if _, _, err := in.next(); err != nil {
+		if _, _, err := r.in.next(); err != nil {
 			return "", err
 		}
+		indented = true
 	}
-	text, _, err := in.until("\r\n")
+}
+
+var (
+	// envNext matches what separates a value from the next assignment on its line.
+	envNext = regexp.MustCompile(`^(?:([ \t]*;[ \t]*)export[ \t]+|([ \t]*;[ \t]+|[ \t]+))[A-Za-z_][A-Za-z0-9_]*=`)
+	// envEnd matches a semicolon that ends a line.
+	envEnd = regexp.MustCompile(`^[ \t]*;(?:[ \t]+#[^\r\n]*|[ \t]*)(?:[\r\n]|$)`)
+	// envComment matches the start of a comment after a value.
+	envComment = regexp.MustCompile(`[ \t]#`)
+	// envUnlikeShell matches an unquoted value that a shell accepts, but reads differently.
+	envUnlikeShell = regexp.MustCompile(`^[^ \t]*(?:;|[ \t]+[A-Za-z_][A-Za-z0-9_]*=)`)
+)
+
+// skipToAssignment consumes the separator after a value if the line begins with export and has
+// another assignment, and reports whether it did.
+func (r *envReader) skipToAssignment() (bool, error) {
+	if !r.exported {
+		return false, nil
+	}
+	if c, err := r.in.peek(); err != nil || c != ' ' && c != '\t' && c != ';' {
+		return false, err
+	}
+	const lookahead = 256
+	ahead, err := r.in.Peek(lookahead)
+	if ignoreEOF(err) != nil {
+		return false, err
+	}
+	m := envNext.FindSubmatch(ahead)
+	if r.more = m != nil; !r.more {
+		return false, nil
+	}
+	return true, r.in.pass(len(m[1]) + len(m[2]))
+}
+
+// word reads up to a space, a semicolon or the end of the line, and leaves that character.
+func (r *envReader) word() (string, error) {
+	before := r.in.lines // the word has no line end, and what follows it is counted when it is read again
+	text, last, err := r.in.until(" \t;\r\n")
+	if err != nil || last == 0 {
+		return text, err
+	}
+	r.in.lines = before
+	return text, r.in.UnreadByte()
+}
+
+// rest reads the remainder of the line after a value, unless another assignment follows.
+func (r *envReader) rest() (string, error) {
+	if more, err := r.skipToAssignment(); more || err != nil {
+		return "", err
+	}
+	text, _, err := r.in.until("\r\n")
+	if r.exported && envEnd.MatchString(text) {
+		return "", err
+	}
+	return text, err
+}
+
+// bare reads a value without quotes. As in a shell, # begins a comment only after a space.
+func (r *envReader) bare(indented, spaced bool) (string, error) {
+	word, err := r.word()
 	if err != nil {
 		return "", err
 	}
-	for i := range len(text) {
-		if text[i] == '#' && (i == 0 || text[i-1] == ' ' || text[i-1] == '\t') {
-			text = text[:i]
-			break
+	if indented && strings.HasPrefix(word, "#") {
+		if spaced && word != "#" {
+			return "", refusef(r.line, "some tools read this # as a comment, others as part of the value: put the value in single quotes, or a space after #")
 		}
+		_, _, err := r.in.until("\r\n")
+		return "", err
 	}
-	if text = strings.TrimSpace(text); strings.HasPrefix(text, "`") {
-		return "", refusef(line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
+	rest, err := r.rest()
+	if err != nil {
+		return "", err
 	}
-	return text, checkNoExpansion(text, line)
+	if at := envComment.FindStringIndex(rest); at != nil {
+		rest = rest[:at[0]]
+	}
+	text := strings.TrimSpace(word + rest)
+	switch {
+	case strings.HasPrefix(text, "`"):
+		return "", refusef(r.line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
+	case strings.Contains(text, `\`):
+		r.warn(`kept the backslashes of a value, which a shell or Java reads as escapes: put it in single quotes, or use -format properties for a Java file`)
+	case envUnlikeShell.MatchString(text), r.exported && (strings.ContainsAny(text, " \t'\"`$&|<>") || strings.HasPrefix(text, "~")):
+		r.warn("took the rest of the line literally as one value, which a shell would not: put the value in single quotes, and each variable on its own line")
+	}
+	return text, r.checkNoExpansion(text)
 }
 
 // variable matches the start of a variable or command substitution, which some tools expand.
 var variable = regexp.MustCompile(`\$[A-Za-z_{($]`)
 
-func checkNoExpansion(text string, line int) error {
-	if found := variable.FindString(text); found != "" {
-		return refusef(line, "some tools expand %s and others do not: put the value in single quotes to keep it literal", found)
+func (r *envReader) checkNoExpansion(text string) error {
+	if found := variable.FindString(text); found != "" && !r.literal {
+		return refusef(r.line, "some tools expand %s and others do not: to keep it literal, put the value in single quotes, or use -format env:literal", found)
 	}
 	return nil
 }
 
-// envQuoted reads a quoted value, which can span lines. Double quotes allow escapes.
-func envQuoted(in *input, line int) (string, error) {
+// quoted reads a quoted value, which can span lines. Double quotes allow escapes.
+func (r *envReader) quoted() (string, error) {
+	in, line := r.in, r.line
 	quote, _, err := in.next()
 	if err != nil {
 		return "", err
@@ -148,9 +251,12 @@ func envQuoted(in *input, line int) (string, error) {
 		}
 		value, plain = value+escaped, plain+" "
 	}
-	rest, _, err := in.until("\r\n")
+	rest, err := r.rest()
 	if err != nil {
 		return "", err
+	}
+	if strings.HasPrefix(rest, "#") {
+		r.warn("dropped the text from # on as a comment, which a shell appends to the value: put a space before #")
 	}
 	rest = strings.TrimSpace(rest)
 	if rest != "" && quote == '\'' && strings.HasSuffix(value, `\`) {
@@ -162,7 +268,7 @@ func envQuoted(in *input, line int) (string, error) {
 	if quote == '\'' {
 		return value, nil
 	}
-	return value, checkNoExpansion(plain, line)
+	return value, r.checkNoExpansion(plain)
 }
 
 // envWriter writes NAME=VALUE lines.

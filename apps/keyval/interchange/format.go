@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// A Format is a file format for keys and values. Table formats can be followed by a colon and
-// options, as in "csv:no-header,semicolon".
+// A Format is a file format for keys and values. Some formats can be followed by a colon and
+// options, as in "csv:no-header,semicolon" and "env:literal".
 type Format string
 
 // The formats.
@@ -21,11 +21,14 @@ const (
 	FormatEtcd   Format = "etcd"   // etcdctl get -w json
 	FormatConsul Format = "consul" // consul kv export
 	FormatRedis  Format = "redis"  // redis-cli --csv HGETALL
+
+	// FormatProperties is the format of java.util.Properties. It is detected only by the file's extension.
+	FormatProperties Format = "properties"
 )
 
 // Readable returns the formats that [NewReader] accepts.
 func Readable() []Format {
-	return []Format{FormatAuto, FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatEtcd, FormatConsul, FormatRedis}
+	return []Format{FormatAuto, FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatEtcd, FormatConsul, FormatRedis, FormatProperties}
 }
 
 // Writable returns the formats that [NewWriter] accepts.
@@ -33,11 +36,12 @@ func Writable() []Format {
 	return []Format{FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatConsul}
 }
 
-// tableHints are the options of a table format.
-type tableHints struct {
+// hints are the options of a format.
+type hints struct {
 	separator byte // 0 if it is not known
 	header    hint
 	trim      hint // strip spaces around cells
+	literal   bool // for env: $ has no special meaning
 }
 
 type hint int
@@ -56,7 +60,7 @@ func CheckReadable(f Format) error {
 	return err
 }
 
-func splitFormat(f Format) (name Format, known tableHints, err error) {
+func splitFormat(f Format) (name Format, known hints, err error) {
 	text, words, given := strings.Cut(string(f), ":")
 	name = Format(text)
 	if name == "" {
@@ -69,6 +73,12 @@ func splitFormat(f Format) (name Format, known tableHints, err error) {
 		known.separator = '\t'
 	}
 	if !given {
+		return name, known, nil
+	}
+	if name == FormatEnv {
+		if known.literal = words == "literal"; !known.literal {
+			return "", known, fmt.Errorf("unknown option %q: env takes only literal", words)
+		}
 		return name, known, nil
 	}
 	if name != FormatCSV && name != FormatTSV {

@@ -139,6 +139,13 @@ func TestForms(t *testing.T) {
 		"TSV without a header":        {"a\t1\nb\t2", "", "a=1|b=2|", "TSV with tabs, without a header"},
 		"a variable in two lines":     {"A=\"1\n2\" # x\nB='$x'\nC=a=b;c#d # e\n", "", "A=1\n2|B=$x|C=a=b;c#d|", ".env, NAME=VALUE"},
 		"escapes in a variable":       {`A="1\n\"2\" \$x"`, "", "A=1\n\"2\" $x|", ""},
+		"a hash in a variable":        {"A=#ff0000\nB=#x # y\nC= #z\nD=\nE = # none\n", "", "A=#ff0000|B=#x|C=|D=|E=|", ""},
+		"several exports":             {"export A=1 B='2 3' C= D=4\nexport E=\"5\"; export F=6;export G=7; # x\nH=8 I=9", "", "A=1|B=2 3|C=|D=4|E=5|F=6|G=7|H=8 I=9|", ""},
+		"a connection string":         {"export A=Server=db;Port=1;\r\nB=2\r\n", FormatEnv, "A=Server=db;Port=1;|B=2|", ""},
+		"literal variables":           {"A=\"${B}\"\nC=$D\n", "env:literal", "A=${B}|C=$D|", ""},
+		"properties":                  {"! a\n# b\\\nc=Z\\u00fcrich \\ud83d\\ude00\nd : C:\\\\x\\ty\ne\\ f 1,\\\r\n  2\ng=\"${h}\" #i \nj\nk=\\", FormatProperties, "c=Zürich 😀|d=C:\\x\ty|e f=1,2|g=\"${h}\" #i |j=|k=|", "Java properties"},
+		"Redis with a trailing space": {"\"a\",\"1\",\"b\",\"2\" \n", "", "a=1|b=2|", ""},
+		"capitalized data":            {"Paris,France\nRome,Italy\n", "", "Paris=France|Rome=Italy|", ""},
 		"Redis with numbers":          {"\"a\",1.5,\"b\",\"\\x00\\\\\"\n", "", "a=1.5|b=\x00\\|", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -193,6 +200,13 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"perhaps a header":        {"user,role\nann,admin\n", "", 0, "csv:no-header"},
 		"perhaps a header, too":   {"who,what\nuser/ann,admin\nuser/bob,guest\n", "", 0, "csv:no-header"},
 		"perhaps a header, again": {"who,age\nann,30\nbob,40\n", "", 0, "csv:no-header"},
+		"a header of settings":    {"Setting,Value\nhost,db\n", "", 0, "csv:header"},
+		"a German header":         {"Schlüssel;Wert\nhost;db\n", "", 0, "csv:header"},
+		"a French header":         {"Clé;Valeur\nHost;db\n", "", 0, "csv:header"},
+		"a capitalized header":    {"Einstellung;Inhalt\nhost;db\n", "", 0, "csv:header"},
+		"a comment or a color":    {"A=1\r\nB=\r\nC = #ff0000\r\n", "", 3, "single quotes"},
+		"a short escape":          {"a=1\nb=C:\\users\n", FormatProperties, 2, "hexadecimal"},
+		"half a pair of escapes":  {"a=\\ud83d!", FormatProperties, 1, "surrogate"},
 		"perhaps a title":         {"Users,\n,\nann,admin\nbob,guest\n", "", 0, "csv:no-header"},
 		"spaces of whom":          {"a,1\nb, 2\n", "", 2, "csv:trim or csv:keep-spaces"},
 		"an open quote":           {"key,value\na,1\nb,\"2\n3\n", "", 3, "unterminated quote"},
@@ -309,7 +323,7 @@ func TestJSONHasNoControlCharacters(t *testing.T) {
 
 // The file name decides when the contents fit two formats.
 func TestFileNameSelectsFormat(t *testing.T) {
-	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|"} {
+	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|", "a.properties": "A=1,2|"} {
 		if got, _, err := read([]byte("A=1,2\n"), Options{Name: name}); err != nil || shown(got) != want {
 			t.Errorf("%s: got %q, %v, want %q", name, shown(got), err, want)
 		}
@@ -341,6 +355,12 @@ func TestNotesListSkippedItems(t *testing.T) {
 		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "skipped Consul's flags",
 		`{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}`: "partial listing",
 		`{"revision":1,"items":[],"cursor":"x"}`:                        "partial listing",
+		"A=1\nB=2 C=3\n":                                                "warning: line 2",
+		"A=1\nB=2; export C=3\n":                                        "warning: line 2",
+		"export A=two words\n":                                          "warning: line 1",
+		"A=Z\\u00fcrich\n":                                              "-format properties",
+		"A='1'#2\n":                                                     "a space before #",
+		"A=two words\nexport B=#1 C='2 3' # x\n":                        "",
 		`[{"key":"a","flags":0,"value":"MQ=="}]`:                        "",
 	} {
 		_, r, err := read([]byte(file), Options{})
@@ -366,7 +386,7 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(b, uint8(i))
 	}
-	formats := append(Readable(), "csv:header,semicolon", "tsv:no-header,trim")
+	formats := append(Readable(), "csv:header,semicolon", "tsv:no-header,trim", "env:literal")
 	f.Fuzz(func(t *testing.T, file []byte, n uint8) {
 		items, _, err := read(file, Options{Format: formats[int(n)%len(formats)]})
 		if err != nil && !errors.As(err, new(*Error)) {

@@ -81,7 +81,7 @@ func (r *Reader) String() string {
 	return text
 }
 
-// Notes describes what was skipped in the keys read so far.
+// Notes describes what was skipped, or may have been meant differently, in the keys read so far.
 func (r *Reader) Notes() []string { return r.notes.texts }
 
 // notes is a list of distinct messages.

@@ -81,7 +81,7 @@ func redisText(in *input, line int) (text string, bare bool, last byte, err erro
 		b.WriteByte(c)
 	}
 	after, last, err := in.until(",\r\n")
-	if err == nil && after != "" {
+	if err == nil && strings.TrimSpace(after) != "" {
 		err = refusef(line, "unexpected %s after a closing quote", shortened(after))
 	}
 	return b.String(), false, last, err

@@ -1,0 +1,108 @@
+package interchange
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// propertySpace is the white space of a properties file.
+const propertySpace = " \t\f"
+
+// propertyEntry splits an entry into its key and its value, both still escaped.
+var propertyEntry = regexp.MustCompile(`^((?:[^\\=: \t\f]|\\.)*)[ \t\f]*[=:]?[ \t\f]*`)
+
+// readProperties reads a file as java.util.Properties does.
+func readProperties(in *input, item func(Item, int) error) error {
+	for {
+		if end, err := in.ended(); end || err != nil {
+			return err
+		}
+		line := in.lines.now()
+		entry, err := propertyLine(in, line)
+		if err != nil {
+			return err
+		}
+		if entry == "" {
+			continue
+		}
+		m := propertyEntry.FindStringSubmatch(entry)
+		key, err := unescapeProperty(m[1], line)
+		if err != nil {
+			return err
+		}
+		value, err := unescapeProperty(entry[len(m[0]):], line)
+		if err != nil {
+			return err
+		}
+		if err := item(Item{Key: key, Value: []byte(value)}, line); err != nil {
+			return err
+		}
+	}
+}
+
+// propertyLine reads a line and those that continue it. It returns "" for a comment.
+func propertyLine(in *input, line int) (string, error) {
+	var entry strings.Builder
+	for {
+		text, last, err := in.until("\r\n")
+		if err == nil {
+			err = in.endLine(last)
+		}
+		text = strings.TrimLeft(text, propertySpace)
+		if err != nil || entry.Len() == 0 && (strings.HasPrefix(text, "#") || strings.HasPrefix(text, "!")) {
+			return "", err
+		}
+		if backslashes := len(text) - len(strings.TrimRight(text, `\`)); backslashes%2 == 0 {
+			return entry.String() + text, nil
+		}
+		if entry.WriteString(text[:len(text)-1]); entry.Len() > maxItem {
+			return "", refusef(line, "the value is larger than any cluster can store")
+		}
+	}
+}
+
+// unescapeProperty replaces the escape sequences in text, which does not end in the middle of one.
+func unescapeProperty(text string, line int) (string, error) {
+	var b strings.Builder
+	for {
+		before, rest, found := strings.Cut(text, `\`)
+		if b.WriteString(before); !found {
+			return b.String(), nil
+		}
+		if rest[0] != 'u' {
+			if i := strings.IndexByte("tnrf", rest[0]); i >= 0 {
+				b.WriteByte("\t\n\r\f"[i])
+			} else {
+				b.WriteByte(rest[0])
+			}
+			text = rest[1:]
+			continue
+		}
+		r, rest, ok := cutCodeUnit(text[len(before):])
+		if !ok {
+			return "", refusef(line, `\u needs four hexadecimal digits: for a backslash, write \\`)
+		}
+		if utf16.IsSurrogate(r) {
+			var low rune
+			low, rest, _ = cutCodeUnit(rest) // 0 if there is none
+			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+				return "", refusef(line, `a \u escape is half of a surrogate pair`)
+			}
+		}
+		b.WriteRune(r)
+		text = rest
+	}
+}
+
+// cutCodeUnit removes a leading \uXXXX from text.
+func cutCodeUnit(text string) (unit rune, rest string, ok bool) {
+	const size = len(`\uXXXX`)
+	if len(text) < size || !strings.HasPrefix(text, `\u`) {
+		return 0, text, false
+	}
+	n, err := strconv.ParseUint(text[2:size], 16, 16)
+	return rune(n), text[size:], err == nil
+}
