@@ -15,6 +15,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -153,5 +155,19 @@ func TestBackupReportsOverwriting(t *testing.T) {
 		if !strings.HasPrefix(got.stderr, want) || (want == "") != (got.stderr == "") {
 			t.Errorf("got standard error %q, want %q", got.stderr, want)
 		}
+	}
+}
+
+// The node has stopped using TLS since the login.
+func TestLogoutDoesNotAdviseLogout(t *testing.T) {
+	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "logins")
+	if _, err := logins.Save(file, client.Login{Endpoints: []string{"https://" + node.HTTPAddr}, User: "alice", Token: "stale"}); err != nil {
+		t.Fatal(err)
+	}
+	if got := invoke(nil, "whoami", "-login", file); !strings.Contains(got.stderr, "keyval logout") {
+		t.Errorf("whoami: got %+v, want the advice to log out", got)
+	}
+	if got := invoke(nil, "logout", "-login", file); !strings.Contains(got.stderr, "plain HTTP") || strings.Contains(got.stderr, "keyval logout") {
+		t.Errorf("logout: got %+v, want the cause without that advice", got)
 	}
 }

@@ -274,7 +274,10 @@ func (x *Examination) judgeReach(r *Report, p port) {
 			continue // reported as slow-log
 		}
 		r.add(p.code, m.ID, "%s cannot reach its %s address %s: %s", list(from), p.name, in[0].addr, in[0].failure)
-		if heard || late && m.slowLog() != "" {
+		switch {
+		case heard:
+			r.last().Remedy = "heartbeats still arrive, so either a firewall drops new connections, or a write hangs: check the firewalls on the way to that address, and then the disk of " + m.ID
+		case late && m.slowLog() != "":
 			r.last().Remedy = "a slow disk delays the response: check the disk of " + m.ID + " first, and then the network"
 		}
 	}

@@ -105,8 +105,22 @@ func (x *Examination) judgeQuota(r *Report) {
 	for _, w := range u.Prefixes {
 		if w.Kind == api.PrefixFull {
 			r.add("prefix-full", "", "%s", w)
+			r.last().Remedy = cmp.Or(shareRemedy(w), r.last().Remedy)
 		}
 	}
+}
+
+// shareRemedy returns the remedy for a group that has filled its share of the cluster's quota, or ""
+// if w is about a prefix's own quota.
+func shareRemedy(w api.PrefixWarning) string {
+	const raise = ", or raise the cluster's quota with keyval settings quota_bytes=SIZE"
+	switch {
+	case strings.Contains(w.Other, "leases"):
+		return "see keyval lease list; stop the program that leaks leases and revoke them" + raise
+	case strings.Contains(w.Message, "its share"):
+		return "see keyval usage; delete what has piled up and stop its source" + raise
+	}
+	return ""
 }
 
 func isQuotaWarning(w string) bool { return strings.Contains(w, "the quota of ") }

@@ -246,6 +246,7 @@ func TestProbeOfSlowDisk(t *testing.T) {
 	}{
 		{"slow writes", timedOut, 0, appends{count: 1, seconds: 4}, "slow-log", "disk"},
 		{"no write has returned", timedOut, 0, appends{}, "raft-unreachable", "disk of node2"},
+		{"a firewall drops new connections", timedOut, 0, appends{}, "raft-unreachable", "firewalls"},
 		{"only a follower's probe", timedOut, 1, appends{}, "raft-unreachable", "firewalls"},
 		{"a follower's probe, and slow writes", timedOut, 1, appends{count: 1, seconds: 4}, "raft-unreachable slow-log", "disk of node2"},
 		{"refused", "connection refused", 0, appends{count: 1, seconds: 4}, "raft-unreachable slow-log", "firewalls"},

@@ -7,6 +7,24 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
+func TestRemedyForFullPrefix(t *testing.T) {
+	const share = "has filled its share of the cluster's quota of 1GiB, and cannot grow"
+	for w, want := range map[api.PrefixWarning]string{
+		{Kind: api.PrefixFull, Prefix: "jobs/", Message: "uses 95 % of its quota of 1MiB"}: "quota set",
+		{Kind: api.PrefixFull, Prefix: "jobs/", Message: share}:                            "quota_bytes",
+		{Kind: api.PrefixFull, Other: "the group of all leases", Message: share}:           "lease list, quota_bytes",
+	} {
+		x := &Examination{Members: []*Member{{Status: &api.Status{Usage: &api.Usage{Prefixes: []api.PrefixWarning{w}}}}}}
+		var r Report
+		x.judgeQuota(&r)
+		for _, advice := range []string{"quota set", "lease list", "quota_bytes"} {
+			if got := r.last().Remedy; strings.Contains(got, advice) != strings.Contains(want, advice) {
+				t.Errorf("%s: got the remedy %q, want it to name only %s", w, got, want)
+			}
+		}
+	}
+}
+
 // The findings name prefixes, and an archive, which is for strangers, does not.
 func TestPrefixesInFindingsButNotInArchive(t *testing.T) {
 	x := &Examination{Members: []*Member{{Member: api.Member{ID: "n0"}, Metrics: []byte("keyval_keys 1\nkeyval_prefix_keys{prefix=\"secret/\"} 1\n"), Status: &api.Status{Usage: &api.Usage{

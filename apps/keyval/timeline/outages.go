@@ -280,16 +280,22 @@ func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (n
 	nodes = slices.AppendSeq([]string{}, maps.Keys(away))
 	slices.Sort(nodes)
 	names := map[string][]string{} // by what they did
+	var leaderDid string
 	for _, id := range nodes {
 		did := cmp.Or(absenceTexts[away[id].Kind], "became unreachable")
 		if len(nodes) > 1 && wentDownLater(away[id], since) && (id != l.leader || l.steppedDown()) {
 			did += " later"
 		} else if id == l.leader {
-			id = "the leader " + id
+			leaderDid = did
 		}
 		names[did] = append(names[did], id)
 	}
 	for _, did := range slices.Sorted(maps.Keys(names)) {
+		if i := slices.Index(names[did], l.leader); did == leaderDid && len(names[did]) == 1 {
+			names[did][i] = "the leader " + l.leader
+		} else if did == leaderDid { // "the leader a and b" would read as two leaders
+			names[did][i] += " (the leader)"
+		}
 		phrase := list(names[did]) + " " + did
 		if did == absenceTexts[api.KindNodeCrashed] && len(names[did]) > 1 {
 			phrase = list(names[did]) + " crashed or were killed"

@@ -67,7 +67,7 @@ func TestOutages(t *testing.T) {
 			"6-61 [a] There was no leader for at most 55 s: the leader a crashed or was killed.",
 		}},
 		"a follower survives, and is restarted": {"10 b lost a 1; 10 b silent a; 10 b silent c; 50 b node_stopped; 55 b node_started", "ac", "", []string{
-			"10- [a b c] b can reach no leader: the leader a and c became unreachable, and b stopped later.",
+			"10- [a b c] b can reach no leader: a (the leader) and c became unreachable, and b stopped later.",
 		}},
 		"all crash, and a follower is recovered": {"10 b node_crashed; 30 b restore; 31 b node_started; 31 b found b 2", "ac", "b", []string{
 			"10-31 [b] There was no leader for at most 21 s: b crashed or was killed. Then the cluster was recovered from b.",
@@ -109,7 +109,7 @@ func TestOutages(t *testing.T) {
 			"10-60 [b c] There was no leader for at most 50 s: b and c became unreachable. Then c was elected. No running member recorded a rejected or failed write. The records of c are missing, so it may have been elected earlier.",
 		}},
 		"all lose power": {"10 abc node_crashed; 50 abc node_started; 52 abc found c 2", "", "abc", []string{
-			"10-52 [a b c] There was no leader for 42 s: the leader a, b and c crashed or were killed. Then c was elected. No running",
+			"10-52 [a b c] There was no leader for 42 s: a (the leader), b and c crashed or were killed. Then c was elected. No running",
 		}},
 		"and the leader stays down, long after a follower's glitch": {
 			"3 b lost a 1; 5 b found a 1; 10 bc node_crashed; 50 bc node_started; 52 bc found c 2", "a", "bc",
