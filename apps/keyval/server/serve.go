@@ -221,6 +221,7 @@ func (s *server) logReady(stdout io.Writer) {
 		s.log.Info(s.cfg.Ready, "node", s.id.nodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.id.logStore)
 		return
 	}
+	s.log.Info("open the web page in a browser", "url", url+"/ui/")
 	_, _ = fmt.Fprintf(stdout, "keyval node %s serves %s (Raft %s, log store %s)\n", s.id.nodeID, url, s.cfg.peerRaftAddr(), s.id.logStore)
 }
 

@@ -16,13 +16,14 @@ import (
 // Logger returns a logger for hashicorp/raft components that writes to l, at l's level.
 func Logger(l *slog.Logger) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	h.RegisterSink(slogSink{l, new(atomic.Bool)})
+	h.RegisterSink(slogSink{l, new(atomic.Bool), new(atomic.Bool)})
 	return h
 }
 
 type slogSink struct {
 	log      *slog.Logger
 	electing *atomic.Bool // an election was logged and has had no result yet
+	started  *atomic.Bool // the node has led, or has had trouble with an election
 }
 
 // perAttempt are the messages that hashicorp/raft repeats for each attempt to reach a member. The
@@ -37,6 +38,24 @@ var perAttempt = map[string]bool{
 var perElection = map[string]bool{
 	"heartbeat timeout reached, starting election": true, "entering candidate state": true,
 	"Election timeout reached, restarting election": true, "pre-vote campaign failed, waiting for election timeout": true,
+}
+
+// perStart are the messages of an uneventful start. The node reports the outcome itself.
+var perStart = map[string]bool{
+	"initial configuration": true, "entering follower state": true, "heartbeat timeout reached, starting election": true,
+	"entering candidate state": true, "pre-vote successful, starting election": true, "election won": true, "entering leader state": true,
+}
+
+// uneventful reports whether a message is a step of a start that has had no trouble so far. level is
+// the level that it would otherwise have.
+func (s slogSink) uneventful(msg string, level slog.Level) bool {
+	switch {
+	case perElection[msg] && level >= slog.LevelWarn:
+		s.started.Store(true)
+	case msg == "entering leader state":
+		return !s.started.Swap(true)
+	}
+	return perStart[msg] && !s.started.Load()
 }
 
 // partialSnapshot is logged whenever the snapshots are listed while one is being written.
@@ -55,20 +74,26 @@ func (s slogSink) repeated(msg string) bool {
 	return perAttempt[msg] || msg == partialSnapshot
 }
 
-// isRoutine reports whether a warning or an error of Raft is a normal part of starting, joining or
-// catching up.
-func isRoutine(msg string, args []any) bool {
+// isCatchingUp reports whether a warning or an error of Raft only means that a follower is behind, as
+// every joining node is.
+func isCatchingUp(msg string, args []any) bool {
 	switch msg {
 	case "failed to get log", // a follower needs a snapshot; where it means more, a panic follows
-		"failed to get previous log": // this follower is behind
+		"failed to get previous log":
 		return slices.ContainsFunc(args, func(a any) bool {
 			err, is := a.(error)
 			return is && errors.Is(err, raft.ErrLogNotFound)
 		})
+	}
+	return msg == "appendEntries rejected, sending older logs"
+}
+
+// isRoutine reports whether a warning of Raft is a normal part of starting or joining.
+func isRoutine(msg string, args []any) bool {
+	switch msg {
 	case "heartbeat timeout reached, starting election": // routine unless a leader was lost
 		return slices.Contains(args, any(raft.ServerID("")))
-	case "appendEntries rejected, sending older logs",
-		"no known peers, aborting election",
+	case "no known peers, aborting election",
 		"not part of stable configuration, aborting election":
 		return true
 	}
@@ -88,7 +113,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	if isRoutine(msg, args) {
 		to = slog.LevelInfo
 	}
-	if s.repeated(msg) {
+	if quiet := s.uneventful(msg, to); s.repeated(msg) || quiet || isCatchingUp(msg, args) {
 		to = slog.LevelDebug
 	}
 	if !s.log.Enabled(context.Background(), to) {

@@ -48,16 +48,34 @@ func TestRoutineMessagesAreNotWarnings(t *testing.T) {
 		args []any
 		want string
 	}{
-		{election, []any{"last-leader-id", raft.ServerID("")}, "INFO"},
+		{election, []any{"last-leader-id", raft.ServerID("")}, "DEBUG"},
 		{election, []any{"last-leader-id", raft.ServerID("node0")}, "WARN"},
-		{"failed to get previous log", []any{"error", raft.ErrLogNotFound}, "INFO"},
+		{"failed to get previous log", []any{"error", raft.ErrLogNotFound}, "DEBUG"},
 		{"failed to get previous log", []any{"error", errors.New("input/output error")}, "WARN"},
-		{"appendEntries rejected, sending older logs", nil, "INFO"},
+		{"appendEntries rejected, sending older logs", nil, "DEBUG"},
+		{"no known peers, aborting election", nil, "INFO"},
 	} {
 		var out bytes.Buffer
-		Logger(slog.New(slog.NewTextHandler(&out, nil))).Warn(c.msg, c.args...)
+		Logger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))).Warn(c.msg, c.args...)
 		if !strings.Contains(out.String(), "level="+c.want) {
 			t.Errorf("got %q, want level %s", out.String(), c.want)
+		}
+	}
+}
+
+func TestOnlyAnUneventfulStartIsQuiet(t *testing.T) {
+	for _, lost := range []raft.ServerID{"", "node0"} {
+		var out bytes.Buffer
+		log := Logger(slog.New(slog.NewTextHandler(&out, nil)))
+		log.Info("entering follower state")
+		log.Warn("heartbeat timeout reached, starting election", "last-leader-id", lost)
+		log.Info("election won")
+		log.Info("entering leader state")
+		if got, want := strings.Count(out.String(), "\n"), map[raft.ServerID]int{"node0": 3}[lost]; got != want {
+			t.Errorf("after losing the leader %q: got %q, want %d lines", lost, out.String(), want)
+		}
+		if log.Info("entering follower state"); !strings.Contains(out.String(), "entering follower state") {
+			t.Errorf("got %q, want the step-down of a leader", out.String())
 		}
 	}
 }
