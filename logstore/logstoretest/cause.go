@@ -14,8 +14,8 @@ import (
 type Cause struct {
 	// Kind is a missing sync, if the failures disappear when the file system makes up for it:
 	// "directory-sync-hidden-by-ext4", "directory-sync", "file-sync" or
-	// "file-and-directory-sync". Otherwise it is what the store did: "creation", "open",
-	// "append", "hang" or "other".
+	// "file-and-directory-sync". It is "sync-in-open" if the store breaks [SafeRestart].
+	// Otherwise it is what the store did: "creation", "open", "append", "hang" or "other".
 	Kind string `json:"kind"`
 
 	// Files holds the first few of the files that were not synced.
@@ -31,6 +31,7 @@ const (
 	causeName        = "directory-sync"
 	causeData        = "file-sync"
 	causeNameAndData = "file-and-directory-sync"
+	causeRestart     = "sync-in-open"
 	causeCreation    = "creation"
 	causeOpen        = "open"
 	causeAppend      = "append"
@@ -55,6 +56,8 @@ func (c Cause) String() string {
 		return fmt.Sprintf("can lose data, because it depends on unsynced writes to %s (fix: fsync a file before acknowledging or referring to its contents)", files)
 	case causeNameAndData:
 		return fmt.Sprintf("syncs neither %s nor the directory in time (fix: fsync a new file, then its directory)", files)
+	case causeRestart:
+		return "can lose what it finds when it opens, which SafeRestart forbids (fix: in Open, write the last, possibly unsynced data again, then fsync the file and its directory)"
 	case causeCreation:
 		return "fails to open after a crash during its creation, before it holds any data (fix: create files under a temporary name, then rename them)"
 	case causeOpen:
@@ -66,6 +69,9 @@ func (c Cause) String() string {
 	}
 	return "loses data or fails in another way after some crashes"
 }
+
+// errFoundNotDurable marks the failure of a power cut right after a restarted store has opened.
+var errFoundNotDurable = errors.New("after the next power cut")
 
 // causedError is a failure and its cause.
 type causedError struct {
@@ -81,6 +87,10 @@ func (e causedError) Unwrap() error { return e.error }
 func (c crashTrial) diagnose(s *crashSession, failed *crashfs.Image, err error) error {
 	if errors.Is(err, errCrashHang) {
 		return err
+	}
+	if errors.Is(err, errFoundNotDurable) {
+		cause := Cause{Kind: causeRestart}
+		return causedError{fmt.Errorf("%w\ncause: the store %s", err, cause), cause}
 	}
 	if c.order.Acked == 0 && failed == c.image && symptom(err) == causeOpen {
 		return causedError{err, Cause{Kind: causeCreation}}

@@ -30,6 +30,8 @@ const (
 
 	// SafeRestart guarantees that whatever the store finds when it opens is durable. After a
 	// kill or a failed sync, files show data that is not on the disk until the machine reboots.
+	// The store must therefore sync its files and directory when it opens. A failed sync may have
+	// dropped the pending writes, so it must first write that data again.
 	SafeRestart
 )
 

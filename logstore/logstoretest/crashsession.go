@@ -158,13 +158,15 @@ func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Im
 	if err != nil {
 		return c.image, err
 	}
-	when := "after recovery, more writes and a second cut"
-	if c.order.Restart {
-		when = "after the next power cut"
-	}
-	for _, cut := range cuts {
-		if err := cut.check(s, spare, nil); err != nil {
-			return cut.image, fmt.Errorf("%s: %w", when, err)
+	for i, cut := range cuts {
+		switch err := cut.check(s, spare, nil); {
+		case err == nil:
+		case !c.order.Restart:
+			return cut.image, fmt.Errorf("after recovery, more writes and a second cut: %w", err)
+		case i == 0:
+			return cut.image, fmt.Errorf("%w: %w", errFoundNotDurable, err)
+		default:
+			return cut.image, fmt.Errorf("after more writes and a power cut: %w", err)
 		}
 	}
 	return nil, nil

@@ -47,8 +47,8 @@ func TestCrashCatches(t *testing.T) {
 		{ignoresErrors, (*crashKit).diskErrors, "is lost"},
 		{ignoresDirErrors, (*crashKit).diskErrors, "misses a directory sync"},
 		{triesAgain, (*crashKit).diskErrors, "is lost"},
-		{trustsCache, (*crashKit).cuts, "after the next power cut"},
-		{onlySyncsCache, (*crashKit).diskErrors, "after the next power cut"},
+		{trustsCache, (*crashKit).cuts, "fix: in Open"},
+		{onlySyncsCache, (*crashKit).diskErrors, "fix: in Open"},
 		{goesOn, (*crashKit).diskErrors, "later accepted"},
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
 		// A correct diary mistakes damage for the end of the file.
