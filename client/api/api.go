@@ -65,6 +65,9 @@ type Status struct {
 	// PurgePending reports whether the node's log or snapshots may still hold versions that
 	// were purged up to AppliedIndex.
 	PurgePending bool `json:"purge_pending,omitempty"`
+	// CannotScrub reports that the node's log store cannot erase deleted entries from its files,
+	// so that purged versions may remain there.
+	CannotScrub bool `json:"cannot_scrub,omitempty"`
 	// HeartbeatTimeoutMS should be the same on all nodes: reads of the level "leader"
 	// rely on it.
 	HeartbeatTimeoutMS int64 `json:"heartbeat_timeout_ms,omitempty"`

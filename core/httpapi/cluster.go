@@ -42,6 +42,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		CaughtUp:       s.CaughtUp,
 		HistoryTime:    s.HistoryTime.UTC(), //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 		PurgePending:   s.PurgePending,
+		CannotScrub:    s.CannotScrub,
 		DivergedFrom:   s.DivergedFrom,
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),
 		Shadow:         h.opts.Shadow(),

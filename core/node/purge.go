@@ -266,11 +266,18 @@ func (n *Node) logBytes(after, limit uint64) (size uint64, err error) {
 	return size, nil
 }
 
+// cannotScrub reports whether the log store has files from which it cannot erase deleted entries.
+func (n *Node) cannotScrub() bool {
+	_, scrubs := n.cfg.Store.(scrubber)
+	_, inMemory := n.cfg.Snapshots.(*MemorySnapshots)
+	return !scrubs && !inMemory
+}
+
 // scrubLog erases the deleted entries from the log store's files, unless that may fill the disk.
 func (n *Node) scrubLog() error {
 	store, scrubs := n.cfg.Store.(scrubber)
 	if !scrubs {
-		if _, inMemory := n.cfg.Snapshots.(*MemorySnapshots); !inMemory {
+		if n.cannotScrub() {
 			n.log.Warn("the log store has no method Scrub, so its files may still hold the purged values: implement logstore.Scrubber, or forward it in the store's wrapper")
 		}
 		return nil

@@ -216,6 +216,21 @@ func (s *rewritingStore) Scrub() error {
 }
 
 // The log grows while a purge waits. It is not rewritten in full, nor without space.
+func TestStatusReportsStoreWithoutScrub(t *testing.T) {
+	for _, scrubs := range []bool{false, true} {
+		bubble(t, func(t *testing.T, net *network) {
+			cfg := net.config("n0")
+			cfg.Bootstrap, cfg.Snapshots = true, struct{ raft.SnapshotStore }{cfg.Snapshots} // as if on a disk
+			if scrubs {
+				cfg.Store = &rewritingStore{Store: cfg.Store}
+			}
+			if got := net.start(cfg).Status().CannotScrub; got == scrubs {
+				t.Errorf("got CannotScrub %t, want %t", got, !scrubs)
+			}
+		})
+	}
+}
+
 func TestPurgeShortensTheLogBeforeScrubbing(t *testing.T) {
 	for _, waitsFor := range []string{"the snapshot", "Scrub"} {
 		t.Run(waitsFor, func(t *testing.T) {

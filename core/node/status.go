@@ -52,6 +52,7 @@ type Status struct {
 
 	CaughtUp     bool // see Node.CaughtUp
 	PurgePending bool // its files may still hold versions that were purged up to AppliedIndex
+	CannotScrub  bool // its log store may keep purged versions in its files
 
 	HeartbeatTimeout time.Duration // should be the same on all nodes; see ReadLeader
 
@@ -215,6 +216,7 @@ func (n *Node) Status() Status {
 		MinVersion:     state.MinVersion(),
 		CaughtUp:       n.CaughtUp(),
 		PurgePending:   n.purgePending(),
+		CannotScrub:    n.cannotScrub(),
 
 		Elections:     n.elections.candidacies.Load(),
 		LeaderChanges: n.elections.leaderChanges.Load(),

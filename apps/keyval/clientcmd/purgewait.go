@@ -42,6 +42,9 @@ func (s *session) awaitPurge(ctx context.Context) {
 			continue
 		}
 		for i, a := range answers {
+			if errs[i] == nil && a.CannotScrub {
+				s.note("warning: the log store of %s, %s, cannot erase deleted entries, so its files may still hold the purged versions: move to another store with keyval log migrate, and prune the old log", c.Members[i].ID, a.LogStore)
+			}
 			if errs[i] == nil && a.Usage != nil && a.Usage.EtcdBytes > 0 {
 				s.note("%s still has etcd's files, which may hold the purged versions: delete member/etcd in its data directory", c.Members[i].ID)
 			}
