@@ -161,7 +161,7 @@ func TestBackupReportsOverwriting(t *testing.T) {
 // The node has stopped using TLS since the login.
 func TestLogoutDoesNotAdviseLogout(t *testing.T) {
 	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "logins")
-	if _, err := logins.Save(file, client.Login{Endpoints: []string{"https://" + node.HTTPAddr}, User: "alice", Token: "stale"}); err != nil {
+	if _, err := logins.Save(file, client.Login{Endpoints: []string{"https://" + node.HTTPAddr}, ClusterID: "earlier", User: "alice", Token: "stale"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := invoke(nil, "whoami", "-login", file); !strings.Contains(got.stderr, "keyval logout") {
