@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -208,6 +210,26 @@ func (u user) getEach(ctx context.Context) error {
 		}
 		if _, err := s.run(ctx, "go", "list", "-deps", "."); err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
+		}
+		if err := u.checkSelected(ctx, s, dir); err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// checkSelected fails if a module that got only the one in dir has another of ours at an older pin.
+func (u user) checkSelected(ctx context.Context, s shell, dir string) error {
+	pins := u.w.versions()
+	delete(pins, repository+"/"+dir)
+	// -e passes over the modules that are not required.
+	out, err := s.run(ctx, "go", slices.AppendSeq([]string{"list", "-m", "-e", "-f", "{{.Path}} {{.Version}}"}, maps.Keys(pins))...)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(out) {
+		if f := strings.Fields(line); len(f) == 2 && f[1] != pins[f[0]] {
+			return fmt.Errorf("the go command selects %s %s, want %s", f[0], f[1], pins[f[0]])
 		}
 	}
 	return nil

@@ -199,6 +199,12 @@ func TestPinCoversUnlistedModules(t *testing.T) {
 	if got := u.must("go", "run", "."); got != "2" {
 		t.Errorf("the program prints %s, want 2", got)
 	}
+
+	check := user{w: f.workspace()}
+	f.check(check.checkSelected(t.Context(), u.shell, "bench"))
+	f.check(f.workspace().require("v0.2.0"))
+	check.w = f.workspace()
+	f.fails(check.checkSelected(t.Context(), u.shell, "bench"), "want v0.2.0")
 }
 
 // A commit that is dated before the previous pin has a lower version.
