@@ -35,6 +35,8 @@ func TestOperations(t *testing.T) {
 	s.crash(last)
 	s.follow(operations, section(t, operations, "## Find the problem"))
 	restart(last)
+	s.follow(operations, section(t, operations, "## Check a machine"))
+	s.follow(operations, section(t, operations, "## Report a bug"))
 
 	s.do(first, "keyval members lead -timeout 60s node1")
 	s.crash(first)
@@ -42,6 +44,9 @@ func TestOperations(t *testing.T) {
 	restart(first)
 	s.do(first, "keyval put -timeout 60s shop/currency EUR")
 	s.follow(operations, section(t, operations, "## Timeline"))
+	// Which members notice a crash, and which serve the writes, differs from run to run.
+	s.do(first, "keyval events -since 15m", "...Outage at ...There was no leader for ...node1 crashed or was killed...",
+		"TIME  SEVERITY  EVENT", "...", "NODE  WRITES  REJECTED  FAILED  WORST P50  WORST P99  MAX DISK  MAX MEMORY...")
 	s.follow(operations, section(t, operations, "## Upgrades and restarts"))
 }
 
