@@ -18,6 +18,7 @@ type state struct {
 	lines               []string
 	revision, compacted int64
 	keys, leases, users int
+	seeksCompaction     bool
 }
 
 func (s *state) add(format string, args ...any) {
@@ -36,7 +37,7 @@ var everything = []byte{0}
 func (c *cluster) read(m *member, like *state) (s *state) {
 	c.t.Helper()
 	c.await(m, "its state is read", func(ctx context.Context) error {
-		s = new(state)
+		s = &state{seeksCompaction: like == nil}
 		if like != nil {
 			s.compacted = like.compacted
 		}
@@ -73,6 +74,9 @@ func (s *state) readHistory(ctx context.Context, m *member) error {
 		return err
 	}
 	create := &pb.WatchCreateRequest{Key: everything, RangeEnd: everything, StartRevision: first, PrevKv: true}
+	if s.seeksCompaction && s.compacted == 0 {
+		create.StartRevision = 1 // etcd accepts a watch from the revision of its compaction, which may be 2
+	}
 	if err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}); err != nil {
 		return err
 	}
