@@ -85,7 +85,7 @@ func TestIncident(t *testing.T) {
 	do(p, chromedp.Reload())
 	const incident = "(document.querySelector('.incident')?.innerText ?? '')"
 	p.until("the incident tells what happened, to which member, and what clients noticed", fmt.Sprintf(
-		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%d/, /\d+ writes? w\w+ rejected/].every((r) => r.test(%s))`, leader, incident))
+		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%[1]d|node%[1]d \(the leader\)/, /\d+ writes? w\w+ rejected/].every((r) => r.test(%[2]s))`, leader, incident))
 	p.click("What changed?")
 	p.sees("Clear selection")
 	p.until("the charts zoom in", "/range=\\d+[sm]&end=/.test(location.hash) && !location.hash.includes('range=15m')")
