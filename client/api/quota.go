@@ -24,10 +24,18 @@ type PrefixUsage struct {
 	GrowthPerSecond float64 `json:"growth_per_second"`
 }
 
+// LeaseUsage is the number of leases, and what they count toward the cluster's quota without their keys.
+type LeaseUsage struct {
+	Count int64 `json:"count"`
+	Bytes int64 `json:"bytes"`
+}
+
 // UsageReport is the response to GET /usage. It has only what the user may read.
 type UsageReport struct {
 	// Total is absent unless the user may read the whole prefix.
 	Total *PrefixUsage `json:"total,omitempty"`
+	// Leases is present with the total of the empty prefix, if there are any. Total does not include them.
+	Leases *LeaseUsage `json:"leases,omitempty"`
 	// Parts are the largest prefixes and keys one level deeper, and then the busiest of the others.
 	Parts []PrefixUsage `json:"parts"`
 	// More means that there are other parts.

@@ -120,6 +120,19 @@ var (
 	ErrMinVersion = errors.New("the cluster's command version cannot be set to this")
 )
 
+// fullOfLeasesError is [ErrFull] for a state in which deleting keys may not help.
+type fullOfLeasesError struct {
+	leases      LeaseUsage
+	size, quota uint64
+}
+
+func (e *fullOfLeasesError) Error() string {
+	return fmt.Sprintf("the cluster's storage quota is reached: %d of %d bytes are in use, %d of them by %d leases: "+
+		"find leaked leases with keyval lease list and revoke them, or raise the quota", e.size, e.quota, e.leases.Bytes, e.leases.Count)
+}
+
+func (*fullOfLeasesError) Unwrap() error { return ErrFull }
+
 // ErrNotYours is the former name of [ErrNotOwner].
 //
 // Deprecated: Use [ErrNotOwner].

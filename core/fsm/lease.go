@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -72,6 +73,11 @@ func (l *leases) list() []lease {
 		}
 	}
 	return all
+}
+
+func (l *leases) usage() LeaseUsage {
+	count := int64(len(l.all) - l.ended)
+	return LeaseUsage{count, count * leaseBytes}
 }
 
 func (l *leases) exists(id uint64) bool {
@@ -236,6 +242,38 @@ func (s *State) Leases() []Lease {
 		all[i] = s.lease(l)
 	}
 	return all
+}
+
+// AllLeases is like [State.Leases], but copies only a few leases at a time. Writes proceed meanwhile,
+// so it may miss a lease that does not exist throughout.
+func (s *State) AllLeases() iter.Seq[Lease] {
+	return func(yield func(Lease) bool) {
+		var chunk []Lease
+		for from, more := uint64(0), true; more; {
+			chunk, from, more = s.leasesFrom(from, chunk[:0])
+			for _, l := range chunk {
+				if !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// leasesFrom appends a chunk of leases starting at an id, and returns the id to continue at.
+func (s *State) leasesFrom(id uint64, chunk []Lease) (_ []Lease, next uint64, more bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	at, _ := s.leases.find(id)
+	for i, l := range s.leases.all[at:] {
+		if i == s.chunkKeys {
+			return chunk, l.id, true
+		}
+		if l.generation != 0 {
+			chunk = append(chunk, s.lease(l))
+		}
+	}
+	return chunk, 0, false
 }
 
 // FindLease returns a lease, if it exists.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -62,5 +63,19 @@ func TestEndOfLeaseWithManyKeysIsRestored(t *testing.T) {
 			t.Errorf("%s, the state has %d keys, and before the end of the lease %d, %v, %v", name, n, then, err, pastErr)
 		}
 		checkInside(t, state)
+	}
+}
+
+func TestAllLeasesInChunks(t *testing.T) {
+	l := newLimited(t, 0)
+	l.chunkKeys = 3
+	for id := range uint64(12) {
+		l.must(command.GrantLeaseWithID(math.MaxUint64-id, time.Hour))
+	}
+	for id := range uint64(4) {
+		l.must(command.RevokeLease(math.MaxUint64-5-id, 0))
+	}
+	if got, want := slices.Collect(l.AllLeases()), l.Leases(); len(want) != 8 || !slices.Equal(got, want) {
+		t.Errorf("got %v, want the 8 leases %v", got, want)
 	}
 }

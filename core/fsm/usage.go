@@ -26,6 +26,9 @@ func usageOf(rec record) Usage {
 	return usageOfRecords(1, uint64(len(rec)))
 }
 
+// LeaseUsage is the number of leases, and what they count toward the quota without their keys.
+type LeaseUsage struct{ Count, Bytes int64 }
+
 // PrefixUsage is the usage of a prefix or of one key, and how it changes.
 type PrefixUsage struct {
 	Prefix string
@@ -54,6 +57,8 @@ type UsageQuery struct {
 // UsageReport divides a prefix as du divides a directory.
 type UsageReport struct {
 	Total PrefixUsage
+	// Leases covers all leases, whatever the prefix. Total does not include them.
+	Leases LeaseUsage
 	// Parts are the prefixes and keys one level deeper, largest first. A group (see [GroupOf]) counts as
 	// one level. Parts without keys are listed if they were recently written.
 	Parts []PrefixUsage
@@ -103,6 +108,7 @@ func (s *State) Usage(q UsageQuery) UsageReport {
 	rates := recent.rates(&r)
 	s.mu.RLock()
 	limit := min(maxParts, max(minParts, maxSearches/len(s.space.live)))
+	r.Leases = s.leases.usage()
 	s.mu.RUnlock()
 
 	parts := make(map[PrefixUsage]bool)

@@ -217,6 +217,9 @@ func (s *State) admit(mutations []*pb.Mutation) error {
 // checkQuota refuses to grow the state beyond its quota.
 func (s *State) checkQuota(growth int64) error {
 	if quota := s.cluster.limits.quota; quota != 0 && growth > 0 && s.size+uint64(growth) > quota {
+		if leases := s.leases.usage(); uint64(leases.Bytes) >= s.size/4 && leases.Count > 1 {
+			return &fullOfLeasesError{leases, s.size, quota}
+		}
 		return fmt.Errorf("%w: %d of %d bytes are in use", ErrFull, s.size, quota)
 	}
 	return nil

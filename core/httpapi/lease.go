@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
+	"iter"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,8 +15,12 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// maxLeaseTTL is 30 years, in seconds.
-const maxLeaseTTL = 30 * 365 * 24 * 3600
+const (
+	// maxLeaseTTL is 30 years, in seconds.
+	maxLeaseTTL = 30 * 365 * 24 * 3600
+	// leasedKeyMemory estimates what describing a key of a lease takes, apart from its name.
+	leasedKeyMemory = 384
+)
 
 // postLease grants a lease.
 func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
@@ -73,6 +80,13 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 	if keys, err = w.caller.VisibleKeys(r.Context(), l, keys); err != nil {
 		return err
 	}
+	size := 0
+	for _, k := range keys {
+		size += 2*len(k) + leasedKeyMemory
+	}
+	if err := h.memory.reserve(w, r, size); err != nil {
+		return err
+	}
 	lease := wireLease(l)
 	for _, k := range keys {
 		if read := h.node.Get([]byte(k)); read.Found {
@@ -84,15 +98,47 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 
 func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInfo) error {
 	h.setStateHeaders(w, info)
-	leases, err := w.caller.VisibleLeases(r.Context(), h.node.Leases())
+	u, err := w.caller.User(r.Context())
 	if err != nil {
 		return err
 	}
-	all := api.Leases{Leases: []api.Lease{}}
-	for _, l := range leases {
-		all.Leases = append(all.Leases, wireLease(l))
+	leases, size := h.allLeases(), len(`{"leases":[]}\n`)
+	var text []byte
+	for l := range leases {
+		if l.IsFor(u) {
+			text = appendLease(text[:0], l)
+			size += len(text) + 1
+		}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, all)
+	size += size / 16 // for leases that are granted or renewed meanwhile
+	if err := h.memory.reserve(w, r, size); err != nil {
+		return err
+	}
+	body := append(make([]byte, 0, size), `{"leases":[`...)
+	for l := range leases {
+		if l.IsFor(u) {
+			body = append(appendLease(body, l), ',')
+		}
+	}
+	h.send(w, http.StatusOK, typeJSON, append(bytes.TrimSuffix(body, []byte(",")), "]}\n"...))
+	return nil
+}
+
+func (h *Handler) allLeases() iter.Seq[node.Lease] {
+	if h.optional.leases != nil {
+		return h.optional.leases.AllLeases()
+	}
+	return slices.Values(h.node.Leases())
+}
+
+// appendLease appends the JSON of wireLease(l), without allocating.
+func appendLease(b []byte, l node.Lease) []byte {
+	b = strconv.AppendUint(append(b, `{"id":"`...), l.ID, 10)
+	b = strconv.AppendInt(append(b, `","ttl":`...), int64(l.TTL/time.Second), 10)
+	if l.Known {
+		b = strconv.AppendInt(append(b, `,"remaining":`...), int64(l.Remaining/time.Second), 10)
+	}
+	return append(b, '}')
 }
 
 func wireLease(l node.Lease) api.Lease {

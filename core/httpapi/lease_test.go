@@ -1,7 +1,12 @@
 package httpapi
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/forkbikash/keyval/core/node"
@@ -46,5 +51,28 @@ func TestLeases(t *testing.T) {
 		{"POST", "/leases/0/keepalive", "", "", 400, codeInvalidLease, ""},
 		{"GET", "/leases/-1", "", "", 400, codeInvalidLease, ""},
 		{"GET", "/leases/", "", "", 404, codeNotFound, ""},
+	})
+}
+
+func TestLeaseListingsWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := New(newStateNode(), Options{})
+		defer h.Close()
+		for i := range 200 {
+			call(h, "POST", "/leases", `{"ttl":30}`)
+			call(h, "PUT", fmt.Sprintf("/key/%d?lease=1", i), "")
+		}
+		for _, target := range []string{"/leases", "/leases/1"} {
+			ctx, release := context.WithCancel(t.Context())
+			if !h.ReserveMemory(ctx, math.MaxInt) {
+				t.Fatal("the memory is still reserved")
+			}
+			w := call(h, "GET", target, "")
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+			release()
+			if w := call(h, "GET", target, ""); w.Code != 200 || !json.Valid(w.Body.Bytes()) {
+				t.Errorf("%s: got %d %s", target, w.Code, w.Body)
+			}
+		}
 	})
 }

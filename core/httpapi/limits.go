@@ -102,6 +102,22 @@ func (m memory) reserve(w *response, r *http.Request, n int) error {
 	return nil
 }
 
+// ReserveMemory counts n bytes of a response of another API toward [Options.Memory], until ctx is done.
+// It waits briefly for them, and reports whether it succeeded.
+func (h *Handler) ReserveMemory(ctx context.Context, n int) bool {
+	if n <= smallBody {
+		return true
+	}
+	size := min(int64(n), h.memory.limit)
+	waiting, cancel := context.WithTimeout(ctx, memoryWait)
+	defer cancel()
+	if h.memory.free.Acquire(waiting, size) != nil {
+		return false
+	}
+	context.AfterFunc(ctx, func() { h.memory.free.Release(size) })
+	return true
+}
+
 // release reduces the reservation of w to at most beyond bytes.
 func (m memory) release(w *response, beyond int64) {
 	if w.reserved > beyond {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,8 @@ type optional struct {
 	revisions revisionKeeper
 	// Without it, a batch of writes shares the fate of its busiest prefix under overload.
 	queue interface{ Congested() bool }
+	// Without it, a listing of leases copies them all, outside the memory limit.
+	leases interface{ AllLeases() iter.Seq[node.Lease] }
 	// Without it, no warning names the members that have long been silent.
 	silence interface{ Silent() []node.Silent }
 }
@@ -100,6 +103,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.readIndex, n)
 	setIfImplemented(&o.revisions, n)
 	setIfImplemented(&o.silence, n)
+	setIfImplemented(&o.leases, n)
 	return o
 }
 

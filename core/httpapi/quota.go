@@ -92,6 +92,9 @@ func (h *Handler) getUsage(w *response, r *http.Request, a usageArgs, info readI
 	}
 	if resp.More = len(resp.Parts) < len(parts); visible(report.Total.Range()) {
 		resp.Total, resp.More = new(wireUsage(report.Total)), resp.More || report.Partial
+		if a.prefix == "" && report.Leases.Count > 0 {
+			resp.Leases = &api.LeaseUsage{Count: report.Leases.Count, Bytes: report.Leases.Bytes}
+		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, resp)
 }
@@ -106,14 +109,15 @@ func (h *Handler) getQuotas(w *response, r *http.Request, _ string, info readInf
 		return err
 	}
 	h.setStateHeaders(w, info)
-	all, err := h.visibleQuotas(w, r)
+	all, err := h.visibleQuotas(w, r, "")
 	if err != nil {
 		return err
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Quotas{Quotas: all})
 }
 
-func (h *Handler) visibleQuotas(w *response, r *http.Request) ([]api.Quota, error) {
+// visibleQuotas returns the quotas that the caller may see: that of one prefix, or all if it is empty.
+func (h *Handler) visibleQuotas(w *response, r *http.Request, prefix string) ([]api.Quota, error) {
 	visible, err := w.caller.VisibleRanges(r.Context())
 	if err != nil {
 		return nil, err
@@ -121,7 +125,7 @@ func (h *Handler) visibleQuotas(w *response, r *http.Request) ([]api.Quota, erro
 	all, manages := []api.Quota{}, w.caller.Meets(access.NeedsSettings) == nil
 	quotas, used := h.optional.usage.Quotas()
 	for i, q := range quotas {
-		if manages || visible(fsm.Prefix(q.Prefix)) {
+		if (prefix == "" || q.Prefix == prefix) && (manages || visible(fsm.Prefix(q.Prefix))) {
 			limits := api.QuotaLimits{MaxBytes: uint64(q.MaxBytes), MaxKeys: uint64(q.MaxKeys)}
 			all = append(all, api.Quota{Prefix: q.Prefix, QuotaLimits: limits, Keys: used[i].Keys, Bytes: used[i].Bytes})
 		}
@@ -149,9 +153,9 @@ func (h *Handler) putQuota(_ *response, r *http.Request, prefix string, body []b
 	}
 	return proposal{command: command.SetQuota([]byte(prefix), limits.MaxBytes, limits.MaxKeys), reply: func(w *response, _ fsm.Result) error {
 		q := api.Quota{Prefix: prefix, QuotaLimits: limits}
-		all, _ := h.visibleQuotas(w, r) // the quota is set, even if the user has just lost access
-		if i := slices.IndexFunc(all, func(q api.Quota) bool { return q.Prefix == prefix }); i >= 0 {
-			q.Keys, q.Bytes = all[i].Keys, all[i].Bytes
+		set, _ := h.visibleQuotas(w, r, prefix) // the quota is set, even if the user has just lost access
+		if len(set) > 0 {
+			q.Keys, q.Bytes = set[0].Keys, set[0].Bytes
 		}
 		return h.sendJSON(w, http.StatusOK, typeJSON, q)
 	}}, nil

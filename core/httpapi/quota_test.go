@@ -37,6 +37,8 @@ func TestQuotas(t *testing.T) {
 		{"GET", "/quotas", "", 200, `{"quotas":[{"prefix":"a/"`},
 		{"GET", "/usage", "", 200, `"parts":[{"prefix":"a/","keys":1`},
 		{"GET", "/usage?prefix=a/", "", 200, `"parts":[{"prefix":"a/1","is_key":true`},
+		{"POST", "/leases", `{"ttl":30}`, 200, ""},
+		{"GET", "/usage", "", 200, `"leases":{"count":1,"bytes":64}`},
 		{"GET", "/usage?limit=501", "", 400, codeInvalidParameter},
 		{"PUT", "/quotas", `{"max_keys":1}`, 400, "needs a prefix"},
 		{"PUT", "/quotas?prefix=" + strings.Repeat("x", 257), `{"max_keys":1}`, 400, "longer than 256 bytes"},

@@ -143,8 +143,12 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 	if err != nil {
 		return err
 	}
+	leases := 0
+	for range h.allLeases() {
+		leases++
+	}
 	h.setWriteHeaders(w.Header(), s.Revision)
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: new(len(h.node.Leases())), Warnings: warnings})
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: &leases, Warnings: warnings})
 }
 
 // memberMemory is a member's memory limit, or 0 if that is unknown.

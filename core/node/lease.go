@@ -3,6 +3,7 @@ package node
 import (
 	"container/heap"
 	"context"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -38,6 +39,17 @@ func (n *Node) Leases() []Lease {
 		leases[i] = n.replica.countdowns.withRemaining(l)
 	}
 	return leases
+}
+
+// AllLeases is like [Node.Leases], but needs no memory for each lease; see [fsm.State.AllLeases].
+func (n *Node) AllLeases() iter.Seq[Lease] {
+	return func(yield func(Lease) bool) {
+		for l := range n.state().AllLeases() {
+			if !yield(n.replica.countdowns.withRemaining(l)) {
+				return
+			}
+		}
+	}
 }
 
 // Lease returns a lease and its attached keys, or [fsm.ErrNoLease].

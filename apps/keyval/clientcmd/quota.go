@@ -78,7 +78,16 @@ func usageRows(r api.UsageReport) [][]string {
 	if r.More {
 		rows = append(rows, row("(others)", rest))
 	}
-	return append(rows, row("(total)", *r.Total))
+	total := *r.Total
+	if l := r.Leases; l != nil {
+		name := "(1 lease)"
+		if l.Count > 1 {
+			name = "(" + strconv.FormatInt(l.Count, 10) + " leases)"
+		}
+		rows = append(rows, []string{name, "-", bytesize.Format(l.Bytes), "-", "-"})
+		total.Bytes += l.Bytes
+	}
+	return append(rows, row("(total)", total))
 }
 
 // quotaCommands are keyval quota set, list and remove.

@@ -98,6 +98,9 @@ func (x *Examination) judgeQuota(r *Report) {
 	if i := slices.IndexFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause }); i >= 0 && len(r.Findings) > before {
 		r.last().Message += "; " + u.Prefixes[i].String()
 		r.last().Remedy = "see keyval usage; delete keys, limit that prefix with keyval quota set, or raise the quota with keyval settings quota_bytes=SIZE"
+		if u.Prefixes[i].Other != "" { // only leases can be such a cause
+			r.last().Remedy = "see keyval lease list; stop the program that leaks leases and revoke them, or raise the quota with keyval settings quota_bytes=SIZE"
+		}
 	}
 	if len(r.Findings) > before && newest.MinVersion > 0 && newest.MinVersion < api.QuotaVersion {
 		r.last().Remedy += "; quotas for prefixes and the reserve wait until all members are upgraded"

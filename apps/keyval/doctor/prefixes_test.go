@@ -49,3 +49,14 @@ func TestPrefixesInFindingsButNotInArchive(t *testing.T) {
 		t.Errorf("got the metrics %q", got)
 	}
 }
+
+func TestLeasesThatFillTheQuota(t *testing.T) {
+	x := &Examination{Members: []*Member{{Status: &api.Status{Usage: &api.Usage{
+		StateBytes: 1 << 20, QuotaBytes: 1 << 20, Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Other: "leases", Message: "use 1MiB"}},
+	}}}}}
+	var r Report
+	x.judgeQuota(&r)
+	if f := r.last(); !strings.HasSuffix(f.Message, "leases use 1MiB") || !strings.Contains(f.Remedy, "keyval lease list") || strings.Contains(f.Remedy, "delete keys") {
+		t.Errorf("got %+v, want the leases as the cause and in the remedy", f)
+	}
+}

@@ -65,6 +65,9 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if err := s.checkSize(ctx, request.(proto.Message)); err != nil {
 		return nil, err
 	}
+	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName {
+		ctx = context.WithValue(ctx, untilSentKey{}, ctx)
+	}
 	if !longLived[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)
 	}
@@ -72,6 +75,16 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	defer end()
 	answer, err = handler(ctx, request)
 	return answer, errorOf(err)
+}
+
+type untilSentKey struct{}
+
+// untilSent returns the context of the whole call, which outlasts its handler until the response is encoded.
+func untilSent(ctx context.Context) context.Context {
+	if whole, found := ctx.Value(untilSentKey{}).(context.Context); found {
+		return whole
+	}
+	return ctx
 }
 
 // checkSize refuses a request that is too large, before it takes space in the log, or breaks the stream

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -103,15 +107,38 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	if err := s.barrier(ctx, false); err != nil {
 		return nil, err
 	}
-	leases, err := callerIn(ctx).VisibleLeases(ctx, s.node.Leases())
+	u, err := callerIn(ctx).User(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.LeaseLeasesResponse{Header: s.header(s.node.Revision())}
-	for _, l := range leases {
-		answer.Leases = append(answer.Leases, &pb.LeaseStatus{ID: int64(l.ID)})
+	leases, count := s.allLeases(), 0
+	for l := range leases {
+		if l.IsFor(u) {
+			count++
+		}
+	}
+	if !s.HTTP.ReserveMemory(untilSent(ctx), count*listedLeaseMemory) {
+		return nil, errNoMemory
+	}
+	answer := &pb.LeaseLeasesResponse{Header: s.header(s.node.Revision()), Leases: make([]*pb.LeaseStatus, 0, count)}
+	for l := range leases {
+		if l.IsFor(u) {
+			answer.Leases = append(answer.Leases, &pb.LeaseStatus{ID: int64(l.ID)})
+		}
 	}
 	return answer, nil
+}
+
+// listedLeaseMemory estimates what a lease takes in a listing and in its encoding, which may be JSON.
+const listedLeaseMemory = 192
+
+var errNoMemory = status.Error(codes.Unavailable, "the node has reached its memory limit for requests in flight; try again soon")
+
+func (s *Server) allLeases() iter.Seq[node.Lease] {
+	if s.source != nil {
+		return s.source.AllLeases()
+	}
+	return slices.Values(s.node.Leases())
 }
 
 // renewCall is the method under which a follower forwards one renewal. To clients it is a

@@ -1,8 +1,10 @@
 package etcdapi
 
 import (
+	"context"
 	"errors"
 	"io"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -244,4 +246,26 @@ func TestRequireLeaderEndsKeepAliveStream(t *testing.T) {
 			t.Errorf("renewal: got %v", r)
 		}
 	})
+}
+
+func TestLeaseListingWaitsForMemory(t *testing.T) {
+	t.Parallel()
+	n := startNodes(t, 1)[0]
+	const leases = 30
+	for range leases {
+		grant(t, n, 0, 3600)
+	}
+	ctx, release := context.WithCancel(t.Context())
+	defer release()
+	if !n.server.HTTP.ReserveMemory(ctx, math.MaxInt) {
+		t.Fatal("the memory is reserved already")
+	}
+	_, err := n.LeaseLeases(t.Context(), &pb.LeaseLeasesRequest{})
+	wantError(t, "a listing without memory", err, errNoMemory)
+	release()
+	await(t, "the leases are listed", func() bool {
+		r, _ := n.LeaseLeases(t.Context(), &pb.LeaseLeasesRequest{})
+		return len(r.GetLeases()) == leases
+	})
+	await(t, "the listing has released its memory", func() bool { return n.server.HTTP.ReserveMemory(t.Context(), math.MaxInt) })
 }

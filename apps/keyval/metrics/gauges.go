@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -100,11 +101,23 @@ func (g *gauges) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
+// countLeases avoids a copy of all leases if the node allows that.
+func (s *Source) countLeases() (count int) {
+	n, ok := s.Node.(interface{ AllLeases() iter.Seq[node.Lease] })
+	if !ok {
+		return len(s.Node.Leases())
+	}
+	for range n.AllLeases() {
+		count++
+	}
+	return count
+}
+
 // Collect implements [prometheus.Collector].
 func (g *gauges) Collect(to chan<- prometheus.Metric) {
 	s := &g.source
 	l := &readings{
-		status: s.Node.Status(), cluster: s.Node.Cluster(), usage: s.Usage(), leases: len(s.Node.Leases()),
+		status: s.Node.Status(), cluster: s.Node.Cluster(), usage: s.Usage(), leases: s.countLeases(),
 		checks: append(s.Node.Ready(), s.Checks()...), now: time.Now(), version: s.Version, source: s,
 	}
 	if s.Activity != nil {

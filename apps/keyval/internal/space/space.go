@@ -121,6 +121,10 @@ func (m *Monitor) Outlook(size, quota uint64) (o Outlook) {
 	switch {
 	case (soon || free == 0) && fastest.Growth >= causeShare*max(1, growth) && float64(fastest.Bytes) >= leastCause*float64(size):
 		o.Warnings = append(o.Warnings, warning(api.PrefixCause, fastest.Prefix, "uses %s, and grows by %s a minute", sizeText(float64(fastest.Bytes)), sizeText(60*fastest.Growth)))
+	case (short || soon) && r.Leases.Bytes > largest.Bytes && float64(r.Leases.Bytes) >= causeShare*float64(size):
+		o.Warnings = append(o.Warnings, api.PrefixWarning{
+			Kind: api.PrefixCause, Other: fsm.LeaseGroup, Message: fmt.Sprintf("use %s, because there are %d of them", sizeText(float64(r.Leases.Bytes)), r.Leases.Count),
+		})
 	case short && float64(largest.Bytes) >= causeShare*float64(size):
 		o.Warnings = append(o.Warnings, warning(api.PrefixCause, largest.Prefix, "is the largest, with %s", sizeText(float64(largest.Bytes))))
 	}

@@ -15,6 +15,7 @@ type fakeNode struct {
 	quotas []fsm.Quota
 	used   []fsm.Usage
 	shares []fsm.Share
+	leases fsm.LeaseUsage
 	window time.Duration
 }
 
@@ -22,7 +23,7 @@ func (n fakeNode) Usage(fsm.UsageQuery) (r fsm.UsageReport) {
 	for _, p := range n.parts {
 		r.Total.Growth += p.Growth
 	}
-	r.Parts, r.Window = n.parts, cmp.Or(n.window, time.Minute)
+	r.Parts, r.Leases, r.Window = n.parts, n.leases, cmp.Or(n.window, time.Minute)
 	return r
 }
 
@@ -66,6 +67,10 @@ func TestOutlook(t *testing.T) {
 		{
 			name: "leases leak", node: fakeNode{shares: []fsm.Share{{Prefix: fsm.LeaseGroup, Exhausted: true}}}, size: 890,
 			want: []string{`full: the group of all leases has filled its share of the cluster's quota of 1000MiB, and cannot grow`},
+		},
+		{
+			name: "leases leak without a reserve", node: fakeNode{parts: runaway[:1], leases: fsm.LeaseUsage{Count: 9830400, Bytes: 600 * mib}}, size: 1000,
+			want: []string{`cause: leases use 600MiB, because there are 9830400 of them`},
 		},
 		{
 			name: "its quota will stop it", size: 500,
