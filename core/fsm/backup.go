@@ -229,10 +229,14 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.reassignLeases(then, s)
 	n.purged = s.purged
 	limits := n.quotas.allLimits()
-	if len(limits) == 0 && !exact { // as in older backups and imports
+	keepQuotas := len(limits) == 0 && !exact // as in older backups and imports
+	if keepQuotas {
 		limits = s.quotas.allLimits()
 	}
 	n.setQuotas(newQuotas(limits, nil))
+	if keepQuotas && s.since(version10) {
+		n.noteInitialSizes()
+	}
 	return n, nil
 }
 

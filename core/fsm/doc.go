@@ -28,8 +28,8 @@
 // keys (see [GroupOf]) can grow only by as much as it leaves free, so the group that fills the cluster
 // is refused at half of the reserve, and the others go on. This needs no rates: the state notes each
 // group's size when it first grows into the reserve, and again each day unless the group is at its limit.
-// Both kinds of limit leave an allowance
-// for updates, because Kubernetes makes an object slightly larger before it deletes it.
+// Both kinds of limit leave an allowance for updates, because Kubernetes makes an object slightly larger
+// before it deletes it. That of a quota is a fraction of it, so no sequence of writes doubles a quota.
 //
 // [State.Usage] takes sizes from the ordered index and rates from the history, so writes pay nothing
 // for it.

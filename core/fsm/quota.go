@@ -231,10 +231,8 @@ func (s *State) setQuota(m *pb.Quota) error {
 	if err != nil {
 		return err
 	}
-	if l.initial = s.space.live.usage(Prefix(l.Prefix)).Bytes; l.MaxBytes == 0 || l.initial <= l.MaxBytes {
-		l.initial = 0
-	}
-	limits := slices.Clone(s.quotas.allLimits())
+	l.noteInitialSize(s.space.live.usage(Prefix(l.Prefix)).Bytes)
+	limits := append(make([]Quota, 0, len(s.quotas.allLimits())+1), s.quotas.allLimits()...)
 	switch at, found := s.quotas.find(l.Prefix); {
 	case l.MaxBytes == 0 && l.MaxKeys == 0 && !found:
 		return fmt.Errorf("%w: %q", ErrNoQuota, l.Prefix)
@@ -251,6 +249,22 @@ func (s *State) setQuota(m *pb.Quota) error {
 	}
 	s.setQuotas(newQuotas(limits, s.quotas.allBaselines()))
 	return nil
+}
+
+func (l *Quota) noteInitialSize(bytes int64) {
+	if l.initial = bytes; l.MaxBytes == 0 || bytes <= l.MaxBytes {
+		l.initial = 0
+	}
+}
+
+// noteInitialSizes treats all quotas as if they were set now. A prefix that has outgrown its quota in
+// version 9, or through a restore, would otherwise have no allowance left for cleaning up.
+func (s *State) noteInitialSizes() {
+	limits := slices.Clone(s.quotas.allLimits())
+	for at := range limits {
+		limits[at].noteInitialSize(s.accounts.limits[at].Bytes)
+	}
+	s.setQuotas(newQuotas(limits, s.quotas.allBaselines()))
 }
 
 // forgetInitialSizes ends the larger allowance of prefixes that have shrunk to their quotas.
@@ -287,9 +301,13 @@ type accounts struct {
 }
 
 func (s *State) setQuotas(q *quotas) {
-	a := accounts{groups: make(map[string]*Usage)}
+	a := accounts{limits: slices.Grow([]Usage(nil), len(q.allLimits())), groups: make(map[string]*Usage)}
+	old, at := s.quotas.allLimits(), 0
 	for _, l := range q.allLimits() {
-		if at, found := s.quotas.find(l.Prefix); found {
+		for at < len(old) && old[at].Prefix < l.Prefix {
+			at++
+		}
+		if at < len(old) && old[at].Prefix == l.Prefix {
 			a.limits = append(a.limits, s.accounts.limits[at])
 		} else {
 			a.limits = append(a.limits, s.space.live.usage(Prefix(l.Prefix)))
@@ -399,7 +417,7 @@ func (s *State) demandOf(mutations []*pb.Mutation, added uint64) *demand {
 func (s *State) checkDemand(d *demand) error {
 	for _, prefix := range slices.Backward(slices.Sorted(maps.Keys(d.limits))) {
 		if at, found := s.quotas.find(prefix); found { // it may have been removed during a dry run
-			if err := s.quotas.limits[at].check(s.accounts.limits[at], d.limits[prefix]); err != nil {
+			if err := s.checkLimit(s.quotas.limits[at], s.accounts.limits[at], d.limits[prefix]); err != nil {
 				return err
 			}
 		}
@@ -410,22 +428,45 @@ func (s *State) checkDemand(d *demand) error {
 	return s.checkQuota(d.bytes)
 }
 
-func (l Quota) check(used Usage, g growth) error {
+func (s *State) checkLimit(l Quota, used Usage, g growth) error {
 	if l.MaxKeys > 0 && g.Keys > 0 && used.Keys+g.Keys > l.MaxKeys {
 		return &PrefixFullError{Prefix: l.Prefix, MaxKeys: l.MaxKeys}
 	}
-	allowed := l.MaxBytes
-	if g.kind <= smallUpdate {
-		allowed += allowed / 8
-	}
-	if g.kind <= tinyUpdate {
-		allowed = max(allowed, l.initial) + tinyGrowth*used.Keys
-	}
-	if g.kind == markingUpdate {
-		allowed += tinyGrowth * used.Keys
+	allowed := l.ceiling(g.kind)
+	if !s.since(version10) {
+		allowed = l.ceilingInVersion9(g.kind, used.Keys)
 	}
 	if l.MaxBytes > 0 && g.Bytes > 0 && used.Bytes+g.Bytes > allowed {
 		return &PrefixFullError{Prefix: l.Prefix, MaxBytes: l.MaxBytes}
 	}
 	return nil
+}
+
+// ceiling returns the size to which a kind of write can take the prefix. Half of the quota is left to
+// marking. That is enough for all objects, because marking adds less than a third to the smallest.
+func (l Quota) ceiling(kind writeKind) int64 {
+	base := max(l.MaxBytes, l.initial)
+	switch kind {
+	case markingUpdate:
+		return base + 3*base/4
+	case tinyUpdate, smallUpdate:
+		return base + base/4
+	default:
+		return l.MaxBytes
+	}
+}
+
+// ceilingInVersion9 grows with the number of keys, so small keys could multiply a quota.
+func (l Quota) ceilingInVersion9(kind writeKind, keys int64) int64 {
+	allowed := l.MaxBytes
+	if kind <= smallUpdate {
+		allowed += allowed / 8
+	}
+	if kind <= tinyUpdate {
+		allowed = max(allowed, l.initial) + tinyGrowth*keys
+	}
+	if kind == markingUpdate {
+		allowed += tinyGrowth * keys
+	}
+	return allowed
 }

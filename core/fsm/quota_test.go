@@ -21,10 +21,12 @@ type limited struct {
 	t    testing.TB
 	now  time.Time
 	step time.Duration
+
+	version uint32 // if not the newest
 }
 
 func newLimited(t testing.TB, quota uint64) *limited {
-	l := &limited{New(), t, time.UnixMilli(1e12), time.Millisecond}
+	l := &limited{State: New(), t: t, now: time.UnixMilli(1e12), step: time.Millisecond}
 	l.must(command.Configure(&pb.Settings{QuotaBytes: &quota}))
 	return l
 }
@@ -32,7 +34,7 @@ func newLimited(t testing.TB, quota uint64) *limited {
 func (l *limited) try(c *pb.Command) error {
 	l.now = l.now.Add(l.step)
 	index, _ := l.Index()
-	return l.ApplyEntry(Entry{Index: index + 1, Term: 1, Version: newest, Time: l.now, Commands: []*pb.Command{c}}, nil)[0].Err
+	return l.ApplyEntry(Entry{Index: index + 1, Term: 1, Version: cmp.Or(l.version, newest), Time: l.now, Commands: []*pb.Command{c}}, nil)[0].Err
 }
 
 func (l *limited) must(c *pb.Command) {
@@ -154,8 +156,77 @@ func TestAllowanceIsBounded(t *testing.T) {
 		}
 		l.must(command.SetQuota([]byte("a/"), 10_000, 0))
 	}
-	if size < 11_000 || size > 12_000 {
+	if size < 17_000 || size > 17_500 {
 		t.Errorf("a key grew to %d bytes under a quota of 10,000", size)
+	}
+}
+
+// inflate fills a quota of 100 KiB with empty keys, grows each as far as it can, and returns what they use.
+func (l *limited) inflate() int64 {
+	l.must(command.SetQuota([]byte("a/"), 100<<10, 0))
+	keys, _ := l.fill("a/", 0)
+	for i := range keys {
+		_ = l.try(sized(fmt.Sprint("a/", i), 250))
+	}
+	for i := range keys {
+		_ = l.try(marked(fmt.Sprint("a/", i), 400, false))
+	}
+	_, used := l.Quotas()
+	return used[0].Bytes
+}
+
+func TestSmallKeysDoNotMultiplyAQuota(t *testing.T) {
+	if used := newLimited(t, 0).inflate(); used > 175<<10 {
+		t.Errorf("the prefix uses %d KiB of 100, want at most 175", used>>10)
+	}
+}
+
+// Version 9 keeps its results. A prefix that it let grow can still be cleaned up after the upgrade.
+func TestAllowanceAcrossTheUpgrade(t *testing.T) {
+	l := &limited{State: New(), t: t, now: time.UnixMilli(1e12), version: version9}
+	if used := l.inflate(); used < 700<<10 {
+		t.Fatalf("in version 9, the prefix uses %d KiB of 100, want over 700", used>>10)
+	}
+	l.version = version10
+	l.must(marked("a/0", 500, false))
+}
+
+func TestSmallestObjectsCanAllBeMarked(t *testing.T) {
+	const smallest = 200
+	l := newLimited(t, 0)
+	l.must(command.SetQuota([]byte("a/"), 100<<10, 0))
+	keys, _ := l.fill("a/", smallest)
+	grown := 0
+	for grown < keys && l.try(sized(fmt.Sprint("a/", grown), smallest+200)) == nil {
+		grown++
+	}
+	if grown == keys {
+		t.Fatal("the updates did not use up their allowance")
+	}
+	for i := range keys {
+		size := smallest
+		if i < grown {
+			size += 200
+		}
+		l.must(marked(fmt.Sprint("a/", i), size, i%2 == 0))
+	}
+}
+
+func TestLeasesAreNamedWhenTheyFillTheQuota(t *testing.T) {
+	for _, keyBytes := range []int{100, 9000} {
+		l := newLimited(t, 10_000)
+		l.must(sized("a", keyBytes))
+		leases := 0
+		for l.try(command.GrantLease(time.Hour)) == nil {
+			leases++
+		}
+		err := l.try(sized("b", 100))
+		if named := strings.Contains(err.Error(), fmt.Sprint(leases, " leases")); !errors.Is(err, ErrFull) || named != (keyBytes == 100) {
+			t.Errorf("with %d leases: got %v", leases, err)
+		}
+		if got, want := l.Usage(UsageQuery{}).Leases, (LeaseUsage{int64(leases), int64(leases) * leaseBytes}); got != want {
+			t.Errorf("got the usage %v, want %v", got, want)
+		}
 	}
 }
 
@@ -259,8 +330,8 @@ func TestReserveForgets(t *testing.T) {
 func TestRestoreKeepsQuotasUnlessTheBackupHasSome(t *testing.T) {
 	for _, inBackup := range []string{"", "theirs/"} {
 		l, other := newLimited(t, 0), newLimited(t, 0)
-		l.must(command.SetQuota([]byte("ours/"), 0, 1))
-		other.must(sized("ours/a", 1))
+		l.must(command.SetQuota([]byte("ours/"), 100, 1))
+		other.must(sized("ours/a", 1000))
 		if inBackup != "" {
 			other.must(command.SetQuota([]byte(inBackup), 0, 1))
 		}
@@ -279,6 +350,8 @@ func TestRestoreKeepsQuotasUnlessTheBackupHasSome(t *testing.T) {
 		if len(quotas) != 1 || quotas[0].Prefix != cmp.Or(inBackup, "ours/") || (used[0].Keys == 1) != (inBackup == "") {
 			t.Errorf("with %q in the backup: got %v, which use %v", inBackup, quotas, used)
 		}
+		l.State = backup
+		l.must(marked("ours/a", 1000, false)) // although the prefix is far beyond its quota
 	}
 }
 
@@ -357,7 +430,7 @@ func TestQuotasAgainstIndexAndSnapshot(t *testing.T) {
 			if err = errors.Join(err, readErr); err != nil {
 				t.Fatal(err)
 			}
-			b = &limited{restored, t, a.now, a.step}
+			b = &limited{State: restored, t: t, now: a.now, step: a.step}
 		}
 	}
 	if refused == 0 || reserved == 0 {

@@ -34,6 +34,7 @@ const (
 	// through etcd's API revokes those, and gives no password to a user who was added without one.
 	// Records how far clients have compacted, and adds the setting hide_compacted.
 	// Using a lease without an owner needs permission to write its keys.
+	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.
 	version10 = 10
 
 	newest = command.Version
@@ -63,6 +64,9 @@ func (s *State) upgradeTo(version uint32) {
 	}
 	if !s.since(version10) && version >= version10 && s.history.oldest > 0 {
 		s.history.compacted = min(s.history.oldest+1, s.revision) // as far as a client may have
+	}
+	if !s.since(version10) && version >= version10 {
+		s.noteInitialSizes()
 	}
 	s.version = version
 }
