@@ -94,6 +94,16 @@ func TestPicturesOfPage(t *testing.T) {
 	keys.sees("3 versions")
 	save(t, do(keys, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "keys.png"))
 
+	for i := range 19 {
+		ask(t, "PUT", fmt.Sprint(node, "/key/jobs/", i), strings.Repeat("x", 50_000))
+	}
+	ask(t, "PUT", node+"/quotas?prefix=jobs/", `{"max_bytes":2097152,"max_keys":1000}`)
+	usage := open(t, page(c, 0, "keys"))
+	usage.emulate(1100, "light")
+	usage.size(1100, 560)
+	usage.sees("19 of 1,000")
+	save(t, do(usage, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "usage.png"))
+
 	c.Kill(2)
 	cluster := open(t, page(c, 0, "cluster"))
 	cluster.emulate(1100, "light")

@@ -18,15 +18,55 @@ func TestUsage(t *testing.T) {
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/1", strings.Repeat("x", 5000))
 	ask(t, "PUT", node+"/key/small", "x")
+	ask(t, "PUT", node+"/quotas?prefix=%3Cb%3E/", `{"max_bytes":5500,"max_keys":10000}`)
+	grant(t, node)
 	p := open(t, page(c, 0, "keys"))
-	p.click("Usage")
+	p.sees("1 lease")
+	p.sees("The whole cluster")
+	p.until("the quota is nearly full", `/^<b>\/\s+92 %\s+5 KiB of 5.4 KiB\s+1 of 10,000/.test(document.querySelector('.usage tr:has(.warn)')?.innerText)`)
+	for _, width := range []int64{360, 820, 1440} {
+		p.emulate(width, "light")
+		if p.eval("[...document.querySelectorAll('.usage .scroll')].every((e) => e.checkVisibility() && e.scrollWidth <= e.clientWidth)") != true {
+			t.Errorf("at a width of %d, a table is cut off", width)
+		}
+		p.picture(fmt.Sprint("usage ", width))
+	}
 	p.until("the largest prefix comes first", `/^<b>\/\s+5 KiB/.test(document.querySelector('.usage tbody tr')?.innerText)`)
 	p.checkAccess("the usage")
-	p.picture("usage")
 	p.eval("document.querySelector('.usage tbody a').click()")
 	p.until("it shows one level deeper", "document.querySelector('.usage tbody a')?.innerText === '<b>/jobs/'")
 	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/2", "x")
 	p.until("it follows a write", "document.querySelector('.usage tbody td:last-child')?.innerText === '2'")
+}
+
+// A refresh keeps the keyboard's focus, whatever happens to the elements around it.
+func TestRefreshKeepsFocus(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "leases"))
+	// Letters are list items with a key, and the others are elements without one.
+	for _, tt := range []struct{ before, after string }{
+		{"a b c", "b c"},
+		{"a b c", "b a c"},
+		{"a b c", "c a b"},
+		{"b a c", "a c b"},
+		{"p.notice section.b", "section.b"},
+		{"section.b", "section.notice section.b"},
+	} {
+		got := p.eval(fmt.Sprintf(`import('./dom.js').then(({ el, show }) => {
+			const draw = (names) => show(list, names.split(' ').map((name) =>
+				el(name.includes('.') ? name : 'div', { 'data-key': !name.includes('.') && name }, el('button', null, name))))
+			const list = document.body.appendChild(el('div'))
+			draw(%q)
+			const focused = [...list.querySelectorAll('button')].find((b) => b.innerText.endsWith('b'))
+			focused.focus()
+			draw(%q)
+			const result = document.activeElement === focused && focused.innerText.endsWith('b') && [...list.children].map((e) => e.innerText).join(' ')
+			list.remove()
+			return result
+		})`, tt.before, tt.after))
+		if got != tt.after {
+			t.Errorf("from %q to %q: got %v, want that order and the focus on b", tt.before, tt.after, got)
+		}
+	}
 }
 
 // Keys and values are text, whatever they contain, and each key can be opened.

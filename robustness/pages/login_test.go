@@ -115,6 +115,7 @@ func TestLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	p.enter("input[autocomplete=username]", "root") // a token needs no name, but tolerates one
 	p.enter("input[type=password]", string(token))
 	p.click("Log in")
 	p.sees("root")

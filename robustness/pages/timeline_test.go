@@ -212,6 +212,39 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 	}
 }
 
+func TestRefusedJoinIsNoAbsence(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for kinds, want := range map[string]float64{
+		"node_started node_stopped node_started member_joined":                0,
+		"node_started member_joined node_stopped node_started":                1,
+		"node_started node_stopped member_removed node_started member_joined": 1,
+	} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ absences }) => {
+			const at = (seconds) => new Date(1000 * seconds).toISOString()
+			const events = %q.split(' ').map((kind, i) => ({ at: at(i), kind, node: 'a', severity: 'critical', seen_by: ['a'] }))
+			return absences({ at: at(90), outages: [], events, members: [{ id: 'a' }] }).length
+		})`, kinds))
+		if got != want {
+			t.Errorf("%s: got %v absences, want %v", kinds, got, want)
+		}
+	}
+}
+
+func TestPastDowntimeIsNotShownAsPresent(t *testing.T) {
+	c := start(t, 3)
+	p := open(t, page(c, 0, "timeline"))
+	p.emulate(1280, "light")
+	p.sees("All 3 members are healthy")
+	const readout = `document.querySelector('[data-key="member node2"] .readout')`
+	c.Kill(2)
+	p.until("the member is down", readout+"?.querySelector('.trouble')?.innerText === 'down'")
+	if err := c.Restart(t.Context(), 2); err != nil {
+		t.Fatal(err)
+	}
+	p.until("it was down", readout+".innerText.startsWith('was down for ') && !document.querySelector('.lane .trouble')")
+	p.picture("past downtime")
+}
+
 // No record tells of a member's return if those who missed it have restarted, or after a recovery.
 func TestAbsenceEndsWithoutRecordOfReturn(t *testing.T) {
 	p := open(t, page(start(t, 1), 0, "timeline"))

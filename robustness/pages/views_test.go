@@ -108,6 +108,46 @@ func TestClusterDies(t *testing.T) {
 	p.picture("dead node")
 }
 
+func TestFindingIsShownOnceWithItsCommands(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/jobs/1", "1")
+	ask(t, "PUT", node+"/quotas?prefix=jobs/", `{"max_keys":1}`)
+	p := open(t, page(c, 0, "cluster"))
+	p.sees("100 % of its quota")
+	if got := p.eval("document.querySelector('main').innerText.match(/100 % of its quota/g).length"); got != 1.0 {
+		t.Errorf("the finding is shown %v times, want once", got)
+	}
+	p.until("commands are marked", "[...document.querySelectorAll('.verdict code')].some((c) => c.innerText.startsWith('keyval quota set'))")
+	p.picture("finding")
+}
+
+func TestDrainButton(t *testing.T) {
+	p := open(t, page(start(t, 3), 0, "cluster"))
+	p.click("Drain")
+	p.click("Drain node0")
+	p.until("the member is drained", "!document.querySelector('dialog') && /Drained/.test(document.querySelector('.member header').innerText)")
+	p.picture("drained")
+	p.click("Undrain")
+	p.click("Undrain node0")
+	p.until("it is no longer drained", "!/Drained/.test(document.querySelector('.member header').innerText)")
+}
+
+func TestWatchFitsAPhone(t *testing.T) {
+	c := start(t, 1)
+	p := open(t, page(c, 0, "watch"))
+	p.emulate(360, "light")
+	p.sees("Live")
+	ask(t, "PUT", c.Endpoints()[0]+"/key/config/db/pool", "20")
+	ask(t, "PUT", c.Endpoints()[0]+"/key/config/db/pool", "forty")
+	p.sees("forty")
+	if p.eval("document.querySelector('.watch td:last-child').getBoundingClientRect().right <= innerWidth") != true {
+		t.Error("the value is off screen")
+	}
+	p.checkAccess("changes on a phone")
+	p.picture("watch on a phone")
+}
+
 // The cluster view and the timeline report the same time without a leader.
 func TestViewsAgreeOnOutage(t *testing.T) {
 	c := start(t, 3)

@@ -49,7 +49,7 @@ func TestFiles(t *testing.T) {
 
 // The content security policy blocks inline code and other origins, so the assets must use neither.
 func TestAssets(t *testing.T) {
-	const most = 235_000
+	const most = 245_000
 	size := 0
 	err := fs.WalkDir(Assets(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -61,6 +61,7 @@ func TestAssets(t *testing.T) {
 			t.Errorf("%s has no media type", name)
 		}
 		text := strings.ReplaceAll(string(body), "'http://www.w3.org/2000/svg'", "") // a namespace, which is never loaded
+		text = strings.Replace(text, `<a class="help" href="https://`, "", 1)        // a link, which only the user follows
 		for _, not := range []string{"http://", "https://", "innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval(", " style=", " onclick="} {
 			if strings.Contains(text, not) && !strings.HasSuffix(name, ".svg") {
 				t.Errorf("%s has %q", name, not)

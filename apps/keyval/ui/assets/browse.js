@@ -9,7 +9,6 @@ import { canReadAll, permissionList, readableIn, writableIn } from './permission
 import { query } from './ranges.js'
 import { countKeys, listFolder, listFolderIn, maxPage, search, waitForChange } from './store.js'
 import { count, number, time } from './text.js'
-import { loadUsage, usageTable } from './usage.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /**
@@ -43,7 +42,6 @@ export function parseAddress(rest) {
 const pageSize = 100
 const maxPages = (maxPage / pageSize) - 1
 const scannedPerPage = 100_000 // names that a search reads before it offers to continue
-const usageEvery = 3000 // ms
 const typingDelay = 200 // ms
 /** @type {Deleted} */
 const searching = { changes: [], note: 'Searching the history…' }
@@ -64,9 +62,6 @@ export function keyList(panel) {
   let failure
   /** @type {Deleted | undefined} undefined unless the user has asked for them */
   let deleted
-  /** @type {import('./usage.js').Report | string | undefined} or a note; undefined unless the user has asked for it */
-  let usage
-  let stopUsage = new AbortController()
 
   const prefixInput = searchField('grow', 'Key prefix', (text) => addressOf(text, selected, q.find))
   const findInput = searchField('find', 'Search within names', (text) => addressOf(q.prefix, selected, text))
@@ -80,9 +75,7 @@ export function keyList(panel) {
     breadcrumbs(q.prefix),
     !!failure && el('p.notice.bad', null, `${listing ? 'This list may be out of date' : 'Cannot list the keys'}: ${messageOf(failure)}.`),
     listing ? listView(q, listing, selected, () => restart({ ...q, pages: q.pages + 1 })) : !failure && el('p.empty', null, q.find ? 'Searching…' : 'Loading…'),
-    listing && readableIn(q.prefix).length > 0 && el('div.usage', { 'data-key': 'usage' },
-      el('button.plain.toggle', { type: 'button', 'aria-expanded': String(Boolean(usage)), onclick: () => watchUsage(!usage) }, 'Usage'),
-      typeof usage === 'string' ? el('p.muted', null, usage) : usage && usageTable(usage, (part, isKey) => (isKey ? addressOf(q.prefix, part) : addressOf(part, selected)))),
+    listing && selected !== null && el('p.to-usage', null, el('a', { href: addressOf(q.prefix, null, q.find) }, 'Usage and quotas')),
     listing && readableIn(q.prefix).length > 0 && el('div.deleted', { 'data-key': 'deleted' },
       el('button.plain.toggle', { type: 'button', 'aria-expanded': String(Boolean(deleted)), onclick: toggleDeleted }, 'Deleted keys'),
       deleted && deletedView(q, deleted, selected)),
@@ -91,21 +84,6 @@ export function keyList(panel) {
     deleted = deleted ? undefined : searching
     draw()
     if (deleted) void restart(q)
-  }
-
-  /** @param {boolean} shown */
-  const watchUsage = async (shown) => {
-    stopUsage.abort()
-    const { signal } = stopUsage = new AbortController()
-    usage = shown ? 'Loading…' : undefined
-    draw()
-    while (shown && !signal.aborted) {
-      const loaded = await loadUsage(q.prefix, signal).catch((err) => `Cannot show the usage: ${messageOf(err)}.`)
-      if (signal.aborted) return
-      usage = loaded
-      draw()
-      await sleep(usageEvery, signal)
-    }
   }
 
   /** @param {Query} next */
@@ -154,14 +132,10 @@ export function keyList(panel) {
         if (document.activeElement !== findInput) findInput.value = toText(find) ?? name(find)
         newKey.hidden = writableIn(prefix).length === 0
         void restart({ prefix, find, pages: 1 })
-        void watchUsage(Boolean(usage))
       }
       draw()
     },
-    close() {
-      stop.abort()
-      stopUsage.abort()
-    },
+    close: () => stop.abort(),
   }
 }
 

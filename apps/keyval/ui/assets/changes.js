@@ -69,10 +69,11 @@ export function origin({ at, approximate, author, message }) {
   ]
 }
 
-const grades = { created: 'good', changed: 'accent', deleted: 'bad' }
+/** @type {Record<string, string>} */
+export const actionGrades = { created: 'good', changed: 'accent', deleted: 'bad' }
 
 /** @param {Change} change */
-export const actionBadge = (change) => el('span', { class: `badge ${grades[actionOf(change)]}` }, actionOf(change))
+export const actionBadge = (change) => el('span', { class: `badge ${actionGrades[actionOf(change)]}` }, actionOf(change))
 
 /**
  * Says where the history begins.

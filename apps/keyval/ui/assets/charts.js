@@ -91,7 +91,7 @@ function curve(className, period, all, height) {
  * @param {Children} plot
  * @param {Children} readout
  */
-const track = (className, label, plot, readout) => el('div', { class: `track ${className}` },
+const track = (className, label, plot, readout, key = '') => el('div', { class: `track ${className}`, 'data-key': key || null },
   el('div.label', null, label), svg('svg', { class: 'plot', 'aria-hidden': 'true' }, plot), el('div.readout', null, readout))
 
 /**
@@ -200,16 +200,17 @@ export function markerLegend() {
 }
 
 /**
- * Says how long a state lasted. The list of incidents has the length of one that goes on.
+ * Says that a state goes on, or how long it lasted. The list of incidents has the length of one that goes on.
  * @param {(Span & {open: boolean})[]} spans
  * @param {Span} focus
- * @param {string} state
- * @param {string} [className]
+ * @param {string} present
+ * @param {string} past
+ * @param {string} [className] marks only the present state
  */
-function lasted(spans, focus, state, className = 'trouble') {
+function lasted(spans, focus, present, past, className = 'trouble') {
   const seen = spans.filter((s) => overlaps(s, focus))
   const length = duration(seen.reduce((sum, s) => sum + s.to - s.from, 0) / second)
-  return seen.length > 0 && el('span', { class: className }, seen.some((s) => s.open) ? state : `${state} ${length}`)
+  return seen.length > 0 && (seen.some((s) => s.open) ? el('span', { class: className }, present) : el('span', null, `${past} for ${length}`))
 }
 
 /**
@@ -226,7 +227,7 @@ function memberLane({ timeline, period, focus, member: chosen, choose }, { id, c
     svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' }, curve(`line running ${color}`, period, running, () => 0.51)),
     ...absent.map((span) => band(span.planned ? 'absent planned' : 'absent', period, span)),
     ...eventMarkers(period, timeline.events.filter((e) => e.node === id)),
-  ], lasted(absent.filter((a) => !a.planned), focus, 'down') || lasted(absent, focus, 'stopped', '') || (error ? 'no records' : ''))
+  ], lasted(absent.filter((a) => !a.planned), focus, 'down', 'was down') || lasted(absent, focus, 'stopped', 'was stopped', '') || (error ? 'no records' : ''), `member ${id}`)
 }
 
 /** @param {Scene} scene */
@@ -239,7 +240,7 @@ function clusterLanes({ timeline, period, focus, groups, unused }) {
   return [
     !unused && track('lane', 'Keys', markers('key', period, times), changes > 0 && count(changes, 'change')),
     track('lane', 'Cluster', [...outages.map((span) => band('absent', period, span)), ...eventMarkers(period, others)],
-      lasted(outages, focus, 'no leader') || (events > 0 && count(events, 'event'))),
+      lasted(outages, focus, 'no leader', 'had no leader') || (events > 0 && count(events, 'event'))),
   ]
 }
 

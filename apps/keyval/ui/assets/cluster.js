@@ -64,7 +64,7 @@ const availability = new Set(['no-leader', 'no-answer', 'no-majority-to-spare'])
 function draw(main, { verdict, last, before, failure }, absent, timeline) {
   const all = failure ? [] : last?.findings ?? []
   // The verdict is about the first finding. Those that repeat it only add their remedy.
-  const covered = availability.has(all[0]?.code) ? all.filter((f) => availability.has(f.code)) : []
+  const covered = all.filter((f) => (availability.has(all[0].code) ? availability.has(f.code) : !f.node && sentence(f.message) === verdict.title))
   show(main,
     el('div.stack', { 'data-key': 'cluster' },
       el('section', { class: `verdict ${verdict.grade}` },
@@ -81,9 +81,15 @@ function draw(main, { verdict, last, before, failure }, absent, timeline) {
 
 const runbooks = 'docs/recovery.md'
 
-/** @param {Finding[]} all about availability */
+/** Matches a command in a remedy, with its flags and placeholders. */
+const command = /(keyval (?:members (?:remove|undrain|drain|lead) [^\s,;]+|(?:cert|lease|log|quota) [a-z]+|backup|bench|doctor|events|export|members|recover|rejoin|secure|settings|status|usage)\b(?: (?:-[a-z-]+|[A-Z]+\b|\w+=\w+))*)/
+
+/** @param {string} remedy */
+const withCommands = (remedy) => remedy.split(command).map((part, i) => (i % 2 === 1 ? el('code', null, part) : part))
+
+/** @param {Finding[]} all those that the verdict covers */
 function remedies(all) {
-  const line = (/** @type {string} */ remedy) => el('p', null, el('strong', null, 'What to do: '), `${remedy}.`)
+  const line = (/** @type {string} */ remedy) => el('p', null, el('strong', null, 'What to do: '), withCommands(`${remedy}.`))
   const noLeader = all.find((f) => f.code === 'no-leader')
   const down = all.filter((f) => f.code === 'no-answer')
   if (!noLeader) return (down.length > 0 ? down : all).map((f) => line(f.remedy))
@@ -122,7 +128,7 @@ function findings(all) {
       const [grade, name] = grades[f.severity]
       return el('li', { class: `notice ${grade}`, 'data-key': `${f.code} ${f.node ?? ''} ${f.message}` },
         el('p.row', null, el('span', { class: `badge ${grade}` }, name), f.node && el('strong', null, f.node), el('span', null, f.node ? f.message : sentence(f.message))),
-        el('p.remedy', null, el('span.muted', null, 'What to do: '), f.remedy),
+        el('p.remedy', null, el('span.muted', null, 'What to do: '), withCommands(f.remedy)),
       )
     })),
   )

@@ -58,7 +58,8 @@ function nodes(children) {
 }
 
 /**
- * Replaces the children of parent. A child with the same data-key keeps its element.
+ * Replaces the children of parent. A child keeps its element if it has the same data-key or, without one, the same
+ * tag and first class.
  * @param {Element} parent
  * @param {Children[]} children
  */
@@ -71,38 +72,27 @@ export function show(parent, ...children) {
  * @param {Node[]} wanted
  */
 function reconcile(parent, wanted) {
+  const unused = Map.groupBy([...parent.childNodes].reverse(), identity)
+  const kept = wanted.map((node) => unused.get(identity(node))?.pop() ?? node)
+  for (const old of [...unused.values()].flat()) parent.removeChild(old)
+  // An element loses the focus when it is moved, so the others move around it.
+  const focused = kept.find((node) => node.parentNode === parent && node.contains(document.activeElement))
+  /** @type {Node | null} */
   let at = parent.firstChild
-  for (const node of wanted) {
-    const old = counterpart(at, node)
-    if (!old) {
-      parent.insertBefore(node, at)
-      continue
-    }
-    if (old === at) at = at.nextSibling
-    else parent.insertBefore(old, at)
-    update(old, node)
-  }
-  while (at) {
-    const next = at.nextSibling
-    at.remove()
-    at = next
+  for (const [i, node] of kept.entries()) {
+    if (node === at || node === focused) at = node.nextSibling
+    else parent.insertBefore(node, at)
+    if (node !== wanted[i]) update(node, wanted[i])
   }
 }
 
-/** @param {Node} node */
-const keyOf = (node) => (node instanceof HTMLElement ? node.dataset.key : undefined)
-
 /**
- * Finds the existing node to update to node, searching from at.
- * @param {ChildNode | null} at
+ * Returns what a node must share with an earlier one to take its place. Later classes may be a state.
  * @param {Node} node
  */
-function counterpart(at, node) {
-  const key = keyOf(node)
-  const is = (/** @type {Node} */ old) => old.nodeName === node.nodeName && keyOf(old) === key
-  if (key === undefined) return at && is(at) ? at : null
-  for (let old = at; old; old = old.nextSibling) if (is(old)) return old
-  return null
+function identity(node) {
+  if (!(node instanceof Element)) return node.nodeName
+  return `${node.nodeName} ${node.getAttribute('data-key') ?? `${node.classList[0]} ${node.getAttribute('aria-labelledby')}`}`
 }
 
 /**

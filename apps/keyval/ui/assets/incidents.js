@@ -63,9 +63,12 @@ export function absences(timeline, drained = { now: [], events: [] }) {
   const cutOff = [...outages, ...events.filter((e) => e.kind === 'leader_lost' && e.until).map((e) => ({ ...spanOf(e), nodes: e.seen_by }))]
   const mistaken = (/** @type {Event} */ e) => e.kind === 'member_silent' &&
     cutOff.some((o) => overlaps(widened(o, second), spanOf(e)) && !o.nodes?.includes(e.node ?? '') && e.seen_by.every((id) => o.nodes?.includes(id)))
+  // A node that exits before it has joined, for example because it was refused, is not missed.
+  const beforeJoin = (/** @type {Event} */ e) => (e.kind === 'node_stopped' || e.kind === 'node_crashed') &&
+    events.slice(events.indexOf(e)).find((later) => later.node === e.node && (later.kind === 'member_joined' || later.kind === 'member_removed'))?.kind === 'member_joined'
   /** @type {Absence[]} */
   const all = []
-  for (const event of events.filter((e) => !mistaken(e))) {
+  for (const event of events.filter((e) => !mistaken(e) && !beforeJoin(e))) {
     const { node = '', kind } = event
     const { from, to } = spanOf(event)
     const last = all.findLast((a) => a.node === node)
@@ -190,7 +193,7 @@ const maxIncidents = 50
 export function incidentList(all, address, followed) {
   if (all.length === 0) return null
   const rank = (/** @type {Incident} */ i) => Number(i.open) * 2 + Number(i.grade === 'bad')
-  const items = all.toSorted((a, b) => rank(b) - rank(a) || b.from - a.from).slice(0, maxIncidents).map((i) => el('li', { class: `notice incident ${i.grade}` },
+  const items = all.toSorted((a, b) => rank(b) - rank(a) || b.from - a.from).slice(0, maxIncidents).map((i) => el('li', { class: `notice incident ${i.grade}`, 'data-key': `${i.subject} ${i.from}` },
     el('div.grow', null,
       el('p.row', null, el('strong', null, i.title), el('span.number', null, i.open ? `since ${time(i.from)}` : spanText(i))),
       el('p', null, i.text)),

@@ -1,18 +1,19 @@
 // @ts-check
-// The keys view: the key list, and the selected key next to it.
+// The keys view: the key list, and next to it the selected key, or else the usage of the listed prefix.
 import { addressOf, keyList, parseAddress } from './browse.js'
 import { el, show } from './dom.js'
+import { showUsage } from './usage.js'
 import { showKey } from './value.js'
 
 /** @param {HTMLElement} main */
 export function open(main) {
   const listPanel = el('section.panel.browse', { 'aria-label': 'Key list' })
   const valuePanel = el('section.panel.value', { 'aria-label': 'Selected key' })
-  const layout = el('div.keys', null, listPanel, valuePanel)
+  const usagePanel = el('div.stack.usage')
+  const layout = el('div.keys', null, listPanel, valuePanel, usagePanel)
   const list = keyList(listPanel)
-  let closeKey = () => {}
-  /** @type {import('./bytes.js').Bytes | null | undefined} */
-  let selected
+  let closePanel = () => {}
+  let shown = ''
   let listAddress = ''
   show(main, el('h1.sr-only', null, 'Keys'), layout)
   return {
@@ -22,16 +23,16 @@ export function open(main) {
       list.go(prefix, key, find)
       layout.classList.toggle('picked', key !== null)
       listAddress = addressOf(prefix, null, find)
-      if (selected === key) return
-      selected = key
-      closeKey()
-      closeKey = () => {}
-      if (key === null) return show(valuePanel, el('p.empty', null, 'Select a key to see its value and versions.'))
-      closeKey = showKey(valuePanel, key, () => listAddress)
-      if (valuePanel.getBoundingClientRect().top < 0) scrollTo(0, 0)
+      const wanted = key === null ? `usage ${prefix}` : `key ${key}`
+      if (shown === wanted) return
+      shown = wanted
+      closePanel()
+      show(key === null ? valuePanel : usagePanel)
+      closePanel = key === null ? showUsage(usagePanel, prefix) : showKey(valuePanel, key, () => listAddress)
+      if (key !== null && valuePanel.getBoundingClientRect().top < 0) scrollTo(0, 0)
     },
     close() {
-      closeKey()
+      closePanel()
       list.close()
     },
   }

@@ -8,6 +8,28 @@ import { sentence } from './text.js'
 const loginSeconds = 12 * 3600
 
 /**
+ * Returns the token in a text, if it looks like one. The part before the dot identifies the cluster's CA, and the node does not need it.
+ * @param {string} text
+ */
+const tokenIn = (text) => /(?:^|\.)(kv_[0-9a-z]+_\w{16,})$/.exec(text.trim())?.[1]
+
+/**
+ * Logs in with a token or a password. A password may look like a token, so it is tried next.
+ * @param {string} name
+ * @param {string} secret
+ */
+function logIn(name, secret) {
+  const post = (/** @type {object} */ credentials) => call('/login', { method: 'POST', body: { ...credentials, ttl: loginSeconds }, discard: true })
+  const token = tokenIn(secret)
+  if (!name) return post({ token: token ?? secret.trim() })
+  if (!token) return post({ name, password: secret })
+  return post({ token }).catch((err) => {
+    if (!(err instanceof Problem) || err.status !== 401) throw err
+    return post({ name, password: secret })
+  })
+}
+
+/**
  * @param {HTMLElement} main
  * @param {() => void} done
  */
@@ -21,13 +43,11 @@ export function showLoginForm(main, done) {
     button.disabled = true
     show(problem)
     try {
-      // The part of a token before the dot identifies the cluster's CA. The node does not need it.
-      const credentials = name.value ? { name: name.value, password: password.value } : { token: password.value.trim().replace(/^.*\./, '') }
-      await call('/login', { method: 'POST', body: { ...credentials, ttl: loginSeconds }, discard: true })
+      await logIn(name.value, password.value)
       done()
     } catch (err) {
       const wrong = err instanceof Problem && err.status === 401
-      show(problem, el('p.notice.bad', null, wrong ? (name.value ? 'Incorrect name or password.' : 'Invalid token.') : `${sentence(messageOf(err))}.`))
+      show(problem, el('p.notice.bad', null, wrong ? (name.value && !tokenIn(password.value) ? 'Incorrect name or password.' : 'Invalid token.') : `${sentence(messageOf(err))}.`))
       password.select()
     } finally {
       button.disabled = false
@@ -35,7 +55,8 @@ export function showLoginForm(main, done) {
   }
   show(main, el('form.panel.login', { onsubmit, 'data-key': 'login' },
     el('h1', null, 'Log in'), el('label.field', null, el('span', null, 'Name'), name), el('label.field', null, el('span', null, 'Password or token'), password),
-    el('p.muted', null, 'To log in with a token, leave the name empty.'), problem, button))
+    el('p.muted', null, 'A token needs no name. The first one is in ', el('code', null, 'security/root.token'), ', in the data directory of the node that created the cluster.'),
+    problem, button))
   name.focus()
 }
 

@@ -16,6 +16,18 @@ export const confirmTransfer = (id) => openDialog(`Make ${id} the leader?`, () =
   },
 }))
 
+/** @param {string} id @param {boolean} drained */
+export const confirmDrain = (id, drained) => openDialog(`${drained ? 'Drain' : 'Undrain'} ${id}?`, () => ({
+  action: `${drained ? 'Drain' : 'Undrain'} ${id}`,
+  body: [el('p', null, drained
+    ? 'Drain a member before maintenance. If it is the leader, it transfers leadership first. It still votes and serves requests, but leads only when no other member can.'
+    : 'The member can become the leader again.')],
+  submit: async () => {
+    await call(`/cluster/${escape(fromText(id))}`, { method: 'PATCH', body: { drained }, timeout: 60_000 })
+    announce(`${id} is ${drained ? '' : 'no longer '}drained`)
+  },
+}))
+
 /** @param {number} voters @param {number} up */
 const spareVoters = (voters, up) => up - Math.floor(voters / 2) - 1
 

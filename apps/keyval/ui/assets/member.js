@@ -2,7 +2,7 @@
 // The card of one member in the cluster view.
 import { el } from './dom.js'
 import { awaitsReplay, hasLeader, verdictOf } from './health.js'
-import { confirmRemove, confirmTransfer } from './maintenance.js'
+import { confirmDrain, confirmRemove, confirmTransfer } from './maintenance.js'
 import { hasRight } from './permissions.js'
 import { count, duration, latency, number, sentence, size, time } from './text.js'
 
@@ -42,6 +42,7 @@ function actions(o, member, report) {
   const up = voters.filter((v) => o.members.some((m) => m.id === v.id && m.status)).length
   return [
     report.status?.node.state === 'follower' && member.role !== 'nonvoter' && !member.drained && el('button', { type: 'button', onclick: () => confirmTransfer(member.id) }, 'Make leader'),
+    o.members.length > 1 && el('button', { type: 'button', 'data-key': 'drain', onclick: () => confirmDrain(member.id, !member.drained) }, member.drained ? 'Undrain' : 'Drain'),
     o.members.length > 1 && el('button.danger', { type: 'button', 'aria-label': `Remove ${member.id}`, onclick: () => confirmRemove(member.id, voters.length, up) }, 'Remove'),
   ]
 }

@@ -3,6 +3,7 @@
 import { messageOf } from './api.js'
 import { keyAddress } from './browse.js'
 import { escape, fromText, name, oneLine, shortName, toText, truncate, unescape } from './bytes.js'
+import { actionGrades } from './changes.js'
 import { el, show } from './dom.js'
 import { follow } from './events.js'
 import { permissionList, readableIn } from './permissions.js'
@@ -54,7 +55,7 @@ export function open(main) {
       el('thead', null, el('tr', null, ['Time', 'Revision', 'Change', 'Key', 'Value'].map((c) => el('th', { scope: 'col' }, c)))),
       el('tbody', null, changes.map((c) => el('tr', { 'data-key': c.id },
         el('td', null, time(c.at)), el('td', null, c.revision || ''),
-        el('td', null, el('span', { class: `badge ${!c.key ? 'warn' : c.action === 'deleted' ? 'bad' : 'good'}` }, c.action)),
+        el('td', null, el('span', { class: `badge ${actionGrades[c.action] ?? 'warn'}` }, c.action)),
         c.key ? [el('td.long', null, el('a.mono', { href: keyAddress(c.key) }, shortName(c.key))), el('td.long.mono', null, c.value)]
           : el('td', { colspan: 2 }, c.value)))),
     )))
