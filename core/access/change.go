@@ -23,7 +23,7 @@ func (r *Rules) Change(c *pb.ChangeAccess, next uint64) (changed *Rules, given b
 	case *pb.ChangeAccess_AddUser:
 		given, err = true, n.addUser(change.AddUser, next)
 	case *pb.ChangeAccess_DeleteUser:
-		err = n.deleteUser(change.DeleteUser)
+		err = n.deleteUser(change.DeleteUser, c.GetRevokeDerived())
 	case *pb.ChangeAccess_SetPassword:
 		err = n.setPassword(change.SetPassword)
 	case *pb.ChangeAccess_GrantRole:
@@ -122,7 +122,7 @@ func (r *Rules) changeUser(name string, change func(*pb.User) error) error {
 	return nil
 }
 
-func (r *Rules) deleteUser(name string) error {
+func (r *Rules) deleteUser(name string, revokeDerived bool) error {
 	at, found := r.findUser(name)
 	if !found {
 		return fmt.Errorf("%w: %s", ErrNoUser, quote(name))
@@ -132,7 +132,7 @@ func (r *Rules) deleteUser(name string) error {
 	r.users = slices.Delete(slices.Clone(r.users), at, at+1)
 	r.byID = slices.Delete(slices.Clone(r.byID), atID, atID+1)
 	r.sum -= hashUser(u.record)
-	r.dropTokens(func(t *pb.Token) bool { return t.GetUser() == u.ID() })
+	r.dropTokens(func(t *pb.Token) bool { return t.GetUser() == u.ID() || revokeDerived && t.GetPasswordUser() == u.ID() })
 	return nil
 }
 

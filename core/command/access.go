@@ -55,7 +55,7 @@ func withoutEtcdPassword(c *pb.Command) *pb.Command {
 // change c.
 func beforeVersion10(c *pb.Command) *pb.Command {
 	change := c.GetChangeAccess()
-	if c.GetToken() == 0 && c.GetCredentialDigest() == 0 && !change.GetAddUser().GetNoPassword() && !change.GetSetPassword().GetAsEtcd() {
+	if c.GetToken() == 0 && c.GetCredentialDigest() == 0 && !change.GetAddUser().GetNoPassword() && !change.GetSetPassword().GetAsEtcd() && !change.GetRevokeDerived() {
 		return c
 	}
 	c = proto.CloneOf(c)
@@ -65,6 +65,9 @@ func beforeVersion10(c *pb.Command) *pb.Command {
 	}
 	if p := c.GetChangeAccess().GetSetPassword(); p != nil {
 		p.AsEtcd = false
+	}
+	if change = c.GetChangeAccess(); change != nil {
+		change.RevokeDerived = false
 	}
 	return c
 }

@@ -482,9 +482,12 @@ func BenchmarkDecode(b *testing.B) {
 func TestFieldsOfVersion10AreLeftOut(t *testing.T) {
 	write, asEtcd := As(Write(Put([]byte("a"), nil)), 1), SetPassword("anna", "hash")
 	write.Token, write.CredentialDigest, asEtcd.GetChangeAccess().GetSetPassword().AsEtcd = 2, 3, true
+	deletion := DeleteUser("anna")
+	deletion.GetChangeAccess().RevokeDerived = true
 	for _, test := range []struct{ since, before *pb.Command }{
 		{write, As(Write(Put([]byte("a"), nil)), 1)},
 		{asEtcd, SetPassword("anna", "hash")},
+		{deletion, DeleteUser("anna")},
 		{AddUser(&pb.User{Name: "anna", NoPassword: true}), AddUser(&pb.User{Name: "anna"})},
 	} {
 		for _, version := range []byte{9, 10} {

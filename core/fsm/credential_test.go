@@ -103,6 +103,19 @@ func TestEtcdPasswordChangeRevokesDerivedTokens(t *testing.T) {
 	}
 }
 
+func TestEtcdDeletionRevokesDerivedTokens(t *testing.T) {
+	const root = 1
+	for asEtcd, want := range map[bool]int{false: 1, true: 0} {
+		s := follow(t, withUsers(t), command.GrantRole("anna", "root"))
+		withPassword(t, s, "anna").creates(t, s, "for another user", pb.Token_KIND_PROGRAM, root)
+		deletion := command.DeleteUser("anna")
+		deletion.GetChangeAccess().RevokeDerived = asEtcd
+		if got := follow(t, s, deletion).Access().Tokens(); len(got) != want {
+			t.Errorf("through etcd's API: %t: got the tokens %v, want %d", asEtcd, got, want)
+		}
+	}
+}
+
 func TestEtcdGivesNoPasswordToUserWithout(t *testing.T) {
 	s := follow(t, withUsers(t), command.AddUser(&pb.User{Name: "machine", NoPassword: true}))
 	for _, step := range []struct {

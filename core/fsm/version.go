@@ -32,6 +32,7 @@ const (
 	// Aborting an upload leaves other uploads alone, and a restore drops the upload inside a backup.
 	// Commands carry their credential, and tokens record whose password they derive from. A password change
 	// through etcd's API revokes those, and gives no password to a user who was added without one.
+	// Deleting a user through that API revokes them too.
 	// Records how far clients have compacted, and adds the setting hide_compacted.
 	// Using a lease without an owner needs permission to write its keys.
 	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.

@@ -77,7 +77,9 @@ func (s *Server) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 
 // UserDelete implements pb.AuthServer.
 func (s *Server) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*pb.AuthUserDeleteResponse, error) {
-	header, err := s.changeAccess(ctx, command.DeleteUser(r.Name))
+	c := command.DeleteUser(r.Name)
+	c.GetChangeAccess().RevokeDerived = true // no change of the password could end them later
+	header, err := s.changeAccess(ctx, c)
 	return &pb.AuthUserDeleteResponse{Header: header}, err
 }
 

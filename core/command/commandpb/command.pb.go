@@ -3656,7 +3656,9 @@ type ChangeAccess struct {
 	//	*ChangeAccess_RevokeTokens
 	//	*ChangeAccess_UseToken
 	//	*ChangeAccess_Enforce
-	Change        isChangeAccess_Change `protobuf_oneof:"change"`
+	Change isChangeAccess_Change `protobuf_oneof:"change"`
+	// With delete_user, also revokes the tokens that derive from the user's password. Since version 10.
+	RevokeDerived bool `protobuf:"varint,14,opt,name=revoke_derived,json=revokeDerived,proto3" json:"revoke_derived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3813,6 +3815,13 @@ func (x *ChangeAccess) GetEnforce() *Enforce {
 		}
 	}
 	return nil
+}
+
+func (x *ChangeAccess) GetRevokeDerived() bool {
+	if x != nil {
+		return x.RevokeDerived
+	}
+	return false
 }
 
 type isChangeAccess_Change interface {
@@ -4650,7 +4659,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\fKIND_PROGRAM\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_LOGIN\x10\x02\x12\r\n" +
-	"\tKIND_JOIN\x10\x03\"\xfa\x05\n" +
+	"\tKIND_JOIN\x10\x03\"\xa1\x06\n" +
 	"\fChangeAccess\x124\n" +
 	"\badd_user\x18\x01 \x01(\v2\x17.keyval.command.v1.UserH\x00R\aaddUser\x12!\n" +
 	"\vdelete_user\x18\x02 \x01(\tH\x00R\n" +
@@ -4669,7 +4678,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	" \x01(\v2\x18.keyval.command.v1.TokenH\x00R\baddToken\x12F\n" +
 	"\rrevoke_tokens\x18\v \x01(\v2\x1f.keyval.command.v1.RevokeTokensH\x00R\frevokeTokens\x12:\n" +
 	"\tuse_token\x18\f \x01(\v2\x1b.keyval.command.v1.UseTokenH\x00R\buseToken\x126\n" +
-	"\aenforce\x18\r \x01(\v2\x1a.keyval.command.v1.EnforceH\x00R\aenforceB\b\n" +
+	"\aenforce\x18\r \x01(\v2\x1a.keyval.command.v1.EnforceH\x00R\aenforce\x12%\n" +
+	"\x0erevoke_derived\x18\x0e \x01(\bR\rrevokeDerivedB\b\n" +
 	"\x06change\"{\n" +
 	"\vSetPassword\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
