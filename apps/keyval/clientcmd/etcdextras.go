@@ -120,7 +120,7 @@ func (i *etcdImport) completeAccess(a *etcdsource.Access) {
 	case e.Extras == nil || e.rules != nil:
 		return
 	case e.Access == nil:
-		i.note("skipped keyval's named permissions and tokens, because etcd has changed users or roles since keyval wrote them")
+		i.note("skipped keyval's administrative permissions and tokens, because etcd has changed users or roles since keyval wrote them")
 		return
 	case len(e.Access.Tokens) > 0:
 		i.note("skipped %s: only a complete import into a cluster without users and roles keeps them", counted(len(e.Access.Tokens), "token"))

@@ -53,7 +53,7 @@ var groups = []group{
 		{"max-request-bytes", "N", "the maximum size of a value in a new cluster, up to 32 MiB (default: 1572864)"},
 		{"max-txn-ops", "N", "the maximum number of operations in a transaction in a new cluster, up to 1048576 (default: 128)"},
 		{"auto-compaction-mode", "MODE", "periodic or revision (default: periodic)"},
-		{"auto-compaction-retention", "N", "in revision mode, how many revisions to keep, besides those of the last five minutes"},
+		{"auto-compaction-retention", "N", "how many hours to keep old revisions, or a duration; in revision mode, how many revisions"},
 	}},
 	{"Timing", []flag{
 		{"election-timeout", "MS", "how long a follower waits for the leader before it starts an election (default: 1000)"},

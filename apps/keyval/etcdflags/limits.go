@@ -37,6 +37,7 @@ func (g *given) limits(cfg *server.Config) (err error) {
 	if cfg.KeepRevisions, err = g.retention(); err != nil {
 		return err
 	}
+	cfg.KeepAge = g.retentionAge()
 	if err := g.duration("watch-progress-notify-interval", &cfg.WatchProgress); err != nil {
 		return err
 	}
@@ -66,8 +67,20 @@ func (g *given) settings() (*commandpb.Settings, error) {
 	return s, nil
 }
 
-// retention returns how many revisions a compaction leaves, or 0 for no compactions. keyval always
-// limits its history, and never by age.
+// retentionAge returns how long a periodic compaction leaves a revision, or 0 for no such compactions.
+func (g *given) retentionAge() time.Duration {
+	if g.get("auto-compaction-mode", "periodic") != "periodic" {
+		return 0
+	}
+	text := g.text["auto-compaction-retention"]
+	if _, err := strconv.Atoi(text); err == nil {
+		text += "h"
+	}
+	age, _ := time.ParseDuration(text) // an invalid one is logged as having no effect
+	return max(age, 0)
+}
+
+// retention returns how many revisions a compaction leaves, or 0 for no compactions by revision.
 func (g *given) retention() (uint64, error) {
 	switch g.get("auto-compaction-mode", "periodic") {
 	case "periodic":

@@ -232,7 +232,7 @@ func (n *Node) ignores(name string) bool {
 	g := n.given
 	switch name {
 	case "auto-compaction-retention":
-		return g.get("auto-compaction-mode", "periodic") == "periodic" && g.text[name] != "0"
+		return g.get("auto-compaction-mode", "periodic") == "periodic" && g.text[name] != "0" && g.retentionAge() == 0
 	case "snapshot-count":
 		count, _ := strconv.ParseUint(g.text[name], 0, 64)
 		return count > usualSnapshotCount

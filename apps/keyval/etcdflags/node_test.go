@@ -142,6 +142,8 @@ func TestConfig(t *testing.T) {
 		// Limits.
 		{"--quota-backend-bytes 100", func(c *server.Config) { c.RaiseQuota = true }},
 		{"--quota-backend-bytes 0 --snapshot-count 0", func(*server.Config) {}},
+		{"--auto-compaction-retention 2", func(c *server.Config) { c.KeepAge = 2 * time.Hour }},
+		{"--auto-compaction-mode periodic --auto-compaction-retention 5m", func(c *server.Config) { c.KeepAge = 5 * time.Minute }},
 		{"--auto-compaction-mode revision --auto-compaction-retention 100", func(c *server.Config) { c.KeepRevisions = 100 }},
 		{"--auto-compaction-mode revision --auto-compaction-retention 1s", func(c *server.Config) { c.KeepRevisions = 1e9 }},
 		{"--grpc-keepalive-min-time 1s --grpc-keepalive-interval 1m", func(c *server.Config) { c.Keepalive.MinTime, c.Keepalive.Interval = time.Second, time.Minute }},
@@ -293,7 +295,7 @@ func TestLimits(t *testing.T) {
 func TestLog(t *testing.T) {
 	for line, want := range map[string]string{
 		"--name a": "",
-		"ETCD_PRE_VOTE=true ETCD_PORT=tcp://x --max-wals 3 --snapshot-count 100000 --enable-pprof --cert-file c --auto-compaction-retention=1": "[--auto-compaction-retention --cert-file --enable-pprof --max-wals ETCD_PRE_VOTE --snapshot-count]",
+		"ETCD_PRE_VOTE=true ETCD_PORT=tcp://x --max-wals 3 --snapshot-count 100000 --enable-pprof --cert-file c --auto-compaction-retention=x": "[--auto-compaction-retention --cert-file --enable-pprof --max-wals ETCD_PRE_VOTE --snapshot-count]",
 		"ETCD_ROOT_PASSWORD=secret":                                                          "[ETCD_ROOT_PASSWORD]",
 		"--listen-peer-urls http://localhost:1,http://localhost:2":                           "listens=localhost:1 not=[localhost:2]",
 		"--listen-client-urls http://127.0.0.1:79 --advertise-client-urls http://1.2.3.4:79": "",

@@ -281,7 +281,7 @@ func (s *server) convert(ctx context.Context) error {
 // warnOfLosses logs what works in etcd, but will not after the conversion.
 func (s *server) warnOfLosses(c *conversion) {
 	if own := c.from.Extras; own != nil && own.Access == nil {
-		s.log.Warn("keyval's named permissions and tokens are gone, because etcd has changed users or roles since keyval wrote them: grant and create them again")
+		s.log.Warn("keyval's administrative permissions and tokens are gone, because etcd has changed users or roles since keyval wrote them: grant and create them again")
 	}
 	if quota := c.origin.Settings.GetQuotaBytes(); quota != 0 && c.size > quota {
 		s.log.Warn("the data exceeds the quota, so writes that add data are refused: raise it with keyval settings quota_bytes=SIZE", "bytes", c.size, "quota", quota)

@@ -126,7 +126,7 @@ func (k flagKeeper) compact(ctx context.Context, keep uint64) {
 		}
 		nowTerm, now := k.node.Term(), k.node.Revision()
 		c := command.RenewHistoryHold()
-		if upTo := min(revision, now-min(now, keep)); time.Since(last) >= compactInterval && upTo > k.node.Oldest() {
+		if upTo := min(revision, now-min(now, keep)); time.Since(last) >= compactInterval && upTo > 0 {
 			c = command.Compact(upTo)
 		}
 		if err := k.propose(ctx, c); err != nil && !errors.As(err, new(*fsm.CompactedError)) {
@@ -139,6 +139,31 @@ func (k flagKeeper) compact(ctx context.Context, keep uint64) {
 	}
 }
 
+// compactByAge discards, while this node leads, the revisions that were replaced more than age ago.
+// The history has limits of its own, so that matters only where a compaction ends access.
+func (k flagKeeper) compactByAge(ctx context.Context, age time.Duration) {
+	type sample struct {
+		at       time.Time
+		revision uint64
+	}
+	var (
+		samples []sample
+		due     uint64
+	)
+	for interval := max(min(age, time.Hour)/10, time.Second); tick.Wait(ctx, interval); {
+		samples = append(samples, sample{time.Now(), k.node.Revision()})
+		for time.Since(samples[0].at) >= age && len(samples) > 1 {
+			due, samples = samples[0].revision, samples[1:]
+		}
+		if !k.leads() || k.node.Settings().GetHideCompacted() == 0 || due <= k.node.HiddenBefore() {
+			continue
+		}
+		if err := k.propose(ctx, command.Compact(due)); err != nil && !errors.As(err, new(*fsm.CompactedError)) {
+			k.log.Debug("failed to compact the history", "error", err) // the next round tries again
+		}
+	}
+}
+
 // keepFlags starts the tasks of a flagKeeper that the configuration asks for.
 func (s *server) keepFlags(ctx context.Context, start func(func())) {
 	k := flagKeeper{s.node, s.log}
@@ -147,5 +172,8 @@ func (s *server) keepFlags(ctx context.Context, start func(func())) {
 	}
 	if keep := s.cfg.KeepRevisions; keep > 0 {
 		start(func() { k.compact(ctx, keep) })
+	}
+	if age := s.cfg.KeepAge; age > 0 {
+		start(func() { k.compactByAge(ctx, age) })
 	}
 }

@@ -65,3 +65,29 @@ func TestRetentionLeavesFiveMinutes(t *testing.T) {
 		}
 	})
 }
+
+func TestPeriodicRetentionHidesOldValues(t *testing.T) {
+	withKeeper(t, func(t *testing.T, k flagKeeper) {
+		const age = 10 * time.Minute
+		go k.compactByAge(t.Context(), age)
+		put := command.Write(command.Put([]byte("a"), nil))
+		for i, step := range []struct {
+			do     *commandpb.Command
+			wait   time.Duration
+			oldest uint64
+		}{
+			{put, 2 * age, 0}, // the setting is off
+			{command.Configure(&commandpb.Settings{HideCompacted: new(uint64(1))}), age / 5, 1},
+			{put, age * 9 / 10, 1},
+			{put, age * 4 / 10, 2},
+		} {
+			if err := k.propose(t.Context(), step.do); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(step.wait)
+			if oldest, hidden := k.node.Oldest(), k.node.HiddenBefore(); oldest != step.oldest || hidden != step.oldest {
+				t.Errorf("step %d: the history begins at %d and is hidden before %d, want %d", i, oldest, hidden, step.oldest)
+			}
+		}
+	})
+}
