@@ -201,6 +201,7 @@ func (k *conversionCheck) describe(c *conversion, free *uint64) {
 		{"disk", diskText},
 	}
 	if k.cfg.ForceNewCluster && len(c.from.Others) > 0 {
+		k.unchecked("whether a member that runs keyval has newer data: this one asks when it starts, and then refuses the flag")
 		k.differs("with --force-new-cluster, this member continues alone, without the writes that only the others have")
 	}
 	if oldest := revision - c.origin.Revisions; oldest > 1 {

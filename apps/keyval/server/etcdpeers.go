@@ -113,7 +113,7 @@ func peerAddrs(members []etcdsource.Member) (addrs []string) {
 const forceGrace = 3 * time.Second
 
 // refuseIfSuperseded fails if a member that --force-new-cluster would leave behind answers, and has
-// newer data or leads a cluster.
+// newer data, has been converted, or would found a cluster too.
 func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 	c := s.conversion
 	if len(c.from.Others) == 0 {
@@ -130,18 +130,24 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 	s.gate.form(bootstrap.New(bootstrap.Config{ID: s.id.nodeID, Data: c.data}))
 	var silent []string
 	for end := time.Now().Add(forceGrace); ; {
-		newest := bootstrap.Greeting{Data: c.data}
+		newest, rival := bootstrap.Greeting{Data: c.data}, ""
 		silent = nil
 		for _, a := range greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{}) {
-			if a.Err != nil {
+			switch g := a.Greeting; {
+			case a.Err != nil:
 				silent = append(silent, a.From)
-			} else if a.Greeting.Data.Supersedes(newest.Data) {
-				newest = a.Greeting
+			case g.Data.Supersedes(newest.Data):
+				newest = g
+			case g.Expect == 0 && g.Data != (bootstrap.Data{}) && !c.data.Supersedes(g.Data) && g.ID < s.id.nodeID:
+				rival = g.ID // of equal members with the flag, the first by name continues
 			}
 		}
 		if newest.ID != "" {
 			return fmt.Errorf("member %s has newer data than this one (entry %d of term %d, not %d of term %d): use the flag there instead, or stop %[1]s to give up the writes that only it has",
 				newest.ID, newest.Data.Index, newest.Data.Term, c.data.Index, c.data.Term)
+		}
+		if rival != "" {
+			return fmt.Errorf("member %s has the flag too, and both would become separate clusters: remove it here, and run keyval rejoin -join ADDR DIR once %[1]s serves", rival)
 		}
 		if time.Now().After(end) {
 			break
@@ -150,10 +156,14 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 			return ctx.Err()
 		}
 	}
-	for _, r := range s.peers.Peek(ctx, s.joinAddrs(), time.Second) {
+	converted := slices.DeleteFunc(s.peers.Peek(ctx, s.joinAddrs(), time.Second), func(r membership.Report) bool { return r.Removed })
+	for _, r := range converted {
 		if r.Leader != nil {
 			return fmt.Errorf("%s already leads a keyval cluster: start without the flag, or stop the other members first", r.Leader.ID)
 		}
+	}
+	if len(converted) > 0 {
+		return fmt.Errorf("member %s has already been converted, and may have newer data than this one: use the flag there instead, or stop %[1]s to give up the writes that only it has", converted[0].Node.ID)
 	}
 	if len(silent) > 0 {
 		s.log.Warn("continuing without members that do not answer: writes that only they have are lost", "members", silent)

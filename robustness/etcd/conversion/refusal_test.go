@@ -79,6 +79,31 @@ func TestForceOnOlderMember(t *testing.T) {
 	}
 }
 
+// A member that has been converted may have newer writes, even if it has lost its quorum.
+func TestForceBesideConvertedMember(t *testing.T) {
+	t.Parallel()
+	keyval, c := keyvalProgram(t), newCluster(t, newest(t), 1)
+	late, converted, lost := c.members[0], c.members[1], c.members[2]
+	c.flush()
+	c.killAll()
+	if out, err := exec.CommandContext(t.Context(), "cp", "-a", "--sparse=always", late.dir, late.dir+".copy").CombinedOutput(); err != nil {
+		t.Fatalf("cp: %v\n%s", err, out)
+	}
+	c.startKeyval(keyval)
+	c.awaitServing(c.members...)
+	late.stop(true)
+	c.mustPut(converted, "acknowledged")
+	lost.stop(true)
+	c.await(converted, "it has no leader", func(ctx context.Context) error {
+		if s, err := pb.NewMaintenanceClient(converted.conn).Status(ctx, &pb.StatusRequest{}); err != nil || s.GetLeader() != 0 {
+			return errors.Join(errors.New("it has one"), err)
+		}
+		return nil
+	})
+	c.runKeyval(keyval, late, "--force-new-cluster", "--data-dir", late.dir+".copy")
+	c.awaitRefusal(converted.name+" has already been converted", late)
+}
+
 // etcd runs with an outdated peer URL in its flags, at which the converted member would be unreachable.
 func TestFlagsOfAnotherMember(t *testing.T) {
 	t.Parallel()
