@@ -105,7 +105,7 @@ func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInf
 	leases, size := h.allLeases(), len(`{"leases":[]}\n`)
 	var text []byte
 	for l := range leases {
-		if l.IsFor(u) {
+		if l.IsListedFor(u, h.node.Lease) {
 			text = appendLease(text[:0], l)
 			size += len(text) + 1
 		}
@@ -116,7 +116,7 @@ func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInf
 	}
 	body := append(make([]byte, 0, size), `{"leases":[`...)
 	for l := range leases {
-		if l.IsFor(u) {
+		if l.IsListedFor(u, h.node.Lease) {
 			body = append(appendLease(body, l), ',')
 		}
 	}

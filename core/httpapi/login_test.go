@@ -301,8 +301,13 @@ func TestLeasesOfOtherUsersAreHidden(t *testing.T) {
 	annas := s.change(t, command.As(command.GrantLease(time.Minute), anna.ID())).ID
 	anybodys := s.change(t, command.GrantLease(time.Minute)).ID
 	s.change(t, command.Write(command.PutLeased([]byte("a"), nil, annas), command.PutLeased([]byte("b"), nil, annas)))
+	converted := s.change(t, command.GrantLease(time.Minute)).ID
+	s.change(t, command.Write(command.PutLeased([]byte("secret"), nil, converted)))
 	for who, want := range map[string]string{"anna": formatLease(annas), "ben": ""} {
 		_, body := askAs(t, s.atLeader, "GET", "/leases", s.bearer[who], "")
+		if who == "anna" && strings.Contains(body, `"id":"`+formatLease(converted)+`"`) {
+			t.Errorf("anna sees an unowned lease whose key she may not read: %s", body)
+		}
 		if !strings.Contains(body, `"id":"`+formatLease(anybodys)+`"`) || strings.Contains(body, `"id":"`+formatLease(annas)+`"`) != (want != "") {
 			t.Errorf("%s sees %s", who, body)
 		}

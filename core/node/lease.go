@@ -31,6 +31,16 @@ func (l Lease) IsFor(u *access.User) bool {
 	return l.Owner == 0 || l.Owner == u.ID() || u.IsRoot()
 }
 
+// IsListedFor reports whether a listing shows the lease to u. As in etcd, a lease without an owner is
+// shown only to those who may read all of its keys, which lookUp returns.
+func (l Lease) IsListedFor(u *access.User, lookUp func(id uint64) (Lease, []string, error)) bool {
+	if l.Owner != 0 || l.Keys == 0 || u.IsRoot() {
+		return l.IsFor(u)
+	}
+	_, keys, err := lookUp(l.ID)
+	return err == nil && !slices.ContainsFunc(keys, func(key string) bool { return !u.MayRead([]byte(key)) })
+}
+
 // Leases returns all leases, in the order of their grants.
 func (n *Node) Leases() []Lease {
 	all := n.state().Leases()

@@ -113,7 +113,7 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	}
 	leases, count := s.allLeases(), 0
 	for l := range leases {
-		if l.IsFor(u) {
+		if l.IsListedFor(u, s.node.Lease) {
 			count++
 		}
 	}
@@ -122,7 +122,7 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	}
 	answer := &pb.LeaseLeasesResponse{Header: s.header(s.node.Revision()), Leases: make([]*pb.LeaseStatus, 0, count)}
 	for l := range leases {
-		if l.IsFor(u) {
+		if l.IsListedFor(u, s.node.Lease) {
 			answer.Leases = append(answer.Leases, &pb.LeaseStatus{ID: int64(l.ID)})
 		}
 	}
