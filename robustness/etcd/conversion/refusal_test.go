@@ -90,7 +90,14 @@ func TestForceBesideConvertedMember(t *testing.T) {
 		t.Fatalf("cp: %v\n%s", err, out)
 	}
 	c.startKeyval(keyval)
-	c.awaitServing(c.members...)
+	for _, m := range c.members {
+		c.await(m, "it votes", func(context.Context) error {
+			if !strings.Contains(c.output(m, "keyval"), "ready to serve") {
+				return errNotYet
+			}
+			return nil
+		})
+	}
 	late.stop(true)
 	c.mustPut(converted, "acknowledged")
 	lost.stop(true)
