@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -85,10 +86,11 @@ func (s *server) takeEtcdMembers(to *conversion) error {
 // the advertised peer URL after its first start, but keyval would move the member there.
 func (s *server) checkOwnMember(from *etcdsource.Dir) error {
 	own, given := from.Self, s.cfg.peerRaftAddr()
-	known := slices.ContainsFunc(own.PeerURLs, func(text string) bool {
+	_, port, _ := net.SplitHostPort(peerAddr(own)) // the others call only this one of its URLs
+	known := strings.HasSuffix(given, ":"+port) && slices.ContainsFunc(own.PeerURLs, func(text string) bool {
 		u, err := url.Parse(text)
-		return err == nil && (strings.EqualFold(u.Host, given) ||
-			address.IsLoopback(u.Host) && address.IsLoopback(given) && strings.HasSuffix(given, ":"+u.Port()))
+		same := err == nil && (strings.EqualFold(u.Host, given) || address.IsLoopback(u.Host) && strings.HasPrefix(given, "localhost:"))
+		return same && (text == own.PeerURLs[0] || address.IsWildcard(s.cfg.RaftAddr))
 	})
 	// With -join, the members find each other without etcd's URLs, and so may move.
 	if !known && (len(s.cfg.Join) == 0 || address.IsLoopback(given) && !address.IsLoopback(peerAddr(own))) {

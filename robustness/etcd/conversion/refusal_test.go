@@ -116,9 +116,19 @@ func TestFlagsOfAnotherMember(t *testing.T) {
 	t.Parallel()
 	keyval, c := keyvalProgram(t), newCluster(t, newest(t), 1)
 	m, other := c.members[0], c.members[1]
+	second := strings.Replace(m.peerURL(), "http://127.0.0.1", "http://127.0.0.9", 1)
 	outdated, want := "--initial-advertise-peer-urls=http://"+c.spare, "set --initial-advertise-peer-urls="+m.peerURL()
 	c.flush()
 	c.wantProblem(keyval, m, want, outdated)
+	c.await(m, "it has a second URL", func(ctx context.Context) error {
+		s, err := pb.NewMaintenanceClient(m.conn).Status(ctx, &pb.StatusRequest{})
+		if err == nil {
+			update := &pb.MemberUpdateRequest{ID: s.GetHeader().GetMemberId(), PeerURLs: append(m.urls(), second)}
+			_, err = pb.NewClusterClient(m.conn).MemberUpdate(ctx, update)
+		}
+		return err
+	})
+	c.wantProblem(keyval, m, want, "--initial-advertise-peer-urls="+second, "--listen-peer-urls="+second)
 	c.killAll()
 	before := c.files()
 	c.wantProblem(keyval, m, want, outdated)
