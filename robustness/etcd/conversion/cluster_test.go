@@ -110,8 +110,9 @@ func (c *cluster) logOf(m *member, role string) string {
 	return filepath.Join(c.root, m.name+"."+role+".log")
 }
 
-func (c *cluster) output(m *member, role string) string {
-	text, err := os.ReadFile(c.logOf(m, role))
+// output returns what keyval has logged as a member.
+func (c *cluster) output(m *member) string {
+	text, err := os.ReadFile(c.logOf(m, "keyval"))
 	c.must(err)
 	return string(text)
 }

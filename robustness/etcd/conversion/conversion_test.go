@@ -271,10 +271,10 @@ func (c *cluster) awaitRefusal(reason string, members ...*member) {
 		case <-m.process.Exited():
 			return false
 		default:
-			return !strings.Contains(c.output(m, "keyval"), "there is no cluster yet")
+			return !strings.Contains(c.output(m), "there is no cluster yet")
 		}
 	}
-	says := func(m *member) bool { return strings.Contains(c.output(m, "keyval"), reason) }
+	says := func(m *member) bool { return strings.Contains(c.output(m), reason) }
 	for end := time.Now().Add(patience); slices.ContainsFunc(members, undecided) || !slices.ContainsFunc(members, says); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.t.Fatalf("keyval does not refuse with %q", reason)

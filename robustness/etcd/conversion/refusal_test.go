@@ -54,7 +54,7 @@ func TestForceOnOlderMember(t *testing.T) {
 	c.wantProblem(keyval, older, want, force, "--other-data-dirs", newer.dir)
 	c.runKeyval(keyval, newer)
 	c.await(newer, "it waits", func(context.Context) error {
-		if !strings.Contains(c.output(newer, "keyval"), "there is no cluster yet") {
+		if !strings.Contains(c.output(newer), "there is no cluster yet") {
 			return errors.New("it has not said so")
 		}
 		return nil
@@ -92,7 +92,7 @@ func TestForceBesideConvertedMember(t *testing.T) {
 	c.startKeyval(keyval)
 	for _, m := range c.members {
 		c.await(m, "it votes", func(context.Context) error {
-			if !strings.Contains(c.output(m, "keyval"), "ready to serve") {
+			if !strings.Contains(c.output(m), "ready to serve") {
 				return errNotYet
 			}
 			return nil
