@@ -267,18 +267,20 @@ func (s *State) noteInitialSizes() {
 	s.setQuotas(newQuotas(limits, s.quotas.allBaselines()))
 }
 
-// forgetInitialSizes ends the larger allowance of prefixes that have shrunk to their quotas.
+// forgetInitialSizes ends the larger allowance of prefixes that have shrunk to their quotas. Since
+// version 10, that allowance also shrinks with the prefix, in steps so that few entries pay for it.
 func (s *State) forgetInitialSizes() {
 	if s.quotas == nil {
 		return
 	}
 	var limits []Quota
 	for _, at := range s.quotas.above {
-		if s.accounts.limits[at].Bytes <= s.quotas.limits[at].MaxBytes {
+		l, size := s.quotas.limits[at], s.accounts.limits[at].Bytes
+		if size <= l.MaxBytes || s.since(version10) && size < l.initial-l.initial/16 {
 			if limits == nil {
 				limits = slices.Clone(s.quotas.limits)
 			}
-			limits[at].initial = 0
+			limits[at].noteInitialSize(size)
 		}
 	}
 	if limits != nil {

@@ -161,6 +161,19 @@ func TestAllowanceIsBounded(t *testing.T) {
 	}
 }
 
+// A prefix that was far above its new quota cannot grow back after a partial cleanup.
+func TestAllowanceShrinksWithThePrefix(t *testing.T) {
+	l := newLimited(t, 0)
+	l.must(sized("a/log", 100_000))
+	l.must(command.SetQuota([]byte("a/"), 10_000, 0))
+	size := 11_000
+	for ; l.try(sized("a/log", size)) == nil; size += 100 {
+	}
+	if size < 13_000 || size > 14_000 {
+		t.Errorf("a key of 11,000 bytes grew to %d, want about a quarter more", size)
+	}
+}
+
 // inflate fills a quota of 100 KiB with empty keys, grows each as far as it can, and returns what they use.
 func (l *limited) inflate() int64 {
 	l.must(command.SetQuota([]byte("a/"), 100<<10, 0))
