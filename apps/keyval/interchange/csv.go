@@ -77,7 +77,9 @@ func (t *table) layout(rows [][]cell, known hints) (question string, err error) 
 	t.first, t.key, t.value, t.width = first, 0, 1, 2
 	if known.header == yes {
 		t.takeHeader(rows[first], first)
-		t.key, t.value = 0, 1
+		if t.key, t.value = 0, 1; isValueTitle(rows[first][0]) && !isValueTitle(rows[first][1]) {
+			t.key, t.value = 1, 0
+		}
 		return "", nil
 	}
 	if known.header == unknown && looksLikeHeader(rows[first], rows[first+1:]) {
@@ -159,6 +161,12 @@ var titles = strings.Fields(`key name id path property setting parameter option 
 var valueTitles = strings.Fields(`value values wert werte valeur valeurs valor valore waarde värde verdi værdi arvo wartość hodnota
 	érték değer valoare значение значення τιμή 值 値 값`)
 
+// isValueTitle reports whether a cell is such a name, or ends in one, as config_value does.
+func isValueTitle(c cell) bool {
+	text := strings.ToLower(strings.TrimSpace(c.text))
+	return slices.Contains(valueTitles, text) || strings.HasSuffix(text, "_value")
+}
+
 // capitalized matches a word such as Setting.
 var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
 
@@ -170,9 +178,7 @@ func looksLikeHeader(row []cell, others [][]cell) bool {
 	if isWord(row[0]) && isWord(row[1]) {
 		return true
 	}
-	namesValues := func(r []cell) bool {
-		return slices.Contains(valueTitles, strings.ToLower(strings.TrimSpace(r[1].text)))
-	}
+	namesValues := func(r []cell) bool { return isValueTitle(r[1]) }
 	if namesValues(row) && !slices.ContainsFunc(others, namesValues) {
 		return true
 	}

@@ -193,6 +193,9 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 		return "", err
 	}
 	if at := envComment.FindStringIndex(rest); at != nil {
+		if strings.Count(word+rest[:at[0]], `"`)%2 == 1 && strings.Contains(rest[at[0]:], `"`) {
+			return "", refusef(r.line, "some tools read this # as a comment, others as part of the quoted text: put the value in single quotes")
+		}
 		rest = rest[:at[0]]
 	}
 	text := strings.TrimSpace(word + rest)

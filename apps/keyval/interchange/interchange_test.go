@@ -201,6 +201,8 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"perhaps a header, too":   {"who,what\nuser/ann,admin\nuser/bob,guest\n", "", 0, "csv:no-header"},
 		"perhaps a header, again": {"who,age\nann,30\nbob,40\n", "", 0, "csv:no-header"},
 		"a header of settings":    {"Setting,Value\nhost,db\n", "", 0, "csv:header"},
+		"an SQL header":           {"config_key,config_value\nhost,db\n", "", 0, "csv:header"},
+		"quotes around a comment": {"A={\"a\": \"b #c\"}\n", FormatEnv, 1, "single quotes"},
 		"a German header":         {"Schlüssel;Wert\nhost;db\n", "", 0, "csv:header"},
 		"a French header":         {"Clé;Valeur\nHost;db\n", "", 0, "csv:header"},
 		"a capitalized header":    {"Einstellung;Inhalt\nhost;db\n", "", 0, "csv:header"},
@@ -453,5 +455,13 @@ func TestLinesHaveAllFields(t *testing.T) {
 	}
 	if _, _, err := read(line, Options{}); err != nil {
 		t.Errorf("%s: %v", line, err)
+	}
+}
+
+func TestValueColumnComesFirst(t *testing.T) {
+	rows := [][]cell{{{text: "Wert"}, {text: "Schlüssel"}}, {{text: "1"}, {text: "a"}}}
+	var got table
+	if _, err := got.layout(rows, hints{header: yes}); err != nil || got.key != 1 || got.value != 0 {
+		t.Errorf("got the key in column %d and the value in %d, %v; want 1 and 0", got.key, got.value, err)
 	}
 }
