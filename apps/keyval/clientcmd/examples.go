@@ -91,7 +91,7 @@ var examples = map[string]string{
 `,
 	"lease grant": `
   # Register a service for as long as keyval lease keep runs.
-  lease=$(keyval lease grant 30s)
+  lease=$(keyval lease grant 30s) || exit
   keyval put services/cart/host1 10.0.0.7:8080 -lease "$lease"
   keyval lease keep "$lease"
 `,

@@ -123,7 +123,8 @@ func (s *session) prefixHint(ctx context.Context, level client.ReadOption) strin
 	return prefixAdvice(s.args[0])
 }
 
-// meantPrefix reports whether KEY does not exist, and looks like a prefix.
+// meantPrefix reports whether KEY does not exist, and looks like a folder. Other keys that begin with it
+// do not count: user/1 can be absent next to user/10, which the advice must not put at risk.
 func (s *session) meantPrefix(ctx context.Context, level client.ReadOption) bool {
 	if len(s.args) == 0 {
 		return false
@@ -135,11 +136,12 @@ func (s *session) meantPrefix(ctx context.Context, level client.ReadOption) bool
 		n, _, err := s.Count(ctx, keys, level)
 		return err == nil && n > 0
 	}
-	return (strings.HasSuffix(key, "/") || exist(client.Prefix(key))) && !exist(client.Key(key))
+	return (strings.HasSuffix(key, "/") || exist(client.Prefix(key+"/"))) && !exist(client.Key(key))
 }
 
 func prefixAdvice(key string) string {
-	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellWord(key))
+	folder := strings.TrimSuffix(key, "/") + "/"
+	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellWord(folder))
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are

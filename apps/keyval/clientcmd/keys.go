@@ -106,6 +106,11 @@ func putCommand() *command {
 	var cond conditionFlags
 	var file, lease string
 	var ttl time.Duration
+	leaseFlag := &cmdline.Setting{
+		Name: "lease", Arg: "ID", NoEnv: true,
+		Usage: "delete the key when this lease expires or is revoked",
+		Parse: cmdline.Text(&lease, cmdline.AnyText),
+	}
 	return &command{
 		name: "put", args: "KEY [VALUE]", summary: "store a value under a key",
 		about:   putAbout,
@@ -116,11 +121,7 @@ func putCommand() *command {
 				Usage: "read the value from a file",
 				Parse: cmdline.Text(&file, cmdline.CheckFile),
 			},
-			{
-				Name: "lease", Arg: "ID", NoEnv: true,
-				Usage: "delete the key when this lease expires or is revoked",
-				Parse: cmdline.Text(&lease, cmdline.AnyText),
-			},
+			leaseFlag,
 			{
 				Name: "ttl", Arg: "TIME", NoEnv: true,
 				Usage: "delete the key after this time, in whole seconds",
@@ -134,6 +135,9 @@ func putCommand() *command {
 			}
 			if lease != "" && ttl > 0 {
 				return cmdline.Usagef("-ttl and -lease are mutually exclusive: a lease has its own TTL")
+			}
+			if leaseFlag.Given() && lease == "" && ttl == 0 {
+				s.note("warning: -lease is empty, so the key never expires: check that keyval lease grant has succeeded")
 			}
 			value, err := s.value(file)
 			if err != nil {

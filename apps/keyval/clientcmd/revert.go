@@ -83,7 +83,7 @@ func revertCommand() *command {
 		done, err := s.Revert(ctx, keys, to.Moment, o)
 		switch differing := done.Written + done.Deleted + done.Skipped; {
 		case err != nil:
-		case differing == 0 && !done.Incomplete && s.meantDirectory(ctx):
+		case differing == 0 && !done.Incomplete && s.meantPrefix(ctx, client.Linearizable()):
 			return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
 		case differing == 0:
 			s.suggestPrefix(ctx)
@@ -104,18 +104,6 @@ func revertCommand() *command {
 		return s.reverted(cmd, done, to.time)
 	}
 	return withMessage(cmd)
-}
-
-// meantDirectory is like meantPrefix, but only for a directory: a key db can be absent next to db2.
-func (s *session) meantDirectory(ctx context.Context) bool {
-	if !s.meantPrefix(ctx, client.Linearizable()) {
-		return false
-	}
-	if key := s.args[0]; !strings.HasSuffix(key, "/") {
-		n, _, _ := s.Count(ctx, client.Prefix(key+"/")) // 0 after an error
-		return n > 0
-	}
-	return true
 }
 
 // describeRevert describes what a revert does to a key.
@@ -265,12 +253,9 @@ func purgeCommand() *command {
 			if err != nil {
 				return err
 			}
-			if done.Versions == 0 && s.meantDirectory(ctx) {
+			if done.Versions == 0 && s.meantPrefix(ctx, client.Linearizable()) {
 				s.note("warning: nothing was purged, because %s", prefixAdvice(s.args[0]))
 			} else {
-				if done.Versions == 0 {
-					s.suggestPrefix(ctx)
-				}
 				s.awaitPurge(ctx)
 				s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			}
