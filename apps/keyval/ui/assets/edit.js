@@ -115,8 +115,9 @@ export function revertTo(key, revision, old) {
   const message = messageField()
   openDialog(`Revert to revision ${old.revision}?`, () => ({
     action: 'Revert',
-    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.'), message.field],
-    submit: () => ifUnchanged(replace(key, revision, old.value, message.text())),
+    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.'),
+      el('p', null, 'If the key has a lease now, it keeps that lease, and still expires with it.'), message.field],
+    submit: () => ifUnchanged(replace(key, revision, old.value, message.text() || `revert to r${old.revision}`)),
   }))
 }
 
