@@ -3,6 +3,7 @@ package interchange
 import (
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -78,7 +79,7 @@ func (t *table) layout(rows [][]cell, known hints) (question string, err error) 
 	if known.header == yes {
 		t.takeHeader(rows[first], first)
 		if t.key, t.value = 0, 1; isValueTitle(rows[first][0]) && !isValueTitle(rows[first][1]) {
-			t.key, t.value = 1, 0
+			return "", errValuesFirst
 		}
 		return "", nil
 	}
@@ -87,6 +88,8 @@ func (t *table) layout(rows [][]cell, known hints) (question string, err error) 
 	}
 	return question, nil
 }
+
+var errValuesFirst = errors.New(`the first column seems to hold values, so the keys may be in the second: name the columns "key" and "value"`)
 
 // columnsError reports a table with more than two columns and no header that identifies the key and
 // the value.

@@ -217,7 +217,7 @@ func tryTable(separator byte, known hints, sample []byte) attempt {
 	rows, wrong := sampleRows(separator, sample)
 	question, err := t.layout(rows, known)
 	if err != nil {
-		return attempt{reading: r, err: cmp.Or(wrong, err), near: errors.As(err, new(columnsError)), between: string(separator)}
+		return attempt{reading: r, err: cmp.Or(wrong, err), near: errors.As(err, new(columnsError)) || errors.Is(err, errValuesFirst), between: string(separator)}
 	}
 	a := try(r, sample, true)
 	a.question = question

@@ -13,10 +13,6 @@ import (
 // envName matches a variable name. Shells do not allow dots and dashes, but they are common.
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
-// envBare matches a value that all tools read the same way without quotes, and that does not make
-// the line look like a table row.
-var envBare = regexp.MustCompile("^[^\\x00-\\x20'\"`#$,;\\x7f-\\x{10ffff}]+$")
-
 // envReader reads NAME=VALUE lines in the syntax that all .env tools agree on, and rejects what they
 // interpret differently. Where they agree with each other but not with a shell, it warns. A line that
 // begins with export is meant for a shell, and can have several assignments.
@@ -288,9 +284,11 @@ func (w envWriter) Write(kv api.KeyValue) error {
 	quoted := "'" + value + "'"
 	// Some tools treat \' and \\ as escapes even inside single quotes.
 	escapes := strings.HasSuffix(value, `\`) || strings.Contains(value, `\\`)
-	switch {
-	case escapes && envBare.MatchString(value):
-		quoted = value
+	switch backtick := strings.Contains(value, "`"); {
+	case backtick && (escapes || strings.ContainsAny(value, "'\r")):
+		// In double quotes a shell would run it, and other tools do not know the escape.
+		return refusef(0, "the value of %s has a backtick, and cannot be put in single quotes: choose other keys, or another -format", shortened(kv.Key))
+	case backtick: // single quotes can span lines
 	case escapes || strings.ContainsAny(value, "'\r\n"):
 		quoted = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "\n", `\n`, "\r", `\r`).Replace(value) + `"`
 	}

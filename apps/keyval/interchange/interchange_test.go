@@ -203,6 +203,7 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"a header of settings":    {"Setting,Value\nhost,db\n", "", 0, "csv:header"},
 		"an SQL header":           {"config_key,config_value\nhost,db\n", "", 0, "csv:header"},
 		"quotes around a comment": {"A={\"a\": \"b #c\"}\n", FormatEnv, 1, "single quotes"},
+		"values first":            {"Wert;Schlüssel\n1;a\n", "csv:header", 0, "may be in the second"},
 		"a German header":         {"Schlüssel;Wert\nhost;db\n", "", 0, "csv:header"},
 		"a French header":         {"Clé;Valeur\nHost;db\n", "", 0, "csv:header"},
 		"a capitalized header":    {"Einstellung;Inhalt\nhost;db\n", "", 0, "csv:header"},
@@ -333,11 +334,15 @@ func TestFileNameSelectsFormat(t *testing.T) {
 }
 
 // Docker Compose, python-dotenv and others read the same value.
-func TestVariablesWithBackslashes(t *testing.T) {
+// A shell that reads the file must not run any part of a value.
+func TestVariablesAreQuoted(t *testing.T) {
 	for value, want := range map[string]string{
 		`C:\data`:    `A='C:\data'`,
-		`C:\data\`:   `A=C:\data\`,
-		`\\host\dir`: `A=\\host\dir`,
+		`C:\data\`:   `A="C:\\data\\"`,
+		`\\host\dir`: `A="\\\\host\\dir"`,
+		`a|id\`:      `A="a|id\\"`,
+		"a\n`id`":    "A='a\n`id`'",
+		"it's `id`":  "", // refused
 		`C:\my dir\`: `A="C:\\my dir\\"`,
 	} {
 		var file bytes.Buffer
@@ -345,7 +350,7 @@ func TestVariablesWithBackslashes(t *testing.T) {
 		if err == nil {
 			err = w.Write(api.KeyValue{Key: "A", Value: []byte(value)})
 		}
-		if got := strings.TrimSuffix(file.String(), "\n"); err != nil || got != want {
+		if got := strings.TrimSuffix(file.String(), "\n"); (err != nil) != (want == "") || got != want {
 			t.Errorf("%s is written as %s, %v, want %s", value, got, err, want)
 		}
 	}
@@ -455,13 +460,5 @@ func TestLinesHaveAllFields(t *testing.T) {
 	}
 	if _, _, err := read(line, Options{}); err != nil {
 		t.Errorf("%s: %v", line, err)
-	}
-}
-
-func TestValueColumnComesFirst(t *testing.T) {
-	rows := [][]cell{{{text: "Wert"}, {text: "Schlüssel"}}, {{text: "1"}, {text: "a"}}}
-	var got table
-	if _, err := got.layout(rows, hints{header: yes}); err != nil || got.key != 1 || got.value != 0 {
-		t.Errorf("got the key in column %d and the value in %d, %v; want 1 and 0", got.key, got.value, err)
 	}
 }
