@@ -161,6 +161,11 @@ func choose(all []attempt, name Format, file string) (reading, error) {
 // unrecognised returns the error of the closest attempt.
 func unrecognised(all []attempt, name Format, file string) error {
 	for _, a := range all {
+		if errors.Is(a.err, errValuesFirst) {
+			return refusef(0, "%v", a.err)
+		}
+	}
+	for _, a := range all {
 		if a.err != nil && (a.near || name != FormatAuto || a.matchesExtension(file)) {
 			return refusef(0, "as %s: %v", a.what(), a.err)
 		}
@@ -217,7 +222,7 @@ func tryTable(separator byte, known hints, sample []byte) attempt {
 	rows, wrong := sampleRows(separator, sample)
 	question, err := t.layout(rows, known)
 	if err != nil {
-		return attempt{reading: r, err: cmp.Or(wrong, err), near: errors.As(err, new(columnsError)) || errors.Is(err, errValuesFirst), between: string(separator)}
+		return attempt{reading: r, err: cmp.Or(wrong, err), near: errors.As(err, new(columnsError)), between: string(separator)}
 	}
 	a := try(r, sample, true)
 	a.question = question
