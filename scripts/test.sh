@@ -104,6 +104,15 @@ elif [ "$level" = quick ]; then
 	rest=$(printf '%s\n' "$all" | awk -F / 'seen[$NF]++')
 fi
 
+# With the race detector, and in the long tests, one half already keeps the processors busy. A second
+# would make requests time out.
+if [ -n "$RACE" ] || [ "$level" = long ]; then
+	test_most "$@"
+	test_rest "$@"
+	report
+	exit
+fi
+
 # Both halves need these packages, and would compile them at the same time. The tests report errors.
 "$GO" build ./apps/keyval/app 2>/dev/null
 
