@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101122647-004057bfcbe5
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20270101115640-f2da1e561407 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270101155151-e0f25015aa1b // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
