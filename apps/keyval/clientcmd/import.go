@@ -20,7 +20,7 @@ fit, import asks for -format. The input may be compressed with gzip or zstd, and
   json        an object of keys and values: {"user/ann": "admin"}
   csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
               options can follow, as in csv:no-header,semicolon,trim
-  env         NAME=VALUE; env:literal keeps $NAME as it is, instead of refusing it
+  env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it
   etcd        the output of etcdctl get --prefix "" -w json
   consul      the output of consul kv export
   redis       the output of redis-cli --csv HGETALL

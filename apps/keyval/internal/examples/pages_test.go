@@ -52,7 +52,7 @@ func TestPagesShowThisPackage(t *testing.T) {
 		if i := slices.Index(blocks, code); i >= 0 {
 			blocks = slices.Delete(blocks, i, i+1)
 		} else {
-			t.Errorf("no page shows %s as it is now", name)
+			t.Errorf("no page shows the current version of %s", name)
 		}
 	}
 	for _, block := range blocks {
