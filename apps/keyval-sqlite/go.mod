@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/apps/keyval-sqlite
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/storage v0.0.0-20270101155151-e0f25015aa1b

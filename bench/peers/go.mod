@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
 	github.com/forkbikash/keyval/client v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
 	go.etcd.io/etcd/api/v3 v3.7.4

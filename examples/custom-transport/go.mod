@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
 	github.com/hashicorp/raft v1.7.3
 )

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101155151-e0f25015aa1b
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
 	github.com/forkbikash/keyval/robustness v0.0.0-20270101155151-e0f25015aa1b
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
