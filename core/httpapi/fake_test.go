@@ -209,8 +209,11 @@ func (f *fakeNode) Access() *access.Rules { return f.state.Access() }
 func (f *fakeNode) Settings() *commandpb.Settings { return f.state.Settings() }
 
 func (f *fakeNode) Limits() fsm.Limits {
-	if f.limits != (fsm.Limits{}) {
-		return f.limits
+	f.mu.Lock()
+	limits := f.limits
+	f.mu.Unlock()
+	if limits != (fsm.Limits{}) {
+		return limits
 	}
 	return f.state.Limits()
 }
