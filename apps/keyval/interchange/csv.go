@@ -78,7 +78,7 @@ func (t *table) layout(rows [][]cell, known hints) (question string, err error) 
 	t.first, t.key, t.value, t.width = first, 0, 1, 2
 	if known.header == yes {
 		t.takeHeader(rows[first], first)
-		if t.key, t.value = 0, 1; isValueTitle(rows[first][0]) && !isValueTitle(rows[first][1]) {
+		if t.key, t.value = 0, 1; endsIn(rows[first][0], valueTitles) && !endsIn(rows[first][1], valueTitles) {
 			return "", errValuesFirst
 		}
 		return "", nil
@@ -170,6 +170,12 @@ func isValueTitle(c cell) bool {
 	return slices.Contains(valueTitles, text) || strings.HasSuffix(text, "_value")
 }
 
+// endsIn reports whether the last word of a cell, such as config-key or Default Value, is one of words.
+func endsIn(c cell, words []string) bool {
+	text := strings.ToLower(strings.TrimSpace(c.text))
+	return slices.Contains(words, text[strings.LastIndexAny(text, " _-")+1:])
+}
+
 // capitalized matches a word such as Setting.
 var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
 
@@ -178,7 +184,8 @@ var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
 func looksLikeHeader(row []cell, others [][]cell) bool {
 	others = slices.DeleteFunc(slices.Clone(others), func(r []cell) bool { return isEmpty(r) || len(r) < 2 })
 	isWord := func(c cell) bool { return slices.Contains(titles, strings.ToLower(strings.TrimSpace(c.text))) }
-	if isWord(row[0]) && isWord(row[1]) {
+	namesBoth := func(key, value cell) bool { return endsIn(key, titles) && endsIn(value, valueTitles) }
+	if isWord(row[0]) && isWord(row[1]) || namesBoth(row[0], row[1]) || namesBoth(row[1], row[0]) {
 		return true
 	}
 	namesValues := func(r []cell) bool { return isValueTitle(r[1]) }

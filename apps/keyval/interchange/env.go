@@ -189,8 +189,8 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 		return "", err
 	}
 	if at := envComment.FindStringIndex(rest); at != nil {
-		if strings.Count(word+rest[:at[0]], `"`)%2 == 1 && strings.Contains(rest[at[0]:], `"`) {
-			return "", refusef(r.line, "some tools read this # as a comment, others as part of the quoted text: put the value in single quotes")
+		if quote := openQuote(word + rest[:at[0]]); quote != "" && strings.Contains(rest[at[0]:], quote) {
+			return "", refusef(r.line, "some tools read this # as a comment, others as part of the quoted text: put the whole value in %s", otherQuotes[quote])
 		}
 		rest = rest[:at[0]]
 	}
@@ -204,6 +204,20 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 		r.warn("took the rest of the line literally as one value, which a shell would not: put the value in single quotes, and each variable on its own line")
 	}
 	return text, r.checkNoExpansion(text)
+}
+
+// balanced matches quoted text, and an apostrophe inside a word.
+var balanced = regexp.MustCompile(`"[^"]*"|'[^']*'|\pL'\pL`)
+
+var otherQuotes = map[string]string{`"`: "single quotes", "'": "double quotes"}
+
+// openQuote returns the quote that text leaves open, or "".
+func openQuote(text string) string {
+	text = balanced.ReplaceAllString(text, "")
+	if i := strings.IndexAny(text, `"'`); i >= 0 {
+		return text[i : i+1]
+	}
+	return ""
 }
 
 // variable matches the start of a variable or command substitution, which some tools expand.
@@ -270,7 +284,8 @@ func (r *envReader) quoted() (string, error) {
 	return value, r.checkNoExpansion(plain)
 }
 
-// envWriter writes NAME=VALUE lines.
+// envWriter writes NAME=VALUE lines. A quoted value can span lines, because a shell has no escape for
+// a newline.
 type envWriter struct{ to io.Writer }
 
 func (w envWriter) Write(kv api.KeyValue) error {
@@ -284,13 +299,11 @@ func (w envWriter) Write(kv api.KeyValue) error {
 	quoted := "'" + value + "'"
 	// Some tools treat \' and \\ as escapes even inside single quotes.
 	escapes := strings.HasSuffix(value, `\`) || strings.Contains(value, `\\`)
-	switch backtick := strings.Contains(value, "`"); {
-	case backtick && (escapes || strings.ContainsAny(value, "'\r")):
-		// In double quotes a shell would run it, and other tools do not know the escape.
-		return refusef(0, "the value of %s has a backtick, and cannot be put in single quotes: choose other keys, or another -format", shortened(kv.Key))
-	case backtick: // single quotes can span lines
-	case escapes || strings.ContainsAny(value, "'\r\n"):
-		quoted = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "\n", `\n`, "\r", `\r`).Replace(value) + `"`
+	if escapes || strings.ContainsAny(value, "'\r") {
+		if strings.Contains(value, "`") { // in double quotes a shell would run it, and other tools do not know the escape
+			return refusef(0, "the value of %s has a backtick, and cannot be put in single quotes: choose other keys, or another -format", shortened(kv.Key))
+		}
+		quoted = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "\r", `\r`).Replace(value) + `"`
 	}
 	_, err := io.WriteString(w.to, kv.Key+"="+quoted+"\n")
 	return err

@@ -127,6 +127,8 @@ func TestForms(t *testing.T) {
 		"spaces behind separators":    {"key, value\na, 1\nb, \" 2\"\n", "", "a=1|b= 2|", ""},
 		"spaces to keep":              {"a, 1 \n", "csv:keep-spaces", "a= 1 |", ""},
 		"spaces to trim":              {"a, 1 \n", "csv:trim", "a=1|", ""},
+		"apostrophes and a comment":   {"A=it's fine # don't change\n", FormatEnv, "A=it's fine|", ""},
+		"a key that ends in value":    {"max_value,100\nmin_value,1\n", "", "max_value=100|min_value=1|", ""},
 		"empty rows and columns":      {"key,value,\na,1,\n,,\n\nb,2\n", "", "a=1|b=2|", ""},
 		"line ends in a value":        {"key,value\na,\"1\r\n2\n\r3\"\n", "", "a=1\r\n2\n\r3|", ""},
 		"quotes within a value":       {"a,5\" disk\n", "", "a=5\" disk|", ""},
@@ -203,6 +205,10 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"a header of settings":    {"Setting,Value\nhost,db\n", "", 0, "csv:header"},
 		"an SQL header":           {"config_key,config_value\nhost,db\n", "", 0, "csv:header"},
 		"quotes around a comment": {"A={\"a\": \"b #c\"}\n", FormatEnv, 1, "single quotes"},
+		"a comment in 'quotes'":   {"A=say 'b #c'\n", FormatEnv, 1, "double quotes"},
+		"a header with dashes":    {"config-key,config-value\nhost,db\n", "", 0, "csv:header"},
+		"a reversed SQL header":   {"config_value,config_key\ndb,host\n", "", 0, "csv:header"},
+		"default values first":    {"Default Value,Parameter\n1,a\n", "csv:header", 0, "may be in the second"},
 		"values first":            {"Wert;Schlüssel\n1;a\n", "csv:header", 0, "may be in the second"},
 		"a German header":         {"Schlüssel;Wert\nhost;db\n", "", 0, "csv:header"},
 		"a French header":         {"Clé;Valeur\nHost;db\n", "", 0, "csv:header"},
@@ -342,6 +348,8 @@ func TestVariablesAreQuoted(t *testing.T) {
 		`\\host\dir`: `A="\\\\host\\dir"`,
 		`a|id\`:      `A="a|id\\"`,
 		"a\n`id`":    "A='a\n`id`'",
+		"a\nb":       "A='a\nb'",
+		"it's\nb":    "A=\"it's\nb\"",
 		"it's `id`":  "", // refused
 		`C:\my dir\`: `A="C:\\my dir\\"`,
 	} {
