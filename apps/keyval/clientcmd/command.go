@@ -231,6 +231,7 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 	if s.args, err = cmd.parseArgs(args); err != nil {
 		return err
 	}
+	cmd.warnOfLostPrefix(c, s)
 	if err := cmd.applyAliases(); err != nil {
 		return err
 	}
@@ -338,6 +339,21 @@ func (cmd *command) keyOrPrefix(c *cli.Context) ([]string, error) {
 		return nil, cmdline.Usagef("-prefix takes one PREFIX, got %s", strings.Join(args, " "))
 	}
 	return nil, prefix.Set(args[0])
+}
+
+// warnOfLostPrefix reports a -prefix that is overridden by a second one, or that took the next flag for
+// its value, as happens after an empty shell variable. Earlier releases accepted both.
+func (cmd *command) warnOfLostPrefix(c *cli.Context, s *session) {
+	prefix := cmd.flag("-prefix")
+	if prefix == nil || !prefix.Given() || prefix.IsBoolFlag() {
+		return
+	}
+	if cmd.flag(prefix.String()) != nil {
+		s.note("warning: %s is taken as the prefix, not as a flag", prefix.String())
+	}
+	if given := slices.DeleteFunc(c.Lineage()[1].Args().Slice(), func(word string) bool { return cmd.flag(word) != prefix }); len(given) > 1 {
+		s.note("warning: only the last -prefix counts, which is %s", shellWord(prefix.String()))
+	}
 }
 
 // parseArgs validates the positional arguments, and removes the "--" that ends the flags.

@@ -139,6 +139,25 @@ func (s *session) meantPrefix(ctx context.Context, level client.ReadOption) bool
 	return (strings.HasSuffix(key, "/") || exist(client.Prefix(key+"/"))) && !exist(client.Key(key))
 }
 
+// meantFolder is meantPrefix for the commands that act on the history, where the folder may have been
+// deleted.
+func (s *session) meantFolder(ctx context.Context) bool {
+	if s.meantPrefix(ctx, client.Linearizable()) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	changed := func(keys client.Range) bool {
+		for page, err := range s.History(ctx, keys, client.PageSize(1), client.Linearizable()) {
+			if err != nil || len(page.Changes) > 0 {
+				return err == nil
+			}
+		}
+		return false
+	}
+	return len(s.args) > 0 && changed(client.Prefix(s.args[0]+"/")) && !changed(client.Key(s.args[0]))
+}
+
 func prefixAdvice(key string) string {
 	folder := strings.TrimSuffix(key, "/") + "/"
 	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellWord(folder))

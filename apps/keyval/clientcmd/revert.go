@@ -83,10 +83,11 @@ func revertCommand() *command {
 		done, err := s.Revert(ctx, keys, to.Moment, o)
 		switch differing := done.Written + done.Deleted + done.Skipped; {
 		case err != nil:
-		case differing == 0 && !done.Incomplete && s.meantPrefix(ctx, client.Linearizable()):
+		case differing == 0 && !done.Incomplete && s.meantFolder(ctx):
 			return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
-		case differing == 0:
+		case differing == 0 && done.Incomplete:
 			s.suggestPrefix(ctx)
+		case differing == 0:
 		case o.DryRun:
 			then := client.Revision(done.To)
 			if done.ToLast != 0 {
@@ -94,6 +95,8 @@ func revertCommand() *command {
 			}
 			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
 			_, err = s.printDiff(ctx, keys, then, examined, describeRevert)
+		case done.Skipped > 0 && !o.Partial:
+			s.note("warning: skipped %s with a lease, now or then: -dry-run lists them, and keyval get -at shows their earlier values", keyCount(done.Skipped))
 		}
 		if err != nil {
 			return revertFailure(err)
@@ -253,7 +256,7 @@ func purgeCommand() *command {
 			if err != nil {
 				return err
 			}
-			if done.Versions == 0 && s.meantPrefix(ctx, client.Linearizable()) {
+			if done.Versions == 0 && s.meantFolder(ctx) {
 				s.note("warning: nothing was purged, because %s", prefixAdvice(s.args[0]))
 			} else {
 				s.awaitPurge(ctx)
