@@ -102,6 +102,11 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	if err != nil {
 		return err
 	}
+	if isRead(r) { // a slow client holds the response here, as it would at the leader
+		if err := h.memory.reserve(w, r, len(result.Body)); err != nil {
+			return err
+		}
+	}
 	if c.syncRules && result.Status < http.StatusBadRequest {
 		h.service.SyncRules(ctx)
 	}

@@ -76,3 +76,22 @@ func TestLeaseListingsWaitForMemory(t *testing.T) {
 		}
 	})
 }
+
+// A follower holds the leader's response in its own memory.
+func TestRelayedListingWaitsForMemory(t *testing.T) {
+	t.Parallel()
+	leader := serve(t, newStateNode(), Options{})
+	for range 200 {
+		callServer(t, "POST", leader.URL+"/leases", `{"ttl":30}`)
+	}
+	h := New(newFake("n2").follow(at("n1", leader)), Options{})
+	defer h.Close()
+	if w := call(h, "GET", "/leases?consistency=leader", ""); w.Code != 200 {
+		t.Fatalf("got %d %s", w.Code, w.Body)
+	}
+	if !h.ReserveMemory(t.Context(), math.MaxInt) {
+		t.Fatal("the memory is still reserved")
+	}
+	w := call(h, "GET", "/leases?consistency=leader", "")
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+}
