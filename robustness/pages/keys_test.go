@@ -33,8 +33,9 @@ func TestUsage(t *testing.T) {
 	}
 	p.until("the largest prefix comes first", `/^<b>\/\s+5 KiB/.test(document.querySelector('.usage tbody tr')?.innerText)`)
 	p.checkAccess("the usage")
-	p.eval("document.querySelector('.usage tbody a').click()")
+	p.eval("document.querySelector('.usage tbody a').focus(); document.activeElement.click()")
 	p.until("it shows one level deeper", "document.querySelector('.usage tbody a')?.innerText === '<b>/jobs/'")
+	p.until("the focus stays in the view", "document.querySelector('main').contains(document.activeElement)")
 	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/2", "x")
 	p.until("it follows a write", "document.querySelector('.usage tbody td:last-child')?.innerText === '2'")
 }

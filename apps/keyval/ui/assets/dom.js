@@ -64,7 +64,11 @@ function nodes(children) {
  * @param {Children[]} children
  */
 export function show(parent, ...children) {
+  const hadFocus = parent.contains(document.activeElement)
   reconcile(parent, nodes(children))
+  // If the focused element is gone, the keyboard continues in the enclosing view.
+  const view = parent.closest('[tabindex]')
+  if (hadFocus && document.activeElement === document.body && view instanceof HTMLElement) view.focus({ preventScroll: true })
 }
 
 /**
