@@ -85,7 +85,7 @@ func (e *PrefixFullError) Error() string {
 	who, remedy := fmt.Sprintf("the prefix %q has", e.Prefix), "keyval usage shows what grows; delete that"
 	switch e.Prefix {
 	case "":
-		who = "new prefixes, keys without one, and prefixes beyond the first 256 in the reserve have"
+		who = "the shared group of new prefixes and keys without a slash has"
 	case LeaseGroup:
 		who, remedy = "leases have", "keyval lease list shows them; revoke those that have leaked"
 	}

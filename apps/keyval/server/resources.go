@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
@@ -270,13 +271,17 @@ func shortages(u *api.Usage) map[string]string {
 	if in := time.Duration(u.QuotaFullSeconds) * time.Second; in > 0 && in < space.Horizon {
 		forecast = fmt.Sprintf(", and at this rate it is full in %v", in)
 	}
+	remedy := "delete keys"
+	if slices.ContainsFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause && w.Other == fsm.LeaseGroup }) {
+		remedy = "revoke leases"
+	}
 	switch used := 100 * float64(u.StateBytes) / float64(u.QuotaBytes); {
 	case u.QuotaBytes == 0 || used < warnPercent && forecast == "":
 	case used >= 99.9:
-		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; delete keys, or raise quota_bytes with keyval settings",
-			sizeText(u.QuotaBytes))
+		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; %s, or raise quota_bytes with keyval settings",
+			sizeText(u.QuotaBytes), remedy)
 	default:
-		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: delete keys, or raise quota_bytes with keyval settings", used, sizeText(u.QuotaBytes), forecast)
+		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: %s, or raise quota_bytes with keyval settings", used, sizeText(u.QuotaBytes), forecast, remedy)
 	}
 	if needed := datadir.SpaceNeeded(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
 		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",

@@ -90,6 +90,10 @@ func TestShortages(t *testing.T) {
 		{"plenty", api.Usage{StateBytes: 89, QuotaBytes: 100, FreeBytes: &much, OpenFiles: 89, OpenFilesLimit: 100}, ""},
 		{"quota nearly used", api.Usage{StateBytes: 95, QuotaBytes: 100}, "95 % of the quota of 100B is used"},
 		{"quota used", api.Usage{StateBytes: 4<<30 - 100, QuotaBytes: 4 << 30}, "the quota of 4GiB is used up"},
+		{
+			"quota used by leases", api.Usage{StateBytes: 95, QuotaBytes: 100, Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Other: "leases"}}},
+			"95 % of the quota of 100B is used: revoke leases",
+		},
 		{"disk", api.Usage{FreeBytes: &little, SnapshotBytes: 2 << 30}, "the disk of the data directory has 100MiB left, but the log and the next snapshot may need 1.2GiB"},
 		{"files", api.Usage{OpenFiles: 930, OpenFilesLimit: 1024}, "930 of 1024 files are open"},
 	} {
