@@ -86,6 +86,7 @@ type Raft struct {
 	rivals    rivals
 	followers followers
 	votes     voteTimes
+	budgets   sync.Map              // bytes for the next request that catches up, by server id
 	reloadMu  sync.Mutex            // held while Raft's configuration is changed
 	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
@@ -161,6 +162,13 @@ func (r *Raft) Start(ctx context.Context) error {
 func (r *Raft) Header() raft.RPCHeader {
 	id := r.config.Raft.LocalID
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: r.config.Transport.EncodePeer(id, r.config.Address)}
+}
+
+// Forget drops what this node knows about a member that has left, moved or been replaced: its clocks,
+// its disk, and the size of request that its link carries.
+func (r *Raft) Forget(id raft.ServerID) {
+	r.followers.forget(id)
+	r.budgets.Delete(id)
 }
 
 // sending is called with each AppendEntries request before transport/guard bounds it.

@@ -1,7 +1,6 @@
 package raftguard
 
 import (
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,13 +32,12 @@ const (
 // checks the final entries of a request.
 type sizedTransport struct {
 	raft.Transport
-	raft    *Raft
-	budgets *sync.Map // bytes for the next request that catches up, by server id
+	raft *Raft
 }
 
 // sized wraps t, which implements raft.WithClose, and keeps its optional interface for pre-votes.
 func (r *Raft) sized(t raft.Transport) raft.Transport {
-	s := sizedTransport{t, r, new(sync.Map)}
+	s := sizedTransport{t, r}
 	if votes, ok := t.(raft.WithPreVote); ok {
 		return struct {
 			sizedTransport
@@ -58,7 +56,7 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if len(args.Entries) == 0 {
 		return t.Transport.AppendEntries(id, target, args, resp)
 	}
-	known, _ := t.budgets.LoadOrStore(id, firstRequestBytes)
+	known, _ := t.raft.budgets.LoadOrStore(id, firstRequestBytes)
 	budget := known.(int)
 	size, began := t.raft.fit(args, budget), time.Now()
 	unchanged := *args // the transports below add to it
@@ -72,7 +70,7 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	case took < 4*time.Second: // twice that is within the usual timeout
 		budget = max(budget, 2*size)
 	}
-	t.budgets.Store(id, min(max(budget, minRequestBytes), maxRequestBytes))
+	t.raft.budgets.CompareAndSwap(id, known, min(max(budget, minRequestBytes), maxRequestBytes)) // unless it was forgotten
 	if err == nil && resp.Success && !rule.Off(rule.RequestSize) {
 		args.Entries = t.stream(id, target, unchanged, min(budget, firstRequestBytes))
 	}

@@ -73,6 +73,12 @@ func (f *followers) of(id raft.ServerID) follower {
 	return f.m[id]
 }
 
+func (f *followers) forget(id raft.ServerID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.m, id)
+}
+
 // note records the report in the response to a heartbeat that was sent at the given time.
 func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	f.mu.Lock()
