@@ -248,7 +248,7 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	}
 	received := n.raft.LogBytes(max(p.index, p.snapshot.index), index)
 	written, left := n.raft.LogBytes(p.commit, commit), n.raft.LogBytes(index, commit)
-	failed := n.requests.of(id).failed
+	failed := n.peerState(id).Traffic.Failed
 	if index != p.index || len(p.samples) == 0 {
 		p.next, p.failed = 0, failed
 	} else if next := new(raft.Log); p.next == 0 && n.raft.Log.GetLog(index+1, next) == nil {

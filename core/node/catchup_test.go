@@ -491,10 +491,10 @@ func TestUselessSnapshotIsAborted(t *testing.T) {
 				c.miss(4 << 10)
 				defer c.write()()
 				c.awaitReport("a snapshot")
-				failed := c.leader.requests.of("n2").failed
+				failed := c.leader.peerState("n2").Traffic.Failed
 				then(c)
 				time.Sleep(3 * time.Second)
-				if c.leader.requests.of("n2").failed == failed {
+				if c.leader.peerState("n2").Traffic.Failed == failed {
 					t.Error("the transfer goes on")
 				}
 			})

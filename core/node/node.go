@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/peers"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
@@ -23,16 +24,14 @@ type Node struct {
 	replica   *replica
 	batcher   *batcher
 	leaseIDs  leaseIDs
+	peers     *peers.Tracker
 	contacts  contacts
 	notifiers notifiers
 	silences  silences
 	silent    atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
 	logged    loggedMembers
 	etcdID    atomic.Uint64 // this node's, once it can no longer change
-	moved     moved
 	reports   commitReports
-	compared  comparisons
-	requests  requests
 	yielded   yielded
 	catchUps  catchUps
 	pipelines pipelines
@@ -53,7 +52,6 @@ type Node struct {
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
 	heard       newestLeader
 	neededUntil atomic.Pointer[time.Time] // see supportSuccessor
-	lost        lostElections
 
 	startupLog startupLog
 	replays    replays
@@ -98,7 +96,7 @@ func Open(cfg Config) (*Node, error) {
 		handingOver: make(chan struct{}, 1),
 		removed:     make(chan struct{}),
 		replays:     replays{slot: make(chan struct{}, 1)},
-		compared:    comparisons{with: map[string]comparison{}},
+		peers:       peers.New(cfg.Timing.HeartbeatTimeout),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
@@ -243,6 +241,9 @@ func (n *Node) self() (raft.Server, bool) {
 func (n *Node) servers() []raft.Server {
 	return n.raft.GetConfiguration().Configuration().Servers
 }
+
+// peerState returns what this node knows about another member now.
+func (n *Node) peerState(id raft.ServerID) peers.Peer { return n.peers.Get(id, time.Now()) }
 
 func (n *Node) state() *fsm.State { return n.replica.state.Load() }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 // Peer is a node as others address it.
@@ -264,8 +265,8 @@ func (n *Node) Cluster() Cluster {
 	records := n.memberRecords()
 	for _, s := range n.servers() {
 		m := Member{Peer: n.peer(string(s.ID), string(s.Address)), Role: RoleVoter}
-		stats := n.requests.of(s.ID)
-		m.Unanswered, m.SentBytes, m.ReceivedBytes = stats.failed, stats.sent, stats.received
+		p := n.peerState(s.ID)
+		m.Unanswered, m.SentBytes, m.ReceivedBytes = p.Traffic.Failed, p.Traffic.Sent, p.Traffic.Received
 		switch {
 		case string(s.ID) == leader.ID:
 			m.Role = RoleLeader
@@ -286,7 +287,7 @@ func (n *Node) Cluster() Cluster {
 		m.Joining = m.Role == RoleNonvoter && !isPermanentNonvoter(records[m.ID])
 		if leads {
 			last := n.contacts.last(s.ID)
-			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, stats.roundTrip
+			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, p.Traffic.RoundTrip
 			m.Behind = n.catchUps.of(c.Term, s.ID).report
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
@@ -499,37 +500,26 @@ func (n *Node) Checksums() map[uint64]uint64 {
 	return sums
 }
 
-// comparison holds the checksums of this node and another at the same index.
-type comparison struct{ index, ours, theirs uint64 }
-
-// comparisons holds the newest comparison with each node, by id.
-type comparisons struct {
-	mu   sync.Mutex
-	with map[string]comparison
-}
-
 // CompareStates compares the results of [Node.Checksums] on other members, by id, with this node's
 // at the newest common index. A difference is logged, and [Node.Status] and [Node.Ready] report it
 // until a later comparison finds the states equal. Omitted members keep their last result.
 func (n *Node) CompareStates(others map[string]map[uint64]uint64) {
 	ours := n.Checksums()
-	n.compared.mu.Lock()
-	defer n.compared.mu.Unlock()
 	for id, theirs := range others {
-		var c comparison
+		var c peers.Comparison
 		for index, sum := range theirs {
-			if own, both := ours[index]; both && index > c.index {
-				c = comparison{index, own, sum}
+			if own, both := ours[index]; both && index > c.Index {
+				c = peers.Comparison{Index: index, Ours: own, Theirs: sum}
 			}
 		}
-		if c.index == 0 {
+		if c.Index == 0 {
 			continue
 		}
-		n.compared.with[id] = c
-		if c.ours != c.theirs {
+		n.peers.NoteComparison(raft.ServerID(id), c)
+		if c.Differs() {
 			n.log.Error("the states of two nodes differ after the same log entries: stop the one that differs from the majority, and run keyval rejoin DIR on it",
-				"node", n.cfg.ID, "other", id, "index", c.index,
-				"checksum", fmt.Sprintf("%016x", c.ours), "other_checksum", fmt.Sprintf("%016x", c.theirs))
+				"node", n.cfg.ID, "other", id, "index", c.Index,
+				"checksum", fmt.Sprintf("%016x", c.Ours), "other_checksum", fmt.Sprintf("%016x", c.Theirs))
 		}
 	}
 }
@@ -537,13 +527,10 @@ func (n *Node) CompareStates(others map[string]map[uint64]uint64) {
 // divergence lists the members whose state differs from this node's. reason explains why this
 // node's state may be the wrong one; it is empty if a majority of the voters agrees with this node.
 func (n *Node) divergence() (from []string, reason string) {
-	n.compared.mu.Lock()
-	defer n.compared.mu.Unlock()
 	var voters, same, other int
 	for _, s := range n.servers() {
-		c, compared := n.compared.with[string(s.ID)]
-		differs := c.ours != c.theirs
-		if differs {
+		c := n.peerState(s.ID).Comparison
+		if c.Differs() {
 			from = append(from, string(s.ID))
 		}
 		if s.Suffrage != raft.Voter {
@@ -551,9 +538,9 @@ func (n *Node) divergence() (from []string, reason string) {
 		}
 		voters++
 		switch {
-		case differs:
+		case c.Differs():
 			other++
-		case compared || s.ID == n.raftID():
+		case c.Index != 0 || s.ID == n.raftID():
 			same++
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 func TestElectionsAreCounted(t *testing.T) {
@@ -93,8 +94,10 @@ func TestDivergence(t *testing.T) {
 		compare()
 		for _, n := range nodes {
 			expect("at first", n, "")
-			if len(n.compared.with) != 2 {
-				t.Errorf("%s was compared with %v, want two", n.ID(), n.compared.with)
+			for _, o := range nodes {
+				if o != n && n.peerState(o.raftID()).Comparison.Index == 0 {
+					t.Errorf("%s was not compared with %s", n.ID(), o.ID())
+				}
 			}
 		}
 
@@ -116,7 +119,7 @@ func TestDivergence(t *testing.T) {
 		expect("with a stray write", nodes[1], "", "n2")
 		expect("with a stray write", wrong, "differs from that of the majority (n0, n1): stop it", "n0", "n1")
 
-		clear(nodes[0].compared.with) // as if it had started again while n1 is down
+		nodes[0].peers.NoteComparison("n1", peers.Comparison{}) // as if it had started again while n1 is down
 		nodes[0].CompareStates(map[string]map[uint64]uint64{"n2": wrong.Checksums()})
 		expect("without a majority", nodes[0], "no majority to decide which is correct", "n2")
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -149,7 +148,7 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 		case !n.mayLead(s.ID):
 			return s, &Refusal{RefusedDrained, fmt.Sprintf("%s is drained and cannot lead until you run keyval members undrain %s", id, id)}
 		case time.Since(n.contacts.last(s.ID).sent) >= n.cfg.Timing.HeartbeatTimeout:
-			if n.lost.recent(s.ID) {
+			if n.peerState(s.ID).LostElection() {
 				return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s has not answered since it was asked to lead, and may still take over: check with keyval members", id)}
 			}
 			return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer", id)}
@@ -333,57 +332,12 @@ func (n *Node) yields() bool {
 // attempts. It backs off because each attempt blocks writes, or tests a slow disk with an entry.
 const maxYieldBackoff = 10 * time.Second
 
-// After a member has lost the election that a transfer started, a leader which should not lead waits
-// before it asks that member again. The wait doubles, because each attempt leaves the cluster without
-// a leader for seconds.
-const (
-	minElectionBackoff = 15 * time.Second
-	maxElectionBackoff = 5 * time.Minute
-)
-
-// lostElections remembers the members that did not win when this node asked them to lead. It outlasts
-// the term, which such an attempt ends. If leadership alternates between drained nodes, each backs off.
-type lostElections struct {
-	mu sync.Mutex
-	m  map[raft.ServerID]lostElection
-}
-
-type lostElection struct {
-	at      time.Time
-	backoff time.Duration
-}
-
-// add records that id has lost.
-func (l *lostElections) add(id raft.ServerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.m == nil {
-		l.m = make(map[raft.ServerID]lostElection)
-	}
-	maps.DeleteFunc(l.m, func(_ raft.ServerID, e lostElection) bool { return time.Since(e.at) > 4*maxElectionBackoff })
-	l.m[id] = lostElection{time.Now(), min(max(2*l.m[id].backoff, minElectionBackoff), maxElectionBackoff)}
-}
-
-func (l *lostElections) forget(id raft.ServerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.m, id)
-}
-
-// recent reports whether it is too early to ask id again.
-func (l *lostElections) recent(id raft.ServerID) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	e, lost := l.m[id]
-	return lost && time.Since(e.at) < e.backoff
-}
-
 // noteElection records the outcome of a transfer to target that began in term.
 func (n *Node) noteElection(term uint64, target raft.ServerID) {
 	if now, _ := n.Leader(); now.ID == string(target) {
-		n.lost.forget(target)
+		n.peers.NoteElection(target, true, time.Now())
 	} else if n.handedOver.Load() == term { // otherwise it was never asked
-		n.lost.add(target)
+		n.peers.NoteElection(target, false, time.Now())
 		n.log.Warn("a member that was asked to lead has not won the election", "id", target)
 	}
 }
@@ -399,7 +353,7 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 			continue
 		}
 		pause = soon
-		target, found := n.best(func(id raft.ServerID) bool { return n.mayLead(id) && !n.lost.recent(id) })
+		target, found := n.best(func(id raft.ServerID) bool { return n.mayLead(id) && !n.peerState(id).LostElection() })
 		if !found {
 			continue
 		}

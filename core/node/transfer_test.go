@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 // The current leader's request is honored, even from an older release, which names no term.
@@ -499,7 +500,7 @@ func TestLostTransfersBackOff(t *testing.T) {
 		}
 		lose.Store(false)
 		for began := time.Now(); nodes[2].established.Load() == 0; time.Sleep(time.Second) {
-			if time.Since(began) > maxElectionBackoff {
+			if time.Since(began) > peers.MaxElectionBackoff {
 				t.Fatal("n2 was not asked again")
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/peers"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
@@ -55,7 +56,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 
 func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
-	target = t.node.addressOf(id, target)
+	target = t.node.peers.AddressOf(id, target)
 	t.node.raft.Stamp(id, args)
 	t.node.catchUps.noteRequest(id, args)
 	err := t.Transport.AppendEntries(id, target, args, resp)
@@ -63,7 +64,6 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
 	t.node.noteReachability(id, target, err)
-	t.node.requests.noteAnswer(id, err)
 	if err == nil && resp.Success {
 		t.node.contacts.note(id, sent, args, resp.LastLog)
 		t.node.noteAccepted(id, args, sent)
@@ -106,7 +106,7 @@ func (n *Node) mayDelay(id raft.ServerID, term uint64) bool {
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.Transport.AppendEntriesPipeline(id, t.node.addressOf(id, target))
+	p, err := t.Transport.AppendEntriesPipeline(id, t.node.peers.AddressOf(id, target))
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ type memberPipeline struct {
 func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.node.raft.Stamp(p.id, args)
 	p.node.catchUps.noteRequest(p.id, args)
-	p.node.requests.noteSent(p.id, args)
+	p.node.peers.Count(p.id, peers.Traffic{Sent: payloadBytes(args)})
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
@@ -180,14 +180,16 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // share one transfer: when a member is replaced under its id, Raft's replication to the former one
 // makes a last request beside the new one.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	target = t.node.addressOf(id, target)
+	target = t.node.peers.AddressOf(id, target)
 	key := fmt.Sprintf("%q %q %d %d", id, target, args.Term, args.LastLogIndex)
 	answer, err, _ := t.node.catchUps.transfers.Do(key, func() (any, error) {
 		var answer raft.InstallSnapshotResponse
 		err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
 			err = t.Transport.InstallSnapshot(id, target, args, &answer, data)
-			if t.node.requests.noteAnswer(id, err); err == nil {
-				t.node.requests.noteSent(id, args)
+			if err != nil {
+				t.node.peers.Count(id, peers.Traffic{Failed: 1})
+			} else {
+				t.node.peers.Count(id, peers.Traffic{Sent: payloadBytes(args)})
 			}
 			return err == nil && answer.Success, err
 		})
@@ -202,23 +204,21 @@ func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 // RequestVote implements raft.Transport.
 func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	sent := time.Now()
-	target = t.node.addressOf(id, target)
+	target = t.node.peers.AddressOf(id, target)
 	err := t.Transport.RequestVote(id, target, args, resp)
 	if err == nil {
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
 	t.node.noteReachability(id, target, err)
-	t.node.requests.noteAnswer(id, err)
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	target = t.node.addressOf(id, target)
+	target = t.node.peers.AddressOf(id, target)
 	return t.node.raft.AskPreVote(id, resp, func() error {
 		err := t.votes.RequestPreVote(id, target, args, resp)
 		t.node.noteReachability(id, target, err)
-		t.node.requests.noteAnswer(id, err)
 		return err
 	})
 }
@@ -226,7 +226,7 @@ func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAdd
 // TimeoutNow gives up the leader lease: from now on another may be elected at any time.
 func (t memberTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	t.node.handedOver.Store(t.node.Term())
-	return t.Transport.TimeoutNow(id, t.node.addressOf(id, target), args, resp)
+	return t.Transport.TimeoutNow(id, t.node.peers.AddressOf(id, target), args, resp)
 }
 
 // Close implements raft.WithClose. A halted node keeps its transport, to refuse requests.
@@ -341,43 +341,6 @@ func (c *contacts) forget(id raft.ServerID) {
 	delete(c.m, id)
 }
 
-// requests holds statistics on the Raft requests between this node and each other one.
-type requests struct {
-	mu sync.Mutex
-	m  map[raft.ServerID]requestStats
-}
-
-type requestStats struct {
-	failed    uint64        // since the node started
-	roundTrip time.Duration // of the last heartbeat, which involves no disk write
-
-	sent, received uint64 // see payloadBytes
-}
-
-func (r *requests) note(id raft.ServerID, change func(*requestStats)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.m == nil {
-		r.m = make(map[raft.ServerID]requestStats)
-	}
-	f := r.m[id]
-	change(&f)
-	r.m[id] = f
-}
-
-func (r *requests) of(id raft.ServerID) requestStats {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.m[id]
-}
-
-// noteAnswer is called when a request to id completes.
-func (r *requests) noteAnswer(id raft.ServerID, err error) {
-	if err != nil {
-		r.note(id, func(f *requestStats) { f.failed++ })
-	}
-}
-
 // silenceReminder is how often a member that stays silent is logged again.
 const silenceReminder = 10 * time.Minute
 
@@ -404,6 +367,9 @@ func (s *silences) has(id raft.ServerID) bool {
 
 // noteReachability records that id responded, or why it did not.
 func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err error) {
+	if err != nil {
+		n.peers.Count(id, peers.Traffic{Failed: 1})
+	}
 	if n.ctx.Err() != nil {
 		return
 	}
@@ -440,48 +406,6 @@ func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err
 	s.m[id] = last
 }
 
-// moved tracks members whose address differs from the recorded one. If all members change address
-// at once, no leader could otherwise be elected to record the new ones. Connections are bound to a
-// node id, so a wrong address cannot reach the wrong node.
-type moved struct {
-	mu sync.Mutex
-	to map[raft.ServerID]relocation
-}
-
-type relocation struct{ from, to raft.ServerAddress }
-
-// Locate gives the node the address that a member reports for itself. The node accepts it only if
-// the member does not respond at its old address, since the reporter could be a copy, and uses it
-// until the cluster records another address.
-func (n *Node) Locate(id, raftAddr string) {
-	for _, s := range n.servers() {
-		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.silences.has(s.ID) {
-			continue
-		}
-		m := relocation{s.Address, raft.ServerAddress(raftAddr)}
-		n.moved.mu.Lock()
-		known := n.moved.to[s.ID] == m
-		if n.moved.to == nil {
-			n.moved.to = make(map[raft.ServerID]relocation)
-		}
-		n.moved.to[s.ID] = m
-		n.moved.mu.Unlock()
-		if !known {
-			n.log.Info("a member reports a new address", "member", id, "was", s.Address, "raft_addr", raftAddr)
-		}
-	}
-}
-
-// addressOf returns the current address of a member that Raft expects at target.
-func (n *Node) addressOf(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
-	n.moved.mu.Lock()
-	defer n.moved.mu.Unlock()
-	if m := n.moved.to[id]; m.from == target && m.to != "" {
-		return m.to
-	}
-	return target
-}
-
 // probeVoters tells the leader that this node has started, so that it need not wait for its next attempt.
 func (n *Node) probeVoters() {
 	for _, s := range n.servers() {
@@ -493,7 +417,9 @@ func (n *Node) probeVoters() {
 
 // noteReceived is called for each request from another node.
 func (n *Node) noteReceived(request any) {
-	n.requests.noteReceived(request)
+	if from, ok := request.(raft.WithRPCHeader); ok && payloadBytes(request) > 0 {
+		n.peers.Count(raft.ServerID(from.GetRPCHeader().ID), peers.Traffic{Received: payloadBytes(request)})
+	}
 	n.heard.note(request)
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 && n.silences.has(raft.ServerID(r.ID)) {
 		n.silences.returned.Send()
@@ -508,7 +434,7 @@ func (n *Node) Reach(id string) error {
 			continue
 		}
 		header := n.raft.Header()
-		return n.cfg.Transport.AppendEntries(s.ID, n.addressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
+		return n.cfg.Transport.AppendEntries(s.ID, n.peers.AddressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
 			RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
 		}, new(raft.AppendEntriesResponse))
 	}

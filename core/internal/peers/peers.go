@@ -1,0 +1,124 @@
+package peers
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Tracker holds the records. Its methods may be called from any goroutine.
+type Tracker struct {
+	timeout time.Duration
+
+	mu      sync.Mutex
+	records map[raft.ServerID]*Peer
+}
+
+// New returns a tracker for a node with the given heartbeat timeout.
+func New(heartbeatTimeout time.Duration) *Tracker {
+	return &Tracker{timeout: heartbeatTimeout, records: make(map[raft.ServerID]*Peer)}
+}
+
+// Peer is the record of one member. [Tracker.Get] returns a copy.
+type Peer struct {
+	Traffic    Traffic
+	Comparison Comparison
+
+	address raft.ServerAddress // as the cluster has recorded it
+	movedTo raft.ServerAddress // where the member is instead; empty if it has not moved
+	lost    lostElection
+
+	asOf time.Time // of a copy
+}
+
+// Get returns what is known about a member at the given time.
+func (t *Tracker) Get(id raft.ServerID, now time.Time) (p Peer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if known := t.records[id]; known != nil {
+		p = *known
+	}
+	p.asOf = now
+	return p
+}
+
+// record returns the record of id, and creates it if necessary. The caller holds the lock.
+func (t *Tracker) record(id raft.ServerID) *Peer {
+	p := t.records[id]
+	if p == nil {
+		p = new(Peer)
+		t.records[id] = p
+	}
+	return p
+}
+
+// Traffic counts the requests between this node and a member.
+type Traffic struct {
+	Failed         uint64 // requests to it
+	Sent, Received uint64 // bytes of entries and snapshots
+
+	RoundTrip time.Duration // of the last heartbeat, which involves no disk write
+}
+
+// Count adds to a member's traffic.
+func (t *Tracker) Count(id raft.ServerID, more Traffic) {
+	if more == (Traffic{}) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	total := &t.record(id).Traffic
+	total.Failed += more.Failed
+	total.Sent += more.Sent
+	total.Received += more.Received
+	if more.RoundTrip > 0 {
+		total.RoundTrip = more.RoundTrip
+	}
+}
+
+// Comparison holds the checksums of this node's state and a member's at the same index. Index is 0 if
+// they were never compared.
+type Comparison struct{ Index, Ours, Theirs uint64 }
+
+// Differs reports whether the states have diverged.
+func (c Comparison) Differs() bool { return c.Ours != c.Theirs }
+
+// NoteComparison records the newest comparison with a member.
+func (t *Tracker) NoteComparison(id raft.ServerID, c Comparison) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.record(id).Comparison = c
+}
+
+// After a member has lost the election that a transfer started, a leader waits before it asks that
+// member again of its own accord. The wait doubles, because each attempt leaves the cluster without a
+// leader for seconds.
+const (
+	minElectionBackoff = 15 * time.Second
+	// MaxElectionBackoff is the longest such wait.
+	MaxElectionBackoff = 5 * time.Minute
+)
+
+// lostElection outlasts the term, which the attempt ends. If leadership alternates between drained
+// nodes, each backs off.
+type lostElection struct {
+	at      time.Time
+	backoff time.Duration
+}
+
+// NoteElection records whether a member won the election that this node asked it to start.
+func (t *Tracker) NoteElection(id raft.ServerID, won bool, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	lost := &t.record(id).lost
+	if won || now.Sub(lost.at) > 4*MaxElectionBackoff {
+		*lost = lostElection{}
+	}
+	if !won {
+		*lost = lostElection{now, min(max(2*lost.backoff, minElectionBackoff), MaxElectionBackoff)}
+	}
+}
+
+// LostElection reports whether it is too early to ask the member to lead again.
+func (p Peer) LostElection() bool { return p.asOf.Sub(p.lost.at) < p.lost.backoff }

@@ -1,0 +1,17 @@
+package node
+
+import "github.com/hashicorp/raft"
+
+// Locate gives the node the address that a member reports for itself. The node accepts it only if
+// the member does not respond at its old address, since the reporter could be a copy, and uses it
+// until the cluster records another address.
+func (n *Node) Locate(id, raftAddr string) {
+	for _, s := range n.servers() {
+		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.silences.has(s.ID) {
+			continue
+		}
+		if n.peers.Relocate(s.ID, s.Address, raft.ServerAddress(raftAddr)) {
+			n.log.Info("a member reports a new address", "member", id, "was", s.Address, "raft_addr", raftAddr)
+		}
+	}
+}
