@@ -179,6 +179,7 @@ func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, 
 	}
 	a := admission{raft.ServerID(r.ID), raft.ServerAddress(r.RaftAddr), r.Incarnation}
 	n.contacts.forget(a.id)
+	n.syncPeers() // the id may have belonged to a member that has just left
 	if err := n.awaitConfigChange(n.raft.AddNonvoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return nil, err
 	}

@@ -129,6 +129,7 @@ func Open(cfg Config) (*Node, error) {
 		n.raft.CampaignNow()
 	}
 	n.probeVoters()
+	n.wg.Go(n.watchMembers)
 	n.wg.Go(n.sweep)
 	n.loadPurged()
 	n.wg.Go(n.finishPurges)
@@ -241,9 +242,6 @@ func (n *Node) self() (raft.Server, bool) {
 func (n *Node) servers() []raft.Server {
 	return n.raft.GetConfiguration().Configuration().Servers
 }
-
-// peerState returns what this node knows about another member now.
-func (n *Node) peerState(id raft.ServerID) peers.Peer { return n.peers.Get(id, time.Now()) }
 
 func (n *Node) state() *fsm.State { return n.replica.state.Load() }
 

@@ -107,10 +107,10 @@ type Member struct {
 	LastIndex uint64
 	// RoundTrip is how long it took to answer the last heartbeat. 0 when unknown.
 	RoundTrip time.Duration
-	// Unanswered is how many of this node's requests to it failed, since the node started.
+	// Unanswered is how many of this node's requests to it failed, since the node started or the member joined.
 	Unanswered uint64
 	// SentBytes and ReceivedBytes count the log entries and snapshots that this node has sent to it
-	// and received from it, since the node started.
+	// and received from it, in the same period.
 	SentBytes, ReceivedBytes uint64
 	// Behind describes a member that responds but has lagged for several seconds: by how much, at what
 	// rate it receives data, and when it will have caught up or why it will not. It starts with

@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,9 +27,10 @@ type Peer struct {
 	Traffic    Traffic
 	Comparison Comparison
 
-	address raft.ServerAddress // as the cluster has recorded it
-	movedTo raft.ServerAddress // where the member is instead; empty if it has not moved
-	lost    lostElection
+	incarnation uint64             // 0 until it is known
+	address     raft.ServerAddress // as the cluster has recorded it
+	movedTo     raft.ServerAddress // where the member is instead; empty if it has not moved
+	lost        lostElection
 
 	asOf time.Time // of a copy
 }
@@ -51,6 +54,40 @@ func (t *Tracker) record(id raft.ServerID) *Peer {
 		t.records[id] = p
 	}
 	return p
+}
+
+// Member is a member as the cluster has recorded it.
+type Member struct {
+	ID          raft.ServerID
+	Address     raft.ServerAddress
+	Incarnation uint64 // 0 if it is unknown
+}
+
+// Sync makes the records match the cluster's members, and returns the ids that have left, moved or been
+// replaced. Nothing else drops or resets a record. The other methods accept any id, because requests to
+// a member begin before the next Sync, and may end after it.
+func (t *Tracker) Sync(members []Member) (changed []raft.ServerID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id := range t.records {
+		if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == id }) {
+			delete(t.records, id)
+			changed = append(changed, id)
+		}
+	}
+	for _, m := range members {
+		p := t.record(m.ID)
+		switch {
+		case p.incarnation != 0 && m.Incarnation != 0 && p.incarnation != m.Incarnation:
+			*p = Peer{}
+			changed = append(changed, m.ID)
+		case p.address != "" && p.address != m.Address:
+			p.movedTo = ""
+			changed = append(changed, m.ID)
+		}
+		p.address, p.incarnation = m.Address, cmp.Or(m.Incarnation, p.incarnation)
+	}
+	return changed
 }
 
 // Traffic counts the requests between this node and a member.

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/internal/peers"
+)
+
+// A node that takes a member's id inherits nothing that the others knew about that member.
+func TestReplacedMemberIsForgotten(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		time.Sleep(2 * reconcileInterval)
+		for _, n := range nodes[:2] {
+			n.peers.NoteComparison("n2", peers.Comparison{Index: 1, Ours: 1, Theirs: 2})
+		}
+		net.kill(nodes[2])
+		net.join(net.config("n2"))
+		for _, n := range nodes[:2] {
+			net.await(n.ID()+" to forget the divergence", func() bool { return len(n.Status().DivergedFrom) == 0 })
+		}
+	})
+}
+
+// A member that was located at another address is not looked for there once it has left.
+func TestRelocationEndsWithTheMembership(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		net.kill(nodes[2])
+		time.Sleep(2 * time.Second)
+		nodes[0].Locate("n2", "elsewhere")
+		if err := nodes[0].Remove(t.Context(), "n2", false); err != nil {
+			t.Fatal(err)
+		}
+		net.join(net.config("n2"))
+	})
+}
