@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ const (
 // broadcastCommits sends the commit index to the followers. ctx ends when this node stops leading
 // in term.
 func (n *Node) broadcastCommits(ctx context.Context, term uint64) {
-	t := &commitBroadcaster{node: n, term: term, header: n.raft.Header(), peers: map[raft.ServerID]*followerCommit{}}
+	t := &commitBroadcaster{node: n, term: term, header: n.raft.Header()}
 	n.replica.broadcaster.Store(t)
 	defer n.replica.broadcaster.Store(nil)
 	for {
@@ -54,9 +55,8 @@ type commitBroadcaster struct {
 	header raft.RPCHeader
 	wake   await.Signal // signals a commit that another entry may soon follow
 
-	mu    sync.Mutex
-	last  uint64 // last commit index broadcast
-	peers map[raft.ServerID]*followerCommit
+	mu   sync.Mutex
+	last uint64 // last commit index broadcast
 }
 
 // committed is called for each commit once it is applied. A lone write is broadcast immediately.
@@ -82,69 +82,35 @@ func (b *commitBroadcaster) broadcast(at *position) {
 	}
 	b.last = at.index
 	for _, s := range n.servers() {
-		if s.ID == n.raftID() || time.Since(n.contacts.last(s.ID).sent) > n.cfg.Timing.HeartbeatTimeout {
+		if s.ID == n.raftID() || !n.peerState(s.ID).Responds() {
 			continue
 		}
 		notice := b.request(at.index)
 		n.raft.PrepareNotice(s.ID, notice)
-		if n.notifiers.notify(s.ID, notice) {
-			continue
-		}
-		p := b.peers[s.ID]
-		if p == nil {
-			p = new(followerCommit)
-			b.peers[s.ID] = p
-		}
-		if p.begin(at.index) {
-			n.wg.Go(func() { b.notifyFollower(s, p) })
+		if !n.notifiers.notify(s.ID, notice) && n.peers.QueueCommit(s.ID, b.term, at.index) {
+			n.wg.Go(func() { b.notifyFollower(s) })
 		}
 	}
-}
-
-// followerCommit is the commit index to send to one follower.
-type followerCommit struct {
-	mu     sync.Mutex
-	commit uint64
-	busy   bool // a goroutine is sending it
 }
 
 // notifyFollower sends s the latest commit index until s acknowledges it. It retries if s does not
 // have the entry yet. If that persists, or s does not respond, it leaves the job to Raft.
-func (b *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
-	for wait := time.Millisecond; ; wait *= 2 {
-		commit := p.newest()
-		known, err := b.send(s, commit)
-		gaveUp := err != nil || !known && (wait > b.node.cfg.Timing.CommitTimeout || !await.Sleep(b.node.ctx, wait))
-		if p.end(commit, known, gaveUp) {
+func (b *commitBroadcaster) notifyFollower(s raft.Server) {
+	n := b.node
+	for wait, settled := time.Millisecond, uint64(0); ; {
+		commit := n.peers.NextCommit(s.ID, b.term, settled)
+		if commit == 0 {
 			return
 		}
-		if known {
-			wait = time.Millisecond / 2
+		switch known, err := b.send(s, commit); {
+		case err == nil && known:
+			wait, settled = time.Millisecond, commit
+		case err == nil && wait <= n.cfg.Timing.CommitTimeout && await.Sleep(n.ctx, wait):
+			wait *= 2
+		default:
+			settled = math.MaxUint64
 		}
 	}
-}
-
-// begin records index, and reports whether the caller must send it.
-func (f *followerCommit) begin(index uint64) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	began := !f.busy
-	f.commit, f.busy = index, true
-	return began
-}
-
-func (f *followerCommit) newest() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.commit
-}
-
-// end reports whether nothing is left to send after commit.
-func (f *followerCommit) end(commit uint64, known, gaveUp bool) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.busy = !gaveUp && (!known || f.commit != commit)
-	return !f.busy
 }
 
 // send reports whether s now knows that index is committed.

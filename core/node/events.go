@@ -117,15 +117,15 @@ func (n *Node) witnessStepDown() {
 	e := Event{Kind: LeaderLost, Member: n.cfg.ID, At: time.Now(), Term: w.term}
 	if n.handedOver.Load() == w.term {
 		e.Kind = LeaderReplaced
-	} else if ack := n.contacts.lastQuorum(); ack.term == w.term && n.hasOtherVoters() {
-		e.At = ack.at
+	} else if ack := n.peers.Quorum(); ack.Term == w.term && n.hasOtherVoters() {
+		e.At = ack.At
 	}
 	n.cfg.OnEvent(e)
 	if e.Kind == LeaderReplaced || time.Since(e.At) > 2*timing.HeartbeatTimeout {
 		return // a running leader steps down sooner: this node was paused, and the others are not to blame
 	}
 	for _, s := range n.servers() {
-		if sent := n.contacts.last(s.ID).sent; !sent.IsZero() && time.Since(sent) >= timing.lease() {
+		if sent := n.peerState(s.ID).Sent; !sent.IsZero() && time.Since(sent) >= timing.lease() {
 			n.witnessSilent(s.ID, sent)
 		}
 	}
@@ -160,7 +160,7 @@ func (n *Node) witnessContacts(members []Silent) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, m := range members {
-		if w.leader == n.raftID() && n.contacts.lastQuorum().at.Sub(m.Since) >= 2*n.cfg.Timing.HeartbeatTimeout {
+		if w.leader == n.raftID() && n.peers.Quorum().At.Sub(m.Since) >= 2*n.cfg.Timing.HeartbeatTimeout {
 			n.witnessSilent(raft.ServerID(m.ID), m.Since)
 		}
 	}

@@ -43,7 +43,7 @@ func (n *Node) deposed() bool { return n.raft.State() != raft.Leader || n.replac
 // then lost its quorum. Raft notices neither while the disk blocks its main loop.
 func (n *Node) replaced() bool {
 	return n.unsavedLeader() != nil ||
-		n.handedOver.Load() == n.Term() && time.Since(n.contacts.lastQuorum().at) > n.cfg.Timing.HeartbeatTimeout && !n.leadsAlone()
+		n.handedOver.Load() == n.Term() && time.Since(n.peers.Quorum().At) > n.cfg.Timing.HeartbeatTimeout && !n.leadsAlone()
 }
 
 // awaitStepDown returns when ctx ends, or soon after this node has stepped down. Raft reports that only

@@ -178,7 +178,6 @@ func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, 
 		}
 	}
 	a := admission{raft.ServerID(r.ID), raft.ServerAddress(r.RaftAddr), r.Incarnation}
-	n.contacts.forget(a.id)
 	n.syncPeers() // the id may have belonged to a member that has just left
 	if err := n.awaitConfigChange(n.raft.AddNonvoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return nil, err
@@ -264,7 +263,7 @@ func (n *Node) presumedDead(ctx context.Context, id raft.ServerID) (bool, error)
 	timeout := max(3*time.Second, 3*n.cfg.Timing.HeartbeatTimeout)
 	asked := time.Now()
 	for id != n.raftID() {
-		heard := n.contacts.last(id).sent
+		heard := n.peerState(id).Sent
 		if heard.After(asked) {
 			break
 		}
@@ -287,7 +286,7 @@ func (n *Node) alive(ctx context.Context, id raft.ServerID) bool {
 	}
 	asked := time.Now()
 	for time.Since(asked) < n.cfg.Timing.HeartbeatTimeout {
-		if n.contacts.last(id).sent.After(asked) {
+		if n.peerState(id).Sent.After(asked) {
 			return true
 		}
 		if !await.Sleep(ctx, n.cfg.Timing.HeartbeatTimeout/50) {
@@ -470,13 +469,13 @@ func (n *Node) stillAdmitted(a admission, incarnation uint64) bool {
 // than an election timeout. It also returns if the node stays silent.
 func (n *Node) awaitCatchUp(ctx context.Context, a admission) (silent bool, err error) {
 	heard := time.Now()
-	first := n.contacts.last(a.id).sent
+	first := n.peerState(a.id).Sent
 	round, target := time.Now(), n.raft.LastIndex()
 	for {
-		c := n.contacts.last(a.id)
-		if c.sent.After(first) {
-			heard = later(heard, c.sent)
-			if c.matched && c.lastIndex >= target {
+		c := n.peerState(a.id)
+		if c.Sent.After(first) {
+			heard = later(heard, c.Sent)
+			if c.Matched && c.LastIndex >= target {
 				if time.Since(round) < n.cfg.Timing.ElectionTimeout {
 					return false, nil
 				}

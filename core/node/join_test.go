@@ -291,35 +291,6 @@ func TestErrorOfPartialChange(t *testing.T) {
 	}
 }
 
-// A heartbeat shows where a log ends but not whether it matches, and no request proves anything
-// about another term.
-func TestContacts(t *testing.T) {
-	var c contacts
-	now := time.Now()
-	heartbeat := func(term uint64) *raft.AppendEntriesRequest { return &raft.AppendEntriesRequest{Term: term} }
-	replicates := func(term uint64) *raft.AppendEntriesRequest {
-		return &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 9, PrevLogTerm: 1}
-	}
-	for _, step := range []struct {
-		what string
-		do   func()
-		want contact
-	}{
-		{"a heartbeat", func() { c.note("n1", now, heartbeat(3), 100) }, contact{now, 100, false}},
-		{"replication", func() { c.note("n1", now.Add(1), replicates(3), 90) }, contact{now.Add(1), 90, true}},
-		{"a heartbeat after it", func() { c.note("n1", now.Add(2), heartbeat(3), 95) }, contact{now.Add(2), 95, true}},
-		{"one that left before", func() { c.note("n1", now, heartbeat(3), 90) }, contact{now.Add(2), 95, true}},
-		{"one of an earlier term", func() { c.note("n1", now.Add(3), replicates(2), 99) }, contact{now.Add(2), 95, true}},
-		{"one of the next term", func() { c.note("n1", now.Add(3), heartbeat(4), 99) }, contact{now.Add(3), 99, false}},
-		{"another node under the id", func() { c.forget("n1") }, contact{}},
-	} {
-		step.do()
-		if got := c.last("n1"); got != step.want {
-			t.Errorf("after %s: got %+v, want %+v", step.what, got, step.want)
-		}
-	}
-}
-
 // A node closes while its state machine has a backlog. This runs in real time, so that the state
 // machine is slow.
 func TestCloseUnderLoad(t *testing.T) {

@@ -202,7 +202,7 @@ func (n *Node) awaitStored(ctx context.Context, voters []raft.ServerID, need int
 	defer cancel()
 	behind = slices.Clone(voters)
 	for commit := n.raft.CommitIndex(); ; {
-		behind = slices.DeleteFunc(behind, func(v raft.ServerID) bool { return v == n.raftID() || n.contacts.last(v).lastIndex >= commit })
+		behind = slices.DeleteFunc(behind, func(v raft.ServerID) bool { return v == n.raftID() || n.peerState(v).LastIndex >= commit })
 		if len(voters)-len(behind) >= need {
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/peers"
@@ -25,7 +26,6 @@ type Node struct {
 	batcher   *batcher
 	leaseIDs  leaseIDs
 	peers     *peers.Tracker
-	contacts  contacts
 	notifiers notifiers
 	silences  silences
 	silent    atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
@@ -33,8 +33,9 @@ type Node struct {
 	etcdID    atomic.Uint64 // this node's, once it can no longer change
 	reports   commitReports
 	yielded   yielded
-	catchUps  catchUps
 	pipelines pipelines
+
+	snapshotSends singleflight.Group
 
 	elections elections
 	witness   witness

@@ -320,7 +320,7 @@ func (n *Node) purgeLog(index, cut uint64) error {
 // followerLacks reports whether a follower that responds to this leader lacks the entry at index.
 func (n *Node) followerLacks(index uint64) bool {
 	return slices.ContainsFunc(n.servers(), func(s raft.Server) bool {
-		last := n.contacts.last(s.ID)
-		return s.ID != n.raftID() && last.lastIndex < index && time.Since(last.sent) < n.cfg.Timing.HeartbeatTimeout
+		p := n.peerState(s.ID)
+		return s.ID != n.raftID() && p.LastIndex < index && p.Responds()
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 // Consistency is the guarantee that a read gives.
@@ -207,7 +208,7 @@ func (n *Node) ReadIndexFor(ctx context.Context, follower string, term uint64) (
 	voter := slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return string(s.ID) == follower && s.Suffrage == raft.Voter && s.ID != n.raftID()
 	})
-	if voter && othersNeeded(n.raftID(), servers) == 1 && n.raft.State() == raft.Leader && n.Term() == term {
+	if voter && peers.OthersNeeded(n.raftID(), servers) == 1 && n.raft.State() == raft.Leader && n.Term() == term {
 		return index, nil
 	}
 	return n.ReadIndex(ctx)
@@ -229,8 +230,8 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 	}
 	n.raft.VerifyLeader()
 	for {
-		changed := n.contacts.changed.Next()
-		if f := n.contacts.lastQuorum(); f.term == term && f.at.After(began) {
+		changed := n.peers.NextQuorum()
+		if f := n.peers.Quorum(); f.Term == term && f.At.After(began) {
 			return index, nil
 		}
 		if n.raft.State() != raft.Leader || n.Term() != term {
@@ -282,13 +283,13 @@ func (n *Node) awaitSignal(ctx context.Context, changed <-chan struct{}) error {
 // hasLeaderLease reports whether this node holds the leader lease: a quorum acknowledged it so
 // recently that none of those voters can have helped elect another leader.
 func (n *Node) hasLeaderLease() bool {
-	term, f := n.Term(), n.contacts.lastQuorum()
-	return f.term == term && n.raft.State() == raft.Leader && time.Since(f.at) < n.cfg.Timing.lease() &&
+	term, f := n.Term(), n.peers.Quorum()
+	return f.Term == term && n.raft.State() == raft.Leader && time.Since(f.At) < n.cfg.Timing.lease() &&
 		n.handedOver.Load() != term
 }
 
 func (n *Node) leadsAlone() bool {
-	return n.raft.State() == raft.Leader && othersNeeded(n.raftID(), n.servers()) == 0
+	return n.raft.State() == raft.Leader && peers.OthersNeeded(n.raftID(), n.servers()) == 0
 }
 
 // proveLeadership is called when a request of term is acknowledged. That counts only once the
@@ -296,7 +297,7 @@ func (n *Node) leadsAlone() bool {
 // earlier leaders.
 func (n *Node) proveLeadership(term uint64) {
 	if hasOwnCommand(n.appliedForHeartbeat(), term) {
-		n.contacts.prove(term, n.raftID(), n.servers())
+		n.peers.Prove(term, n.raftID(), n.servers())
 	}
 }
 
@@ -460,7 +461,7 @@ func (n *Node) lastVisibleIndex(index, applied uint64) uint64 {
 // age returns how long ago this node's state was last known to include every acknowledged write.
 // known is false if there is no such time.
 func (n *Node) age() (age time.Duration, known bool) {
-	asOf := n.contacts.lastQuorum().at
+	asOf := n.peers.Quorum().At
 	if reported := n.reports.asOf.Load(); reported != nil {
 		asOf = later(asOf, *reported)
 	}

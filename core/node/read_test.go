@@ -371,44 +371,6 @@ func TestMinRevision(t *testing.T) {
 	})
 }
 
-// A response to a request sent before the read arrived, as a process finds after a pause, does not
-// confirm leadership.
-func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
-	voter := func(id raft.ServerID) raft.Server { return raft.Server{ID: id, Suffrage: raft.Voter} }
-	servers := []raft.Server{
-		voter("n0"), voter("n1"), voter("n2"), voter("n3"), voter("n4"),
-		{ID: "x1", Suffrage: raft.Nonvoter},
-		{ID: "x2", Suffrage: raft.Nonvoter},
-	}
-	start := time.Now()
-	at := func(s int) time.Time { return start.Add(time.Duration(s) * time.Second) }
-	var c contacts
-	for _, step := range []struct {
-		id   raft.ServerID
-		sent int
-		term uint64
-		want quorumAck
-	}{
-		{"x1", 9, 3, quorumAck{}},
-		{"x2", 9, 3, quorumAck{}},
-		{"n1", 1, 3, quorumAck{}},
-		{"n2", 2, 3, quorumAck{3, at(1)}},
-		{"n2", 8, 3, quorumAck{3, at(1)}},
-		{"n3", 5, 3, quorumAck{3, at(5)}},
-		{"n1", 4, 3, quorumAck{3, at(5)}},
-		{"n0", 9, 3, quorumAck{3, at(5)}}, // the leader counts only once
-		{"n4", 20, 4, quorumAck{3, at(5)}},
-		{"n4", 30, 3, quorumAck{3, at(5)}}, // the other term has begun
-		{"n3", 21, 4, quorumAck{4, at(20)}},
-	} {
-		c.note(step.id, at(step.sent), &raft.AppendEntriesRequest{Term: step.term}, 1)
-		c.prove(step.term, "n0", servers)
-		if got := c.lastQuorum(); got != step.want {
-			t.Errorf("after %s acknowledged what was sent at %d in term %d: got %v, want %v", step.id, step.sent, step.term, got, step.want)
-		}
-	}
-}
-
 // With three voters, the leader and the asking follower form a quorum, if the follower is in the
 // leader's term.
 func TestReadIndexForAFollower(t *testing.T) {

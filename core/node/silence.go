@@ -98,7 +98,7 @@ func (w silenceWatch) check(removedAfter time.Duration) (all []Silent) {
 		if w.firstSeen[m].IsZero() {
 			w.firstSeen[m] = time.Now()
 		}
-		silent := Silent{string(s.ID), later(w.firstSeen[m], n.contacts.last(s.ID).sent), removedAfter}
+		silent := Silent{string(s.ID), later(w.firstSeen[m], n.peerState(s.ID).Sent), removedAfter}
 		all = append(all, silent)
 		switch quiet := time.Since(silent.Since); {
 		case quiet < longSilence:
@@ -126,7 +126,7 @@ func (n *Node) removeSilent(ctx context.Context, m Silent) {
 		}
 	}
 	err := n.remove(ctx, m.ID, false, func() error {
-		if n.contacts.last(raft.ServerID(m.ID)).sent.After(m.Since) {
+		if n.peerState(raft.ServerID(m.ID)).Sent.After(m.Since) {
 			return errReturned
 		}
 		return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/peers"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -147,7 +148,7 @@ func (w *diskWatch) checkSlow() (able []raft.ServerID, why string) {
 		w.slow = 0
 		return nil, ""
 	}
-	able = slices.DeleteFunc(able, func(id raft.ServerID) bool { return n.contacts.last(id).lastIndex < w.slowIndex })
+	able = slices.DeleteFunc(able, func(id raft.ServerID) bool { return n.peerState(id).LastIndex < w.slowIndex })
 	if w.slow += w.waited; w.slow < slowFor || writes < w.slowWrites+minSlowWrites || own.Last < slowWrite ||
 		len(able) < n.quorum() || !slices.ContainsFunc(able, n.mayLead) {
 		return nil, ""
@@ -191,7 +192,7 @@ func (w *diskWatch) hangs(ctx context.Context) bool {
 // canWrite reports whether a member's disk has kept working since the test began.
 func (w *diskWatch) canWrite(id raft.ServerID) bool {
 	disk, asOf := w.node.raft.DiskOf(id)
-	stored := w.node.contacts.last(id).lastIndex >= w.index
+	stored := w.node.peerState(id).LastIndex >= w.index
 	if asOf.IsZero() {
 		return stored && w.pending >= hungAfter
 	}
@@ -237,8 +238,7 @@ func (n *Node) hasSlowDisk(id raft.ServerID) bool {
 // votersThat returns the other voters that respond, are not behind, and satisfy ok.
 func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, s := range n.servers() {
-		responds := time.Since(n.contacts.last(s.ID).sent) < n.cfg.Timing.HeartbeatTimeout
-		if s.Suffrage == raft.Voter && s.ID != n.raftID() && responds && !n.isBehind(s.ID) && ok(s.ID) {
+		if p := n.peerState(s.ID); s.Suffrage == raft.Voter && s.ID != n.raftID() && p.Responds() && !p.Behind() && ok(s.ID) {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -246,7 +246,7 @@ func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 }
 
 // quorum returns how many voters are a majority.
-func (n *Node) quorum() int { return othersNeeded("", n.servers()) }
+func (n *Node) quorum() int { return peers.OthersNeeded("", n.servers()) }
 
 // stepAside makes one of the given voters start an election. Unlike handOverTo, it needs neither this
 // node's disk nor Raft's main loop, which the disk may block.
@@ -270,7 +270,7 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, 
 	var found bool
 	n.awaitBriefly(ctx, n.cfg.Timing.HeartbeatTimeout/2, func() bool { // a target that lacks entries may lose
 		target, found = n.mostUpToDate(func(id raft.ServerID) bool { return slices.Contains(able, id) })
-		return found && n.contacts.last(target.ID).lastIndex >= n.raft.LastIndex()
+		return found && n.peerState(target.ID).LastIndex >= n.raft.LastIndex()
 	})
 	if !found {
 		return errors.New("no other voter answers")

@@ -286,9 +286,10 @@ func (n *Node) Cluster() Cluster {
 		}
 		m.Joining = m.Role == RoleNonvoter && !isPermanentNonvoter(records[m.ID])
 		if leads {
-			last := n.contacts.last(s.ID)
-			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, p.Traffic.RoundTrip
-			m.Behind = n.catchUps.of(c.Term, s.ID).report
+			m.LastContact, m.LastIndex, m.RoundTrip = p.Sent, p.LastIndex, p.Traffic.RoundTrip
+			if p.Term == c.Term {
+				m.Behind = p.Progress.String()
+			}
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
 			}

@@ -147,7 +147,7 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 			return s, &Refusal{RefusedQuorum, fmt.Sprintf("%s does not vote, so it cannot lead", id)}
 		case !n.mayLead(s.ID):
 			return s, &Refusal{RefusedDrained, fmt.Sprintf("%s is drained and cannot lead until you run keyval members undrain %s", id, id)}
-		case time.Since(n.contacts.last(s.ID).sent) >= n.cfg.Timing.HeartbeatTimeout:
+		case !n.peerState(s.ID).Responds():
 			if n.peerState(s.ID).LostElection() {
 				return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s has not answered since it was asked to lead, and may still take over: check with keyval members", id)}
 			}
@@ -167,15 +167,14 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 // the target has caught up (leadershipTransfer in its raft.go). So that one is refused.
 func (n *Node) handOverTo(target raft.Server) error {
 	term, began := n.Term(), time.Now()
-	if n.isBehind(target.ID) {
+	if n.peerState(target.ID).Behind() {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
 	defer n.noteElection(term, target.ID)
 	defer n.batcher.suspend()()
 	n.finishProposals(context.Background()) // also while the node closes
 	if err := n.awaitTransfer(n.raft.LeadershipTransferToServer(target.ID, target.Address)); err != nil {
-		last := n.raft.LastIndex()
-		n.catchUps.with(term, target.ID, func(p *catchUp) { p.awaited = last })
+		n.peers.AwaitEntry(target.ID, term, n.raft.LastIndex())
 		n.pause(context.Background()) // Raft reports the failure just before it accepts writes again
 		return err
 	}
@@ -252,9 +251,8 @@ func (n *Node) best(may func(raft.ServerID) bool) (best raft.Server, found bool)
 func (n *Node) mostUpToDate(may func(raft.ServerID) bool) (best raft.Server, found bool) {
 	newest := uint64(0)
 	for _, s := range n.servers() {
-		last := n.contacts.last(s.ID)
-		if s.Suffrage == raft.Voter && s.ID != n.raftID() && last.lastIndex > newest && time.Since(last.sent) < n.cfg.Timing.HeartbeatTimeout && may(s.ID) {
-			best, newest = s, last.lastIndex
+		if p := n.peerState(s.ID); s.Suffrage == raft.Voter && s.ID != n.raftID() && p.LastIndex > newest && p.Responds() && may(s.ID) {
+			best, newest = s, p.LastIndex
 		}
 	}
 	return best, newest > 0

@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -55,22 +54,25 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 }
 
 func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	sent := time.Now()
+	sent, bytes, heartbeat := time.Now(), payloadBytes(args), raftguard.IsHeartbeat(args)
 	target = t.node.peers.AddressOf(id, target)
 	t.node.raft.Stamp(id, args)
-	t.node.catchUps.noteRequest(id, args)
+	t.node.peers.NoteRequest(id, args, bytes)
 	err := t.Transport.AppendEntries(id, target, args, resp)
-	if err == nil && raftguard.IsHeartbeat(args) {
+	if err == nil && heartbeat {
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
 	t.node.noteReachability(id, target, err)
 	if err == nil && resp.Success {
-		t.node.contacts.note(id, sent, args, resp.LastLog)
-		t.node.noteAccepted(id, args, sent)
+		now := time.Now()
+		t.node.peers.NoteAck(id, peers.Ack{Term: args.Term, Sent: sent, SentTo: target, Heartbeat: heartbeat, Bytes: bytes, LastIndex: resp.LastLog}, now)
+		if onRoundTrip := t.node.cfg.OnRoundTrip; heartbeat && onRoundTrip != nil {
+			onRoundTrip(string(id), now.Sub(sent))
+		}
 		t.node.proveLeadership(args.Term)
 		t.node.reportStored(id, args)
 	}
-	if err != nil && !raftguard.IsHeartbeat(args) && awaitsReturn() {
+	if err != nil && !heartbeat && awaitsReturn() {
 		t.node.awaitReturn(id, args.Term)
 	}
 	return err
@@ -159,8 +161,9 @@ type memberPipeline struct {
 // AppendEntries implements raft.AppendPipeline.
 func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.node.raft.Stamp(p.id, args)
-	p.node.catchUps.noteRequest(p.id, args)
-	p.node.peers.Count(p.id, peers.Traffic{Sent: payloadBytes(args)})
+	bytes := payloadBytes(args)
+	p.node.peers.NoteRequest(p.id, args, bytes)
+	p.node.peers.Count(p.id, peers.Traffic{Sent: bytes})
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
@@ -180,24 +183,26 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // share one transfer: when a member is replaced under its id, Raft's replication to the former one
 // makes a last request beside the new one.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	target = t.node.peers.AddressOf(id, target)
+	n := t.node
+	target = n.peers.AddressOf(id, target)
+	n.peers.BeginSnapshot(id, args, time.Now())
 	key := fmt.Sprintf("%q %q %d %d", id, target, args.Term, args.LastLogIndex)
-	answer, err, _ := t.node.catchUps.transfers.Do(key, func() (any, error) {
+	answer, err, _ := n.snapshotSends.Do(key, func() (any, error) {
 		var answer raft.InstallSnapshotResponse
-		err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
-			err = t.Transport.InstallSnapshot(id, target, args, &answer, data)
-			if err != nil {
-				t.node.peers.Count(id, peers.Traffic{Failed: 1})
-			} else {
-				t.node.peers.Count(id, peers.Traffic{Sent: payloadBytes(args)})
-			}
-			return err == nil && answer.Success, err
-		})
+		err := t.Transport.InstallSnapshot(id, target, args, &answer, neededSnapshot{data, n, id, args})
+		if err != nil {
+			n.peers.Count(id, peers.Traffic{Failed: 1})
+		} else {
+			n.peers.Count(id, peers.Traffic{Sent: payloadBytes(args)})
+		}
 		return answer, err
 	})
-	*resp = answer.(raft.InstallSnapshotResponse)
-	retry := t.node.catchUps.of(args.Term, id).retry
-	t.node.delayRetry(id, args.Term, func() bool { return time.Now().Before(retry) })
+	failure := err
+	if *resp = answer.(raft.InstallSnapshotResponse); err == nil && !resp.Success {
+		failure = errSnapshotRefused
+	}
+	retry := n.peers.EndSnapshot(id, args.Term, failure, time.Now())
+	n.delayRetry(id, args.Term, func() bool { return time.Now().Before(retry) })
 	return err
 }
 
@@ -235,110 +240,6 @@ func (t memberTransport) Close() error {
 		return nil
 	}
 	return closeTransport(t.Transport)
-}
-
-// contact describes a peer's last acknowledged AppendEntries.
-type contact struct {
-	sent      time.Time // when the acknowledged request was sent
-	lastIndex uint64    // the peer's last log index when it answered
-	matched   bool      // its log was once compared with the leader's, and agreed
-}
-
-// contacts remembers the newest request that each peer acknowledged in the newest term;
-// acknowledgements from earlier terms prove nothing about it. It records the time of sending,
-// because an acknowledgement proves nothing about any later time.
-type contacts struct {
-	mu   sync.Mutex
-	term uint64
-	m    map[raft.ServerID]contact
-
-	confirmed atomic.Pointer[quorumAck]
-	changed   await.Signal // signals a change of confirmed
-}
-
-// quorumAck proves that a node was the leader: a quorum of voters, including the node, acknowledged
-// requests of term that it sent no earlier than at. No later term had a leader at that time.
-type quorumAck struct {
-	term uint64
-	at   time.Time
-}
-
-// note records that id acknowledged args. Only a replication request compares logs; a heartbeat
-// does not.
-func (c *contacts) note(id raft.ServerID, sent time.Time, args *raft.AppendEntriesRequest, lastIndex uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if args.Term < c.term {
-		return
-	}
-	if args.Term > c.term || c.m == nil {
-		c.term, c.m = args.Term, make(map[raft.ServerID]contact)
-	}
-	last := c.m[id]
-	last.matched = last.matched || !raftguard.IsHeartbeat(args)
-	if sent.After(last.sent) {
-		last.sent, last.lastIndex = sent, lastIndex
-	}
-	c.m[id] = last
-}
-
-// prove updates confirmed if the recorded acknowledgements give more recent proof that self leads
-// in term.
-func (c *contacts) prove(term uint64, self raft.ServerID, servers []raft.Server) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	needed, sent := othersNeeded(self, servers), []time.Time(nil)
-	for _, s := range servers {
-		if last, ok := c.m[s.ID]; ok && s.Suffrage == raft.Voter && s.ID != self {
-			sent = append(sent, last.sent)
-		}
-	}
-	if c.term != term || needed == 0 || len(sent) < needed {
-		return
-	}
-	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
-	at := sent[needed-1]
-	if known := c.lastQuorum(); term < known.term || !at.After(known.at) {
-		return
-	}
-	c.confirmed.Store(&quorumAck{term, at})
-	c.changed.Send()
-}
-
-// lastQuorum returns the latest proof that a quorum followed this node.
-func (c *contacts) lastQuorum() quorumAck {
-	if f := c.confirmed.Load(); f != nil {
-		return *f
-	}
-	return quorumAck{}
-}
-
-// othersNeeded returns how many other voters self needs for a quorum.
-func othersNeeded(self raft.ServerID, servers []raft.Server) int {
-	voters, own := 0, 0
-	for _, s := range servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
-		if s.ID == self {
-			own = 1
-		}
-	}
-	return voters/2 + 1 - own
-}
-
-func (c *contacts) last(id raft.ServerID) contact {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.m[id]
-}
-
-// forget drops the contact of a peer whose id another node is about to take.
-func (c *contacts) forget(id raft.ServerID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.m, id)
 }
 
 // silenceReminder is how often a member that stays silent is logged again.
@@ -439,4 +340,17 @@ func (n *Node) Reach(id string) error {
 		}, new(raft.AppendEntriesResponse))
 	}
 	return fmt.Errorf("no member has the id %s", id)
+}
+
+// payloadBytes returns the size of the entries or the snapshot in a request.
+func payloadBytes(request any) (size uint64) {
+	switch r := request.(type) {
+	case *raft.AppendEntriesRequest:
+		for _, e := range r.Entries {
+			size += uint64(len(e.Data))
+		}
+	case *raft.InstallSnapshotRequest:
+		size = uint64(max(r.Size, 0))
+	}
+	return size
 }

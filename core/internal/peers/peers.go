@@ -4,16 +4,23 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
 )
 
 // Tracker holds the records. Its methods may be called from any goroutine.
 type Tracker struct {
 	timeout time.Duration
 
+	quorum atomic.Pointer[Quorum]
+	proved await.Signal
+
 	mu      sync.Mutex
+	term    uint64 // the newest in which this node has led
 	records map[raft.ServerID]*Peer
 }
 
@@ -24,6 +31,7 @@ func New(heartbeatTimeout time.Duration) *Tracker {
 
 // Peer is the record of one member. [Tracker.Get] returns a copy.
 type Peer struct {
+	Tenure
 	Traffic    Traffic
 	Comparison Comparison
 
@@ -32,7 +40,19 @@ type Peer struct {
 	movedTo     raft.ServerAddress // where the member is instead; empty if it has not moved
 	lost        lostElection
 
-	asOf time.Time // of a copy
+	// These are set only in a copy.
+	Term    uint64 // to which Tenure belongs
+	asOf    time.Time
+	timeout time.Duration
+}
+
+// Tenure is the part of a record that lasts for one term in which this node leads.
+type Tenure struct {
+	Contact
+	Progress Progress // of a member that is behind
+
+	catchUp catchUp
+	commit  uint64 // the commit index that is being sent to it; 0 for none
 }
 
 // Get returns what is known about a member at the given time.
@@ -42,7 +62,7 @@ func (t *Tracker) Get(id raft.ServerID, now time.Time) (p Peer) {
 	if known := t.records[id]; known != nil {
 		p = *known
 	}
-	p.asOf = now
+	p.Term, p.asOf, p.timeout = t.term, now, t.timeout
 	return p
 }
 
@@ -54,6 +74,21 @@ func (t *Tracker) record(id raft.ServerID) *Peer {
 		t.records[id] = p
 	}
 	return p
+}
+
+// recordIn is like record, for a change of what this node knows as the leader of term. A new term resets
+// the tenure of every record. For a term that is over it returns a record that is not kept.
+func (t *Tracker) recordIn(term uint64, id raft.ServerID) *Peer {
+	if term < t.term {
+		return new(Peer)
+	}
+	if term > t.term {
+		t.term = term
+		for _, p := range t.records {
+			p.Tenure = Tenure{}
+		}
+	}
+	return t.record(id)
 }
 
 // Member is a member as the cluster has recorded it.
@@ -79,7 +114,9 @@ func (t *Tracker) Sync(members []Member) (changed []raft.ServerID) {
 		p := t.record(m.ID)
 		switch {
 		case p.incarnation != 0 && m.Incarnation != 0 && p.incarnation != m.Incarnation:
-			*p = Peer{}
+			// A leader removes a member before it replaces it. One that merely applies its predecessor's
+			// entries has dealt with the new member throughout its term.
+			*p = Peer{Tenure: p.Tenure}
 			changed = append(changed, m.ID)
 		case p.address != "" && p.address != m.Address:
 			p.movedTo = ""
@@ -98,7 +135,7 @@ type Traffic struct {
 	RoundTrip time.Duration // of the last heartbeat, which involves no disk write
 }
 
-// Count adds to a member's traffic.
+// Count adds to the counters of a member's traffic.
 func (t *Tracker) Count(id raft.ServerID, more Traffic) {
 	if more == (Traffic{}) {
 		return
@@ -109,9 +146,6 @@ func (t *Tracker) Count(id raft.ServerID, more Traffic) {
 	total.Failed += more.Failed
 	total.Sent += more.Sent
 	total.Received += more.Received
-	if more.RoundTrip > 0 {
-		total.RoundTrip = more.RoundTrip
-	}
 }
 
 // Comparison holds the checksums of this node's state and a member's at the same index. Index is 0 if

@@ -1,0 +1,134 @@
+package peers
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Contact describes the newest request that a member has acknowledged in this node's term.
+// Acknowledgements from earlier terms prove nothing about it.
+type Contact struct {
+	// Sent is when the request was sent. An acknowledgement proves nothing about any later time.
+	Sent      time.Time
+	LastIndex uint64 // of the member's log when it answered
+	Matched   bool   // its log was once compared with the leader's, and agreed
+
+	sentTo raft.ServerAddress
+}
+
+// HeardAt returns Sent if the request went to the given address, and otherwise the zero time.
+func (c Contact) HeardAt(address raft.ServerAddress) time.Time {
+	if c.sentTo != address {
+		return time.Time{}
+	}
+	return c.Sent
+}
+
+// Responds reports whether the member has acknowledged a request that this node sent, as the leader,
+// within the last heartbeat timeout.
+func (p Peer) Responds() bool { return p.asOf.Sub(p.Sent) < p.timeout }
+
+// Ack is a member's acknowledgement of an AppendEntries request.
+type Ack struct {
+	Term      uint64
+	Sent      time.Time
+	SentTo    raft.ServerAddress
+	Heartbeat bool   // which does not compare the logs
+	Bytes     uint64 // of the request's entries
+	LastIndex uint64 // of the member's log
+}
+
+// NoteAck records an acknowledgement that arrives now.
+func (t *Tracker) NoteAck(id raft.ServerID, a Ack, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.recordIn(a.Term, id)
+	p.Traffic.Sent += a.Bytes
+	if a.Heartbeat {
+		p.Traffic.RoundTrip = now.Sub(a.Sent)
+	} else {
+		p.Matched = true
+	}
+	if a.Sent.After(p.Sent) {
+		p.Sent, p.sentTo, p.LastIndex = a.Sent, a.SentTo, a.LastIndex
+	}
+}
+
+// Quorum proves that a node was the leader: a quorum of voters, including the node, acknowledged
+// requests of Term that it sent no earlier than At. No later term had a leader at that time.
+type Quorum struct {
+	Term uint64
+	At   time.Time
+}
+
+// Prove updates [Tracker.Quorum] if the recorded acknowledgements give more recent proof that self leads
+// in term.
+func (t *Tracker) Prove(term uint64, self raft.ServerID, servers []raft.Server) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	needed, sent := OthersNeeded(self, servers), make([]time.Time, 0, 8)
+	for _, s := range servers {
+		if p := t.records[s.ID]; p != nil && !p.Sent.IsZero() && s.Suffrage == raft.Voter && s.ID != self {
+			sent = append(sent, p.Sent)
+		}
+	}
+	if t.term != term || needed == 0 || len(sent) < needed {
+		return
+	}
+	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
+	at := sent[needed-1]
+	if known := t.Quorum(); term < known.Term || !at.After(known.At) {
+		return
+	}
+	t.quorum.Store(&Quorum{term, at})
+	t.proved.Send()
+}
+
+// Quorum returns the latest proof that a quorum followed this node. It takes no lock.
+func (t *Tracker) Quorum() Quorum {
+	if q := t.quorum.Load(); q != nil {
+		return *q
+	}
+	return Quorum{}
+}
+
+// NextQuorum returns a channel that is closed when [Tracker.Quorum] changes.
+func (t *Tracker) NextQuorum() <-chan struct{} { return t.proved.Next() }
+
+// OthersNeeded returns how many other voters self needs for a quorum.
+func OthersNeeded(self raft.ServerID, servers []raft.Server) int {
+	voters, own := 0, 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if s.ID == self {
+			own = 1
+		}
+	}
+	return voters/2 + 1 - own
+}
+
+// QueueCommit records a commit index to send to a member. If it returns true, the caller must send it, and
+// then what [Tracker.NextCommit] returns. Otherwise another caller is doing that.
+func (t *Tracker) QueueCommit(id raft.ServerID, term, index uint64) (first bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.recordIn(term, id)
+	first, p.commit = p.commit == 0, index
+	return first
+}
+
+// NextCommit returns the commit index to send to a member, or 0 if none after settled is queued.
+func (t *Tracker) NextCommit(id raft.ServerID, term, settled uint64) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.recordIn(term, id)
+	if p.commit <= settled {
+		p.commit = 0
+	}
+	return p.commit
+}
