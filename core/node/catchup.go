@@ -42,7 +42,7 @@ func (s neededSnapshot) Read(b []byte) (int, error) {
 func (n *Node) positions() map[raft.ServerID]uint64 {
 	all := make(map[raft.ServerID]uint64)
 	for _, s := range n.servers() {
-		if p := n.peerState(s.ID); p.CatchingUp() && p.Term == n.Term() || p.Responds() && !n.silences.has(s.ID) {
+		if p := n.peerState(s.ID); p.CatchingUp() && p.Term == n.Term() || p.Responds() && !p.Silence.Failing {
 			all[s.ID] = p.Position()
 		}
 	}

@@ -45,41 +45,35 @@ const (
 	LeaderYielded
 )
 
-// witness derives events from Raft's observations and from the outcomes of requests.
+// witness derives events from Raft's observations and from the outcomes of requests. Its lock keeps them
+// in order.
 type witness struct {
-	mu      sync.Mutex
-	leader  raft.ServerID
-	term    uint64 // in which leader leads
-	unheard map[raft.ServerID]unheard
+	node *Node
+
+	mu     sync.Mutex
+	leader raft.ServerID
+	term   uint64 // in which leader leads
 }
 
-// unheard describes a member that has failed to answer.
-type unheard struct {
-	since    time.Time
-	reported bool
-}
-
-// reportEvents starts to call Config.OnEvent. Raft must be running.
-func (n *Node) reportEvents() {
-	if n.cfg.OnEvent == nil {
-		return
-	}
+// start starts to call Config.OnEvent. Raft must be running.
+func (w *witness) start() {
+	n := w.node
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, is := o.Data.(raft.LeaderObservation); is {
-			n.witnessLeader()
+			w.checkLeader()
 		}
 		return false
 	}))
-	n.witnessLeader() // it may have been heard from already
+	w.checkLeader() // it may have been heard from already
 	installed := func(index uint64) {
 		n.cfg.OnEvent(Event{Kind: SnapshotInstalled, Member: n.cfg.ID, At: time.Now(), Index: index})
 	}
 	n.replica.onInstall.Store(&installed) // the node's own snapshot is loaded by now
 }
 
-// witnessLeader reports a change of the leader.
-func (n *Node) witnessLeader() {
-	w := &n.witness
+// checkLeader reports a change of the leader.
+func (w *witness) checkLeader() {
+	n := w.node
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, leader := n.raft.LeaderWithID()
@@ -87,7 +81,7 @@ func (n *Node) witnessLeader() {
 		return
 	}
 	if w.leader == n.raftID() {
-		n.witnessStepDown()
+		w.steppedDown()
 	} else if w.leader != "" {
 		e := Event{Kind: LeaderReplaced, Member: string(w.leader), At: n.raft.LastContact(), Term: w.term}
 		if e.At.IsZero() {
@@ -95,7 +89,7 @@ func (n *Node) witnessLeader() {
 		}
 		if time.Since(e.At) >= n.cfg.Timing.lease() {
 			e.Kind = LeaderLost
-			w.note(w.leader, unheard{since: e.At})
+			n.peers.NoteSilence(w.leader, e.At)
 		}
 		n.cfg.OnEvent(e)
 	}
@@ -104,16 +98,15 @@ func (n *Node) witnessLeader() {
 	}
 	w.term = n.Term()
 	n.cfg.OnEvent(Event{Kind: LeaderFound, Member: string(leader), At: time.Now(), Term: w.term})
-	if leader != n.raftID() {
-		n.witnessBack(leader)
-		clear(w.unheard) // a follower sends no requests, so it would not notice their return
+	if leader != n.raftID() && n.peers.NoteLeader(leader).Reported {
+		n.cfg.OnEvent(Event{Kind: MemberBack, Member: string(leader), At: time.Now()})
 	}
 }
 
-// witnessStepDown reports the end of this node's leadership, and the members whose silence ended
-// it. The caller holds the witness's lock.
-func (n *Node) witnessStepDown() {
-	w, timing := &n.witness, n.cfg.Timing
+// steppedDown reports the end of this node's leadership, and the members whose silence ended it. The
+// caller holds the lock.
+func (w *witness) steppedDown() {
+	n, timing := w.node, w.node.cfg.Timing
 	e := Event{Kind: LeaderLost, Member: n.cfg.ID, At: time.Now(), Term: w.term}
 	if n.handedOver.Load() == w.term {
 		e.Kind = LeaderReplaced
@@ -125,68 +118,34 @@ func (n *Node) witnessStepDown() {
 		return // a running leader steps down sooner: this node was paused, and the others are not to blame
 	}
 	for _, s := range n.servers() {
-		if sent := n.peerState(s.ID).Sent; !sent.IsZero() && time.Since(sent) >= timing.lease() {
-			n.witnessSilent(s.ID, sent)
+		if sent := n.peerState(s.ID).Sent; !sent.IsZero() && time.Since(sent) >= timing.lease() && n.peers.ReportSilence(s.ID, sent) {
+			n.cfg.OnEvent(Event{Kind: MemberSilent, Member: string(s.ID), At: sent})
 		}
 	}
 }
 
-// witnessAnswer is called with the outcome of each heartbeat and vote request.
-func (n *Node) witnessAnswer(id raft.ServerID, err error) {
-	if n.cfg.OnEvent == nil {
-		return
-	}
-	w := &n.witness
+// follows reports whether another node leads.
+func (w *witness) follows() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch u, known := w.unheard[id]; {
-	case err == nil:
-		n.witnessBack(id)
-	case w.leader != "" && w.leader != n.raftID(): // a request from before this node followed
-	case !known:
-		w.note(id, unheard{since: time.Now()})
-	case time.Since(u.since) >= n.cfg.Timing.HeartbeatTimeout:
-		n.witnessSilent(id, u.since)
-	}
+	return w.leader != "" && w.leader != w.node.raftID()
 }
 
-// witnessContacts reports, on the leader, the members whose requests hang instead of failing. It
-// measures against the last quorum, so that a pause of this node blames no other.
-func (n *Node) witnessContacts(members []Silent) {
-	if n.cfg.OnEvent == nil {
-		return
-	}
-	w := &n.witness
+// silent reports a member's silence once, unless another node leads.
+func (w *witness) silent(id raft.ServerID, since time.Time) {
+	n := w.node
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range members {
-		if w.leader == n.raftID() && n.peers.Quorum().At.Sub(m.Since) >= 2*n.cfg.Timing.HeartbeatTimeout {
-			n.witnessSilent(raft.ServerID(m.ID), m.Since)
-		}
-	}
-}
-
-// witnessSilent reports a silence once. The caller holds the witness's lock.
-func (n *Node) witnessSilent(id raft.ServerID, since time.Time) {
-	if w := &n.witness; !w.unheard[id].reported {
-		w.note(id, unheard{since, true})
+	if (w.leader == "" || w.leader == n.raftID()) && n.peers.ReportSilence(id, since) {
 		n.cfg.OnEvent(Event{Kind: MemberSilent, Member: string(id), At: since})
 	}
 }
 
-// witnessBack ends a silence. The caller holds the witness's lock.
-func (n *Node) witnessBack(id raft.ServerID) {
-	if n.witness.unheard[id].reported {
-		n.cfg.OnEvent(Event{Kind: MemberBack, Member: string(id), At: time.Now()})
-	}
-	delete(n.witness.unheard, id)
-}
-
-func (w *witness) note(id raft.ServerID, u unheard) {
-	if w.unheard == nil {
-		w.unheard = make(map[raft.ServerID]unheard)
-	}
-	w.unheard[id] = u
+// back reports the end of a silence that was reported.
+func (w *witness) back(id raft.ServerID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.node.cfg.OnEvent(Event{Kind: MemberBack, Member: string(id), At: time.Now()})
 }
 
 // Change describes a log entry that may have changed a cluster's [Setup]; see Config.OnChange. It

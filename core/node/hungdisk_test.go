@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 // A node whose disk hangs soon refuses a linearizable read, which another node can serve.
@@ -89,7 +90,7 @@ func TestHungFormerLeaderBlamesNoMember(t *testing.T) {
 		defer setSync(0, nodes...)
 		setSync(time.Hour, nodes[0])
 		defer net.writeEverywhere(nodes)()
-		time.Sleep(longSilence + 10*time.Second)
+		time.Sleep(peers.LongSilence + 10*time.Second)
 		if silent := nodes[0].Silent(); len(silent) > 0 {
 			t.Errorf("Silent() = %v, want none", silent)
 		}

@@ -79,7 +79,7 @@ func (n *Node) lead(ctx context.Context) {
 	duties.Go(func() { n.expireLeases(ctx) })
 	duties.Go(func() { n.broadcastCommits(ctx, term) })
 	duties.Go(func() { n.yieldLeadership(ctx) })
-	duties.Go(func() { n.watchSilence(ctx) })
+	duties.Go(func() { n.watchSilence(ctx, term) })
 	duties.Go(func() { n.watchCatchUps(ctx) })
 	n.joins.start(ctx)
 	defer n.joins.end()

@@ -7,7 +7,7 @@ import "github.com/hashicorp/raft"
 // until the cluster records another address.
 func (n *Node) Locate(id, raftAddr string) {
 	for _, s := range n.servers() {
-		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.silences.has(s.ID) {
+		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.peerState(s.ID).Silence.Failing {
 			continue
 		}
 		if n.peers.Relocate(s.ID, s.Address, raft.ServerAddress(raftAddr)) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 func TestJoinedNodesReplicate(t *testing.T) {
@@ -529,7 +530,7 @@ func TestSilentMemberIsReported(t *testing.T) {
 			t.Fatalf("of members that answer it names %s", got)
 		}
 		net.isolate(lost)
-		time.Sleep(longSilence - 5*time.Second)
+		time.Sleep(peers.LongSilence - 5*time.Second)
 		if got := silentAt(leader); got != "" {
 			t.Errorf("too early, it names %s", got)
 		}

@@ -27,8 +27,6 @@ type Node struct {
 	leaseIDs  leaseIDs
 	peers     *peers.Tracker
 	notifiers notifiers
-	silences  silences
-	silent    atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
 	logged    loggedMembers
 	etcdID    atomic.Uint64 // this node's, once it can no longer change
 	reports   commitReports
@@ -85,6 +83,9 @@ func Open(cfg Config) (*Node, error) {
 	if cfg.OnFail == nil {
 		cfg.OnFail = func(error) {}
 	}
+	if cfg.OnEvent == nil {
+		cfg.OnEvent = func(Event) {}
+	}
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
@@ -101,6 +102,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
+	n.witness.node = n
 	n.close = sync.OnceValue(n.shutdown)
 
 	n.replica.closing, n.replica.onChange, n.replica.beforeApply = n.ctx, cfg.OnChange, n.warnOfLargeRestore
@@ -118,7 +120,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.elections.observe(n.raft.Raft)
-	n.reportEvents()
+	n.witness.start()
 	n.batcher = newBatcher(n.apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
 	n.batcher.correction = n.clockCorrection

@@ -7,12 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/internal/peers"
 	"github.com/forkbikash/keyval/core/tick"
 )
-
-// longSilence is how long a member may be silent before it needs an operator's attention. A restart
-// takes less time.
-const longSilence = time.Minute
 
 // Silent is a member that the leader has not heard from for a long time.
 type Silent struct {
@@ -27,89 +24,82 @@ type Silent struct {
 // Silent returns the members that have been silent for at least a minute. Only the leader knows
 // them.
 func (n *Node) Silent() (all []Silent) {
-	if now := n.silent.Load(); now != nil {
-		for _, m := range *now {
-			if time.Since(m.Since) >= longSilence {
-				all = append(all, m)
-			}
-		}
+	if n.raft.State() != raft.Leader {
+		return nil
 	}
-	return all
-}
-
-// silentSince returns when the silence of a member began at this leader, or zero if that is not known.
-func (n *Node) silentSince(id string) time.Time {
-	if all := n.silent.Load(); all != nil {
-		for _, m := range *all {
-			if m.ID == id {
-				return m.Since
-			}
-		}
-	}
-	return time.Time{}
-}
-
-// watchSilence logs members that stay silent, and removes them if the cluster's settings ask for
-// it. ctx ends when leadership is lost.
-func (n *Node) watchSilence(ctx context.Context) {
-	defer n.silent.Store(nil)
-	w := silenceWatch{node: n, firstSeen: map[member]time.Time{}, logged: map[member]bool{}}
-	for {
-		after := time.Duration(n.state().Settings().GetRemoveSilentAfterSeconds()) * time.Second //nolint:gosec // at most 2^30
-		all := w.check(after)
-		n.silent.Store(&all)
-		n.witnessContacts(all)
-		for _, m := range all {
-			if after > 0 && time.Since(m.Since) >= after {
-				n.removeSilent(ctx, m)
-			}
-		}
-		if !tick.Wait(ctx, reconcileInterval) {
-			return
-		}
-	}
-}
-
-// member identifies one incarnation of a member.
-type member struct {
-	id          raft.ServerID
-	incarnation uint64
-}
-
-// silenceWatch tracks the silence of the other members during one leadership.
-type silenceWatch struct {
-	node      *Node
-	firstSeen map[member]time.Time // when it was first seen as a member
-	logged    map[member]bool      // its silence has been logged
-}
-
-// check returns when each other member was last heard from, and logs each long silence once.
-func (w silenceWatch) check(removedAfter time.Duration) (all []Silent) {
-	n := w.node
 	for _, s := range n.servers() {
-		if s.ID == n.raftID() {
-			continue
-		}
-		recorded := n.record(string(s.ID))
-		if recorded.GetJoining() { // promote handles it
-			continue
-		}
-		m := member{s.ID, recorded.GetIncarnation()}
-		if w.firstSeen[m].IsZero() {
-			w.firstSeen[m] = time.Now()
-		}
-		silent := Silent{string(s.ID), later(w.firstSeen[m], n.peerState(s.ID).Sent), removedAfter}
-		all = append(all, silent)
-		switch quiet := time.Since(silent.Since); {
-		case quiet < longSilence:
-			w.logged[m] = false
-		case !w.logged[m]:
-			w.logged[m] = true
-			n.log.Warn("a member has been silent for a long time: restart it, or remove it if it is permanently gone",
-				"member", silent.ID, "raft_addr", string(s.Address), "silent", quiet.Round(time.Second))
+		if p := n.peerState(s.ID); p.Term == n.Term() && !p.Watched.IsZero() && time.Since(p.SilentSince()) >= peers.LongSilence {
+			all = append(all, Silent{string(s.ID), p.SilentSince(), n.removeSilentAfter()})
 		}
 	}
 	return all
+}
+
+func (n *Node) removeSilentAfter() time.Duration {
+	return time.Duration(n.state().Settings().GetRemoveSilentAfterSeconds()) * time.Second //nolint:gosec // at most 2^30
+}
+
+// noteReachability records that id answered a request, or why it did not. hashicorp/raft logs every
+// attempt; the node logs one line when a member stops responding and one when it is back.
+func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err error) {
+	if n.ctx.Err() != nil {
+		return
+	}
+	if err == nil {
+		ended := n.peers.NoteAnswer(id)
+		if ended.Reported {
+			n.witness.back(id)
+		}
+		if !ended.Logged.IsZero() {
+			n.log.Info("a member is responding again", "member", string(id), "raft_addr", string(target), "after", time.Since(ended.Since).Round(time.Second))
+		}
+		return
+	}
+	n.peers.Count(id, peers.Traffic{Failed: 1})
+	if n.witness.follows() { // the request is from before that
+		return
+	}
+	s, due := n.peers.NoteFailure(id, time.Now())
+	if !due {
+		return
+	}
+	n.witness.silent(id, s.Since)
+	log := n.log.With("member", string(id), "raft_addr", string(target))
+	if s.Logged.IsZero() {
+		log.Warn("a member does not answer", "error", err)
+	} else {
+		log.Warn("a member still does not answer", "after", time.Since(s.Since).Round(time.Second), "error", err)
+	}
+}
+
+// watchSilence reports members that stay silent, and removes them if the cluster's settings ask for
+// it. ctx ends when this node stops leading in term.
+func (n *Node) watchSilence(ctx context.Context, term uint64) {
+	for leads := true; leads; leads = tick.Wait(ctx, reconcileInterval) {
+		after := n.removeSilentAfter()
+		var overdue []Silent
+		for _, s := range n.servers() {
+			if s.ID == n.raftID() || n.record(string(s.ID)).GetJoining() { // promote handles a joining member
+				continue
+			}
+			since, long := n.peers.Watch(s.ID, term, time.Now())
+			if long {
+				n.log.Warn("a member has been silent for a long time: restart it, or remove it if it is permanently gone",
+					"member", string(s.ID), "raft_addr", string(s.Address), "silent", time.Since(since).Round(time.Second))
+			}
+			// Its requests may hang instead of failing. Measuring against the last quorum blames no member
+			// for a pause of this node.
+			if n.peers.Quorum().At.Sub(since) >= 2*n.cfg.Timing.HeartbeatTimeout {
+				n.witness.silent(s.ID, since)
+			}
+			if after > 0 && time.Since(since) >= after {
+				overdue = append(overdue, Silent{string(s.ID), since, after})
+			}
+		}
+		for _, m := range overdue {
+			n.removeSilent(ctx, m)
+		}
+	}
 }
 
 // errReturned means that a silent member has responded.

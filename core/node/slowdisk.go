@@ -323,9 +323,7 @@ func (n *Node) noteYield(term uint64, to, why string, pause *yieldPause) {
 	e := Event{Kind: LeaderYielded, Member: n.cfg.ID, At: time.Now(), Term: term, Reason: why}
 	_, writes := n.raft.Disk()
 	n.yielded.last.Store(&yield{e, to, writes, pause})
-	if n.cfg.OnEvent != nil {
-		n.cfg.OnEvent(e)
-	}
+	n.cfg.OnEvent(e)
 }
 
 // noteRecovery lets this node campaign as usual once its disk is fast again.

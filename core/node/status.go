@@ -288,13 +288,13 @@ func (n *Node) Cluster() Cluster {
 		if leads {
 			m.LastContact, m.LastIndex, m.RoundTrip = p.Sent, p.LastIndex, p.Traffic.RoundTrip
 			if p.Term == c.Term {
-				m.Behind = p.Progress.String()
+				m.Behind, m.SilentSince = p.Progress.String(), p.Watched
 			}
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
 			}
-			if m.SilentSince = m.LastContact; m.LastContact.IsZero() {
-				m.SilentSince = n.silentSince(m.ID)
+			if !m.LastContact.IsZero() {
+				m.SilentSince = m.LastContact
 			}
 		}
 		c.Members = append(c.Members, m)

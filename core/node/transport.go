@@ -38,14 +38,14 @@ func (n *Node) memberTransport(t raft.Transport) raft.Transport {
 // AppendEntries records acknowledgements. Several heartbeats per heartbeat timeout also go through
 // it, so the pipeline need not record any.
 func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if !raftguard.IsHeartbeat(args) || !t.node.silences.has(id) {
+	if !raftguard.IsHeartbeat(args) || !t.node.peerState(id).Silence.Failing {
 		return t.appendEntries(id, target, args, resp)
 	}
 	// After a failed heartbeat, Raft pauses for half a heartbeat timeout, for which a member that has
 	// just restarted would wait. So a silent member is tried at the usual interval for a while.
 	timeout := t.node.cfg.Timing.HeartbeatTimeout
 	for began := time.Now(); ; {
-		returned := t.node.silences.returned.Next()
+		returned := t.node.peers.NextReturn()
 		err := t.appendEntries(id, target, args, resp)
 		if err == nil || time.Since(began) > 5*timeout || !await.SleepOrWake(t.node.ctx, timeout/10, returned) || !t.node.mayDelay(id, args.Term) {
 			return err
@@ -85,14 +85,14 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
 	n.delayRetry(id, term, func() bool {
 		disk, _ := n.raft.DiskOf(id)
-		return n.silences.has(id) || disk.Pending >= overtakenAfter
+		return n.peerState(id).Silence.Failing || disk.Pending >= overtakenAfter
 	})
 }
 
 // delayRetry waits while wait returns true, and mayDelay does.
 func (n *Node) delayRetry(id raft.ServerID, term uint64, wait func() bool) {
 	for {
-		returned := n.silences.returned.Next()
+		returned := n.peers.NextReturn()
 		if !wait() || !n.mayDelay(id, term) || !await.SleepOrWake(n.ctx, n.cfg.Timing.HeartbeatTimeout/20, returned) {
 			return
 		}
@@ -242,71 +242,6 @@ func (t memberTransport) Close() error {
 	return closeTransport(t.Transport)
 }
 
-// silenceReminder is how often a member that stays silent is logged again.
-const silenceReminder = 10 * time.Minute
-
-// silences tracks the members that do not respond to this node. hashicorp/raft logs every attempt;
-// the node logs one line when a member stops responding and one when it is back.
-type silences struct {
-	returned await.Signal // signals that a silent member has responded, or has sent a probe
-
-	mu sync.Mutex
-	m  map[raft.ServerID]silence
-}
-
-type silence struct {
-	since  time.Time
-	logged time.Time // zero until the silence is logged
-}
-
-func (s *silences) has(id raft.ServerID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, silent := s.m[id]
-	return silent
-}
-
-// noteReachability records that id responded, or why it did not.
-func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err error) {
-	if err != nil {
-		n.peers.Count(id, peers.Traffic{Failed: 1})
-	}
-	if n.ctx.Err() != nil {
-		return
-	}
-	n.witnessAnswer(id, err)
-	s, now := &n.silences, time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	last, silent := s.m[id]
-	if err == nil && !silent {
-		return
-	}
-	log := n.log.With("member", string(id), "raft_addr", string(target))
-	if err == nil {
-		s.returned.Send()
-		if delete(s.m, id); !last.logged.IsZero() {
-			log.Info("a member is responding again", "after", now.Sub(last.since).Round(time.Second))
-		}
-		return
-	}
-	if !silent {
-		last.since = now
-	}
-	switch {
-	case last.logged.IsZero() && now.Sub(last.since) >= n.cfg.Timing.HeartbeatTimeout:
-		log.Warn("a member does not answer", "error", err)
-		last.logged = now
-	case !last.logged.IsZero() && now.Sub(last.logged) >= silenceReminder:
-		log.Warn("a member still does not answer", "after", now.Sub(last.since).Round(time.Second), "error", err)
-		last.logged = now
-	}
-	if s.m == nil {
-		s.m = make(map[raft.ServerID]silence)
-	}
-	s.m[id] = last
-}
-
 // probeVoters tells the leader that this node has started, so that it need not wait for its next attempt.
 func (n *Node) probeVoters() {
 	for _, s := range n.servers() {
@@ -322,8 +257,8 @@ func (n *Node) noteReceived(request any) {
 		n.peers.Count(raft.ServerID(from.GetRPCHeader().ID), peers.Traffic{Received: payloadBytes(request)})
 	}
 	n.heard.note(request)
-	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 && n.silences.has(raft.ServerID(r.ID)) {
-		n.silences.returned.Send()
+	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 {
+		n.peers.NoteProbe(raft.ServerID(r.ID))
 	}
 }
 

@@ -72,7 +72,7 @@ func TestRestartedMemberWakesLeader(t *testing.T) {
 			net.kill(away)
 			time.Sleep(2 * time.Second)
 			away = net.start(away.cfg)
-			if time.Sleep(time.Millisecond); leader.silences.has(away.raftID()) {
+			if time.Sleep(time.Millisecond); leader.peerState(away.raftID()).Silence.Failing {
 				t.Errorf("%s has started, and the leader has not noticed", away.ID())
 			}
 			time.Sleep(5 * time.Second)

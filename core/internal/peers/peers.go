@@ -16,8 +16,9 @@ import (
 type Tracker struct {
 	timeout time.Duration
 
-	quorum atomic.Pointer[Quorum]
-	proved await.Signal
+	quorum   atomic.Pointer[Quorum]
+	proved   await.Signal
+	returned await.Signal
 
 	mu      sync.Mutex
 	term    uint64 // the newest in which this node has led
@@ -32,6 +33,7 @@ func New(heartbeatTimeout time.Duration) *Tracker {
 // Peer is the record of one member. [Tracker.Get] returns a copy.
 type Peer struct {
 	Tenure
+	Silence    Silence
 	Traffic    Traffic
 	Comparison Comparison
 
@@ -49,8 +51,10 @@ type Peer struct {
 // Tenure is the part of a record that lasts for one term in which this node leads.
 type Tenure struct {
 	Contact
-	Progress Progress // of a member that is behind
+	Watched  time.Time // when this leader began to wait for the member; see [Tracker.Watch]
+	Progress Progress  // of a member that is behind
 
+	warned  time.Time // the start of the last long silence that was due to be logged
 	catchUp catchUp
 	commit  uint64 // the commit index that is being sent to it; 0 for none
 }
