@@ -87,7 +87,7 @@ func (b *commitBroadcaster) broadcast(at *position) {
 		}
 		notice := b.request(at.index)
 		n.raft.PrepareNotice(s.ID, notice)
-		if !n.notifiers.notify(s.ID, notice) && n.peers.QueueCommit(s.ID, b.term, at.index) {
+		if !n.pipelines.notify(s.ID, notice) && n.peers.QueueCommit(s.ID, b.term, at.index) {
 			n.wg.Go(func() { b.notifyFollower(s) })
 		}
 	}
@@ -126,53 +126,4 @@ func (b *commitBroadcaster) request(index uint64) *raft.AppendEntriesRequest {
 		RPCHeader: b.header, Leader: b.header.Addr, //nolint:staticcheck // deprecated, and still sent
 		Term: b.term, PrevLogEntry: index, PrevLogTerm: b.term, LeaderCommitIndex: index,
 	}
-}
-
-// notifier is rafttransport.Notifier, which core does not import.
-type notifier interface {
-	Notify(*raft.AppendEntriesRequest) bool
-}
-
-// notifiers holds the open pipelines that can send notices, by follower.
-type notifiers struct{ pipelines sync.Map }
-
-// notify reports whether it has sent args to id as a notice.
-func (n *notifiers) notify(id raft.ServerID, args *raft.AppendEntriesRequest) bool {
-	p, ok := n.pipelines.Load(id)
-	return ok && p.(*noticePipeline).notifier.Notify(args)
-}
-
-// add registers the pipeline to id if it can send notices, and returns the pipeline for Raft.
-func (n *notifiers) add(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
-	notices, ok := p.(notifier)
-	if !ok {
-		return p
-	}
-	added := &noticePipeline{p, notices, n, id}
-	n.pipelines.Store(id, added)
-	return added
-}
-
-// noticePipeline also sends Raft's own requests without entries as notices. Raft repeats one every
-// CommitTimeout, and learns nothing from the response that heartbeats do not tell it.
-type noticePipeline struct {
-	raft.AppendPipeline
-	notifier notifier
-	owner    *notifiers
-	id       raft.ServerID
-}
-
-// AppendEntries implements raft.AppendPipeline. It returns no future for a notice: Raft ignores
-// that result (pipelineSend in its replication.go).
-func (p *noticePipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if len(args.Entries) == 0 && p.notifier.Notify(args) {
-		return nil, nil
-	}
-	return p.AppendPipeline.AppendEntries(args, resp)
-}
-
-// Close implements raft.AppendPipeline.
-func (p *noticePipeline) Close() error {
-	p.owner.pipelines.CompareAndDelete(p.id, p)
-	return p.AppendPipeline.Close()
 }

@@ -26,7 +26,6 @@ type Node struct {
 	batcher   *batcher
 	leaseIDs  leaseIDs
 	peers     *peers.Tracker
-	notifiers notifiers
 	logged    loggedMembers
 	etcdID    atomic.Uint64 // this node's, once it can no longer change
 	reports   commitReports

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -105,53 +104,6 @@ func (n *Node) reportStored(id raft.ServerID, args *raft.AppendEntriesRequest) {
 		onStored(string(id), args.Entries[len(args.Entries)-1].Index)
 	}
 }
-
-// observedPipeline lets the node see responses before Raft does.
-type observedPipeline struct {
-	raft.AppendPipeline
-	answers chan raft.AppendFuture
-	close   func() error
-}
-
-// observePipeline wraps p to report a member's acknowledgements, if Config.OnStored is set.
-func (n *Node) observePipeline(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
-	if n.cfg.OnStored == nil {
-		return p
-	}
-	closed := make(chan struct{})
-	t := &observedPipeline{AppendPipeline: p, answers: make(chan raft.AppendFuture)}
-	t.close = sync.OnceValue(func() error {
-		close(closed)
-		return p.Close()
-	})
-	go func() {
-		for {
-			select {
-			case f, open := <-p.Consumer():
-				if !open { // some transports close the channel on Close
-					return
-				}
-				if f.Error() == nil && f.Response().Success {
-					n.reportStored(id, f.Request())
-				}
-				select {
-				case t.answers <- f:
-				case <-closed:
-					return
-				}
-			case <-closed:
-				return
-			}
-		}
-	}()
-	return t
-}
-
-// Consumer implements raft.AppendPipeline.
-func (p *observedPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
-
-// Close implements raft.AppendPipeline.
-func (p *observedPipeline) Close() error { return p.close() }
 
 // localStoredHook returns a function that reports this node's own disk writes to Config.OnStored,
 // or nil if that is not set.

@@ -138,7 +138,7 @@ func TestPipelinesThatCloseTheirAnswers(t *testing.T) {
 	n := &Node{cfg: Config{OnStored: func(string, uint64) {}}}
 	synctest.Test(t, func(t *testing.T) { // which waits for all goroutines
 		for range 100 {
-			if err := n.observePipeline("n1", closedPipeline{answers: make(chan raft.AppendFuture)}).Close(); err != nil {
+			if err := n.newPipeline("n1", 1, closedPipeline{answers: make(chan raft.AppendFuture)}).Close(); err != nil {
 				t.Error(err)
 			}
 		}

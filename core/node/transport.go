@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -104,67 +103,6 @@ func (n *Node) delayRetry(id raft.ServerID, term uint64, wait func() bool) {
 func (n *Node) mayDelay(id raft.ServerID, term uint64) bool {
 	return n.raft.State() == raft.Leader && n.Term() == term && len(n.handingOver) == 0 &&
 		slices.ContainsFunc(n.servers(), func(s raft.Server) bool { return s.ID == id })
-}
-
-// AppendEntriesPipeline implements raft.Transport.
-func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.Transport.AppendEntriesPipeline(id, t.node.peers.AddressOf(id, target))
-	if err != nil {
-		return nil, err
-	}
-	return t.node.pipelines.add(t.node.Term(), memberPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node, id}), nil
-}
-
-// pipelines holds the open pipelines, with their terms. Raft closes one only after its last request is sent, which on
-// a thin link can be minutes after leadership has ended.
-type pipelines struct{ open sync.Map }
-
-type openPipeline struct {
-	raft.AppendPipeline
-	close func() error
-}
-
-// Close implements raft.AppendPipeline.
-func (p *openPipeline) Close() error { return p.close() }
-
-func (all *pipelines) add(term uint64, inner raft.AppendPipeline) raft.AppendPipeline {
-	p := &openPipeline{AppendPipeline: inner}
-	p.close = sync.OnceValue(func() error {
-		all.open.Delete(p)
-		return inner.Close()
-	})
-	all.open.Store(p, term)
-	return p
-}
-
-// closePipelines is called when leadership has ended. It closes the pipelines that Raft has not
-// closed a heartbeat timeout later, unless they serve a new term.
-func (n *Node) closePipelines() {
-	if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout) {
-		return
-	}
-	n.pipelines.open.Range(func(p, term any) bool {
-		if term != n.Term() || n.raft.State() != raft.Leader {
-			_ = p.(*openPipeline).Close() // Raft reports the failed request
-		}
-		return true
-	})
-}
-
-// memberPipeline tells a follower when each request was sent, and notes large requests.
-type memberPipeline struct {
-	raft.AppendPipeline
-	node *Node
-	id   raft.ServerID
-}
-
-// AppendEntries implements raft.AppendPipeline.
-func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.node.raft.Stamp(p.id, args)
-	bytes := payloadBytes(args)
-	p.node.peers.NoteRequest(p.id, args, bytes)
-	p.node.peers.Count(p.id, peers.Traffic{Sent: bytes})
-	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
 // SetHeartbeatHandler implements raft.Transport.
