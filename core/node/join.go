@@ -193,7 +193,7 @@ func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, 
 func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, recorded *pb.Member) (*attempt, error) {
 	moved := string(server.Address) != r.RaftAddr
 	if moved {
-		located := n.peers.AddressOf(server.ID, server.Address) == raft.ServerAddress(r.RaftAddr)
+		located := n.addressOf(server.ID, server.Address) == raft.ServerAddress(r.RaftAddr)
 		alive := !located && n.alive(ctx, server.ID)
 		if ctx.Err() != nil {
 			return nil, errEndedEarly

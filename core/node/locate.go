@@ -15,3 +15,8 @@ func (n *Node) Locate(id, raftAddr string) {
 		}
 	}
 }
+
+// addressOf returns the current address of a member that Raft expects at target.
+func (n *Node) addressOf(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
+	return n.peers.AddressOf(id, target)
+}

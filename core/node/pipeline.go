@@ -12,7 +12,7 @@ import (
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	inner, err := t.Transport.AppendEntriesPipeline(id, t.node.peers.AddressOf(id, target))
+	inner, err := t.Transport.AppendEntriesPipeline(id, t.node.addressOf(id, target))
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 
 func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent, bytes, heartbeat := time.Now(), payloadBytes(args), raftguard.IsHeartbeat(args)
-	target = t.node.peers.AddressOf(id, target)
+	target = t.node.addressOf(id, target)
 	t.node.raft.Stamp(id, args)
 	t.node.peers.NoteRequest(id, args, bytes)
 	err := t.Transport.AppendEntries(id, target, args, resp)
@@ -122,7 +122,7 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // makes a last request beside the new one.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	n := t.node
-	target = n.peers.AddressOf(id, target)
+	target = n.addressOf(id, target)
 	n.peers.BeginSnapshot(id, args, time.Now())
 	key := fmt.Sprintf("%q %q %d %d", id, target, args.Term, args.LastLogIndex)
 	answer, err, _ := n.snapshotSends.Do(key, func() (any, error) {
@@ -147,7 +147,7 @@ func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 // RequestVote implements raft.Transport.
 func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	sent := time.Now()
-	target = t.node.peers.AddressOf(id, target)
+	target = t.node.addressOf(id, target)
 	err := t.Transport.RequestVote(id, target, args, resp)
 	if err == nil {
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
@@ -158,7 +158,7 @@ func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 
 // RequestPreVote implements raft.WithPreVote.
 func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	target = t.node.peers.AddressOf(id, target)
+	target = t.node.addressOf(id, target)
 	return t.node.raft.AskPreVote(id, resp, func() error {
 		err := t.votes.RequestPreVote(id, target, args, resp)
 		t.node.noteReachability(id, target, err)
@@ -169,7 +169,7 @@ func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAdd
 // TimeoutNow gives up the leader lease: from now on another may be elected at any time.
 func (t memberTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	t.node.handedOver.Store(t.node.Term())
-	return t.Transport.TimeoutNow(id, t.node.peers.AddressOf(id, target), args, resp)
+	return t.Transport.TimeoutNow(id, t.node.addressOf(id, target), args, resp)
 }
 
 // Close implements raft.WithClose. A halted node keeps its transport, to refuse requests.
@@ -208,7 +208,7 @@ func (n *Node) Reach(id string) error {
 			continue
 		}
 		header := n.raft.Header()
-		return n.cfg.Transport.AppendEntries(s.ID, n.peers.AddressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
+		return n.cfg.Transport.AppendEntries(s.ID, n.addressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
 			RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
 		}, new(raft.AppendEntriesResponse))
 	}
