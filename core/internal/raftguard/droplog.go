@@ -15,9 +15,9 @@ import (
 // DropLog deletes the entries up to index, which a snapshot must cover. applied and term identify
 // the last entry that the state machine has applied.
 //
-// It reports false, and deletes nothing, unless the log holds an applied entry after index. A
-// leader's log must never be empty, or it would send the entries that replacedLog makes up. And a
-// log without the applied entry is about to be replaced by an installed snapshot.
+// It reports false, and deletes nothing, unless the log holds an applied entry after index.
+// Raft expects to find its last entry, and a log without the applied entry is about to be replaced by
+// an installed snapshot.
 func (r *Raft) DropLog(index, applied, term uint64) (dropped bool, err error) {
 	first, err := r.Log.FirstIndex()
 	if err != nil {

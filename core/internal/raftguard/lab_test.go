@@ -34,6 +34,12 @@ func fault(t *testing.T, shows func(*lab) bool) {
 	}
 }
 
+// mended runs a scenario in virtual time, with the fixes only.
+func mended(t *testing.T, scenario func(*lab)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { scenario(&lab{t, false, map[string]*raft.InmemTransport{}}) })
+}
+
 // wire opens the transport of a node, and connects it to all others.
 func (l *lab) wire(id string) *raft.InmemTransport {
 	_, wire := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), time.Second)
@@ -61,9 +67,10 @@ func (l *lab) isolate(id string) {
 // node is a node that runs Raft.
 type node struct {
 	*raft.Raft
-	id    string
-	state *register
-	stop  func() error
+	id      string
+	state   *register
+	stop    func() error
+	guarded *Raft // nil if hashicorp/raft runs unmodified
 }
 
 // setup holds a node's stores. Zero fields default to empty in-memory ones.
@@ -128,7 +135,7 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return 0 }, Yields: func() bool { return false },
 		})
 		err = r.Start(l.Context())
-		n.Raft, n.stop = r.Raft, sync.OnceValue(r.Stop)
+		n.Raft, n.stop, n.guarded = r.Raft, sync.OnceValue(r.Stop), r
 	}
 	if err != nil {
 		return nil, err

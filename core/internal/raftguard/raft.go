@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,7 +73,8 @@ type Config struct {
 type Raft struct {
 	*raft.Raft // set once Start has returned
 
-	// Log is the log as Raft reads it.
+	// Log is the log, including a leader's entries that are not stored yet. It may be empty after a
+	// snapshot was installed.
 	Log raft.LogStore
 	// Transport is the transport that Raft sends its requests on. Callers may use it too.
 	Transport raft.Transport
@@ -107,12 +109,7 @@ func New(c Config) *Raft {
 	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
-	r.Log = &replacedLog{LogStore: &r.stored, end: func() uint64 {
-		if !r.started.Load() {
-			return 0
-		}
-		return r.LastIndex()
-	}}
+	r.Log = &r.stored
 	if c.LogCache > 0 {
 		r.Log = &logCache{LogStore: r.Log, maxEntries: c.LogCache}
 	}
@@ -139,7 +136,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{replacedLog{r.Log, r}, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
@@ -187,6 +184,10 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 	case *raft.AppendEntriesRequest:
 		if request.Term == 0 { // no leader has term 0: this is a reachability probe
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex()}, nil)
+			return false
+		}
+		if slices.ContainsFunc(request.Entries, isPlaceholder) {
+			rpc.Respond(new(raft.AppendEntriesResponse), errPlaceholders)
 			return false
 		}
 		if !IsHeartbeat(request) && r.stored.flush(r.stopped) != nil {

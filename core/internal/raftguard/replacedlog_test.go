@@ -3,6 +3,7 @@ package raftguard
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -77,5 +78,90 @@ func TestSnapshotWithoutNewEntries(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		return snapshots.begun.Load() > 1
+	})
+}
+
+// slowNoop is a store that takes a while for a new leader's first entry.
+type slowNoop struct{ Store }
+
+func (s slowNoop) StoreLogs(logs []*raft.Log) error {
+	if logs[0].Type == raft.LogNoop {
+		time.Sleep(300 * time.Millisecond)
+	}
+	return s.Store.StoreLogs(logs)
+}
+
+// Raft starts to replicate before it has stored its first entry as the leader.
+func TestLeaderWithEmptyLogSendsSnapshot(t *testing.T) {
+	for name, restarts := range map[string]bool{"after the snapshot": false, "after a restart": true} {
+		t.Run(name, func(t *testing.T) {
+			mended(t, func(l *lab) {
+				store := raft.NewInmemStore()
+				stores := setup{store: slowNoop{store}, snapshots: raft.NewInmemSnapshotStore()}
+				n := l.start("node", stores, "node", "a")
+				a := l.peer("a")
+				a.append(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries(2, 2, "lost")})
+				if !a.snapshot(`["kept"]`) {
+					l.Fatal("the snapshot was refused")
+				}
+				if restarts {
+					if err := n.stop(); err != nil {
+						l.Fatal(err)
+					}
+					l.start("node", stores)
+				}
+				for {
+					rpc := <-a.Consumer()
+					switch r := rpc.Command.(type) {
+					case *raft.RequestPreVoteRequest:
+						rpc.Respond(&raft.RequestPreVoteResponse{Term: r.Term, Granted: true}, nil)
+					case *raft.RequestVoteRequest:
+						rpc.Respond(&raft.RequestVoteResponse{Term: r.Term, Granted: true}, nil)
+					case *raft.AppendEntriesRequest:
+						if slices.ContainsFunc(r.Entries, isPlaceholder) || r.PrevLogEntry > 0 && r.PrevLogTerm == 0 {
+							l.Fatalf("the request after entry %d of term %d is made of placeholders", r.PrevLogEntry, r.PrevLogTerm)
+						}
+						rpc.Respond(&raft.AppendEntriesResponse{Term: r.Term, LastLog: 1, Success: IsHeartbeat(r), NoRetryBackoff: true}, nil)
+					case *raft.InstallSnapshotRequest:
+						if last, _ := store.LastIndex(); last != 0 {
+							l.Errorf("the snapshot was sent only once the log had entry %d", last)
+						}
+						l.isolate("a")
+						rpc.Respond(&raft.InstallSnapshotResponse{Term: r.Term, Success: true}, nil)
+						return
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyRaftSeesPlaceholders(t *testing.T) {
+	mended(t, func(l *lab) {
+		r := l.start("node", setup{}, "node", "a").guarded
+		a := l.peer("a")
+		a.append(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: entries(2, 2, "lost", "lost", "lost")})
+		if !a.snapshot(`["kept"]`) {
+			l.Fatal("the snapshot was refused")
+		}
+		for index := range r.LastIndex() + 1 {
+			if err := r.Log.GetLog(index, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+				l.Errorf("entry %d: got %v, want %v", index, err, raft.ErrLogNotFound)
+			}
+		}
+		r.noteCandidate(&raft.RequestPreVoteRequest{RPCHeader: a.header(), Term: 4, LastLogIndex: 2, LastLogTerm: 2})
+		if r.last.mayWin("a", r.LastContact()) {
+			l.Error("a candidate whose log is older than the snapshot counts as a rival")
+		}
+	})
+}
+
+func TestRejectsPlaceholdersOfOlderLeader(t *testing.T) {
+	mended(t, func(l *lab) {
+		n, a := l.start("node", setup{}, "node", "a"), l.peer("a")
+		request := &raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Type: noEntry}}}
+		if err := a.AppendEntries("node", "node", request, new(raft.AppendEntriesResponse)); err == nil || n.LastIndex() != 1 {
+			l.Errorf("got error %v and last index %d, want an error and 1", err, n.LastIndex())
+		}
 	})
 }

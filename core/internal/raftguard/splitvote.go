@@ -36,11 +36,11 @@ func (v *rivals) until() (anyRival, better time.Time) {
 
 // noteCandidate is called with a request for a pre-vote.
 func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
-	var last raft.Log
-	if r.Log.GetLog(r.LastIndex(), &last) != nil {
+	index, term, ok := r.lastEntry()
+	if !ok {
 		return
 	}
-	order := cmp.Or(cmp.Compare(request.LastLogTerm, last.Term), cmp.Compare(request.LastLogIndex, last.Index))
+	order := cmp.Or(cmp.Compare(request.LastLogTerm, term), cmp.Compare(request.LastLogIndex, index))
 	if order < 0 {
 		r.last.cannotWin(raft.ServerID(request.ID), r.LastContact())
 		return
