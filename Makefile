@@ -167,8 +167,8 @@ operator: ## run an operator's procedures and mistakes on real clusters: HOURS=1
 		-seed $(SEED) -hours $(HOURS) -times $(TIMES) -only '$(ONLY)'
 
 controls: ## break each rule in turn, and check that the simulation, the history's model or the operator test detects it
-	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
-	cd core && $(GO) test -tags keyval_unsafe -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
+	cd robustness && $(GO) test -tags keyval_unsafe,keyval_invariants -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
+	cd core && $(GO) test -tags keyval_unsafe,keyval_invariants -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
 	cd robustness && $(GO) test -tags keyval_unsafe,long -count=1 -timeout 30m -v -run '^TestOperatorDetectsBrokenRule$$' ./operator
 
 history-model: STEPS = 1000000

@@ -102,6 +102,16 @@
 //
 // # Before an upgrade
 //
+// Five fixes depend on the order of statements in v1.7.3, so TestRaftVersion fails on any other
+// version. Read the functions that each fix names, and run the simulation. It checks these
+// assumptions, as every build with the race detector does (package invariants):
+//
+//   - StoreLogs may return early: a leader stores only its own new entries (checkQueued).
+//   - GetLog may return placeholders: they are never replicated (checkNoPlaceholders).
+//   - A transport may change a request: Raft continues after its final entries (checkContinues).
+//   - ReloadConfig interrupts a follower's heartbeat timer (checkInterrupts).
+//   - A vote that cannot be saved is neither granted nor counted (checkVoteSaved).
+//
 // v1.8.0 fixes none of the deviations from the Raft algorithm. If a later version does, the test of
 // that fault fails, here or in transport/guard, and the file with the fix can be deleted.
 //

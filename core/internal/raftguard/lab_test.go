@@ -80,6 +80,7 @@ type setup struct {
 	wire      func(*raft.InmemTransport) raft.Transport
 	config    func(*raft.Config)
 	bytes     int64 // Config.SnapshotBytes
+	mayVote   func() bool
 	positions func() map[raft.ServerID]uint64
 }
 
@@ -130,7 +131,7 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 	} else {
 		r := New(Config{
 			Raft: c, Address: wire.LocalAddr(), FSM: n.state, Store: s.store, Snapshots: s.snapshots,
-			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions,
+			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions, MayVote: s.mayVote,
 			Verify: func(r io.Reader) error { return new(register).read(r) }, OnLeaderCommit: func(uint64, uint64, time.Time) {},
 			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return 0 }, Yields: func() bool { return false },
 		})

@@ -2,11 +2,13 @@ package raftguard
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
 // hashicorp/raft checks for a silent leader every one to two heartbeat timeouts (runFollower in its
@@ -36,7 +38,11 @@ func (r *Raft) noticeSilence() {
 		}
 		r.setElectionTimeout(r.config.Raft.ElectionTimeout) // see slowelection.go
 		if r.State() == raft.Follower && silence() >= longest {
-			r.CampaignNow()
+			if invariants.Enabled {
+				r.checkInterrupts(r.CampaignNow)
+			} else {
+				r.CampaignNow()
+			}
 			longest = patience()
 		}
 	}
@@ -53,6 +59,33 @@ func (r *Raft) CampaignNow() {
 	for _, c := range []raft.ReloadableConfig{shorter, r.ReloadableConfig()} {
 		if err := r.ReloadConfig(c); err != nil {
 			r.config.Logger.Debug("failed to start an early election", "error", err)
+		}
+	}
+}
+
+// checkInterrupts calls interrupt, and checks that a follower then gives up a leader that has been silent
+// for the heartbeat timeout. It counts turns of Raft's main loop, because any time limit could pass on a
+// busy machine. In each turn Raft picks one of the few channels that are ready, at random.
+func (r *Raft) checkInterrupts(interrupt func()) {
+	const turns = 200
+	var changed atomic.Bool
+	observer := raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, ok := o.Data.(raft.LeaderObservation); ok {
+			changed.Store(true)
+		}
+		return false
+	})
+	r.RegisterObserver(observer)
+	defer r.DeregisterObserver(observer)
+	timeout, contact := r.config.Raft.HeartbeatTimeout, r.LastContact()
+	silent := time.Since(contact) >= timeout && r.follows()
+	interrupt()
+	for turn := 0; silent && !changed.Load() && r.LastContact().Equal(contact); turn++ {
+		if turn == turns {
+			invariants.Violated("ReloadConfig has not interrupted the heartbeat timer in %d turns of Raft's loop", turns)
+		}
+		if !await.Sleep(r.ctx, timeout/10_000) || !r.guard.Settle() {
+			return
 		}
 	}
 }

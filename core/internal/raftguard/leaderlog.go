@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/invariants"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -28,6 +29,7 @@ type leaderLog struct {
 	leads    func() bool // called on Raft's own goroutine
 	fail     func(error)
 	onStored func(index uint64) // called after each write; may be nil
+	check    func([]*raft.Log)  // is given what is queued, if invariants are enabled; may be nil
 	idle     chan struct{}      // unbuffered: wakes a goroutine that waits in work
 	stopped  <-chan struct{}
 
@@ -52,6 +54,9 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 		}
 		return l.Store.StoreLogs(logs)
 	}
+	if invariants.Enabled && l.check != nil {
+		l.check(logs)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.err != nil {
@@ -67,6 +72,20 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	return nil
+}
+
+// checkQueued checks that Raft, while its state is Leader, stores only its own new entries, and has not
+// counted them yet. It must leave that state before it stores another leader's (appendEntries in its
+// raft.go), or it would acknowledge entries that are only queued.
+func (r *Raft) checkQueued(logs []*raft.Log) {
+	last, term := r.LastIndex(), r.CurrentTerm()
+	_, leader := r.LeaderWithID()
+	for i, l := range logs {
+		own := l.Term == term && l.Index == last+1+uint64(i) && (leader == "" || leader == r.config.Raft.LocalID)
+		if !own && r.State() == raft.Leader {
+			invariants.Violated("entry %d of term %d is queued, but %q leads in term %d after entry %d", l.Index, l.Term, leader, term, last)
+		}
+	}
 }
 
 // work writes the queue, and then stays for later entries. A new goroutine would have to grow its

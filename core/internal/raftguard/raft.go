@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/invariants"
 	"github.com/forkbikash/keyval/transport/guard"
 )
 
@@ -89,6 +90,8 @@ type Raft struct {
 	followers followers
 	votes     voteTimes
 	budgets   sync.Map              // bytes for the next request that catches up, by server id
+	sent      sync.Map              // sentRequest by server id, if invariants are enabled
+	withheld  atomic.Uint64         // the term in which the last vote was withheld; 0 if it was saved
 	reloadMu  sync.Mutex            // held while Raft's configuration is changed
 	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
@@ -109,6 +112,7 @@ func New(c Config) *Raft {
 	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
+	r.stored.check = r.checkQueued
 	r.Log = &r.stored
 	if c.LogCache > 0 {
 		r.Log = &logCache{LogStore: r.Log, maxEntries: c.LogCache}
@@ -166,10 +170,15 @@ func (r *Raft) Header() raft.RPCHeader {
 func (r *Raft) Forget(id raft.ServerID) {
 	r.followers.forget(id)
 	r.budgets.Delete(id)
+	r.sent.Delete(id)
 }
 
 // sending is called with each AppendEntries request before transport/guard bounds it.
 func (r *Raft) sending(request *raft.AppendEntriesRequest) {
+	if invariants.Enabled {
+		checkNoPlaceholders(request)
+		r.checkVoteSaved(request.Term)
+	}
 	r.stored.hideCommit(request)
 	attachCommit(request)
 }

@@ -1,6 +1,8 @@
 package raftguard
 
 import (
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,5 +21,16 @@ func TestForgetDropsOneMember(t *testing.T) {
 		if _, budget := r.budgets.Load(id); budget != want || !reported.IsZero() != want {
 			t.Errorf("%s has a budget: %t, and a report: %t; want %t", id, budget, !reported.IsZero(), want)
 		}
+	}
+}
+
+func TestRaftVersion(t *testing.T) {
+	const want = "github.com/hashicorp/raft v1.7.3" // a replacement would follow
+	out, err := exec.Command("go", "list", "-m", "github.com/hashicorp/raft").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.TrimSpace(string(out)); got != want {
+		t.Errorf("got %s, want %s: see \"Before an upgrade\" in doc.go", got, want)
 	}
 }

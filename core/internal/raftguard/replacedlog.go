@@ -2,8 +2,11 @@ package raftguard
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
 // replacedLog drops the whole log when hashicorp/raft installs a snapshot, as the Raft thesis
@@ -49,6 +52,13 @@ func (l replacedLog) GetLog(index uint64, log *raft.Log) error {
 	}
 	*log = raft.Log{Index: index, Type: noEntry}
 	return nil
+}
+
+// checkNoPlaceholders checks that a leader has not built a request from placeholders, which have term 0.
+func checkNoPlaceholders(request *raft.AppendEntriesRequest) {
+	if request.PrevLogEntry > 0 && request.PrevLogTerm == 0 || slices.ContainsFunc(request.Entries, isPlaceholder) {
+		invariants.Violated("the request after entry %d is built from placeholders", request.PrevLogEntry)
+	}
 }
 
 // LastIndex returns the snapshot's index if the log is empty. Raft computes the distance between

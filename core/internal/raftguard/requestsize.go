@@ -1,10 +1,12 @@
 package raftguard
 
 import (
+	"io"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/internal/invariants"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -56,6 +58,11 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if len(args.Entries) == 0 {
 		return t.Transport.AppendEntries(id, target, args, resp)
 	}
+	if invariants.Enabled {
+		if before, ok := t.raft.sent.LoadAndDelete(id); ok && before.(sentRequest).request == args {
+			checkContinues(args, before.(sentRequest).last)
+		}
+	}
 	known, _ := t.raft.budgets.LoadOrStore(id, firstRequestBytes)
 	budget := known.(int)
 	size, began := t.raft.fit(args, budget), time.Now()
@@ -74,7 +81,33 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if err == nil && resp.Success && !rule.Off(rule.RequestSize) {
 		args.Entries = t.stream(id, target, unchanged, min(budget, firstRequestBytes))
 	}
+	if invariants.Enabled && err == nil && resp.Success {
+		t.raft.sent.Store(id, sentRequest{args, lastOf(args.Entries).Index})
+	}
 	return err
+}
+
+// sentRequest is a request that has succeeded. Raft reuses it for as long as it has more to send
+// (replicateTo in its replication.go).
+type sentRequest struct {
+	request *raft.AppendEntriesRequest
+	last    uint64 // index of its last entry
+}
+
+// checkContinues checks that Raft has noticed where the previous request was made to end. Otherwise it
+// would count entries as replicated that were never sent.
+func checkContinues(request *raft.AppendEntriesRequest, sent uint64) {
+	if request.PrevLogEntry != sent {
+		invariants.Violated("Raft continues after entry %d, but its previous request ended at %d", request.PrevLogEntry, sent)
+	}
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t sizedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if invariants.Enabled {
+		t.raft.sent.Delete(id) // Raft continues after the snapshot instead
+	}
+	return t.Transport.InstallSnapshot(id, target, args, resp, data)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -83,13 +116,14 @@ func (t sizedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serv
 	if err != nil {
 		return nil, err
 	}
-	return &sizedPipeline{p, t.raft, maxRequestBytes}, nil
+	return &sizedPipeline{AppendPipeline: p, raft: t.raft, budget: maxRequestBytes}, nil
 }
 
 type sizedPipeline struct {
 	raft.AppendPipeline
 	raft   *Raft
-	budget int // bytes for the next request
+	budget int    // bytes for the next request
+	sent   uint64 // index of the last entry sent, if invariants are enabled
 }
 
 // AppendEntries implements raft.AppendPipeline. It allows the maximum, because Raft sends the rest
@@ -99,8 +133,14 @@ type sizedPipeline struct {
 // progress. So after a slow request, the next one is sized to take a few seconds.
 func (p *sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	const seconds = 5
+	if invariants.Enabled && p.sent > 0 {
+		checkContinues(args, p.sent)
+	}
 	size, began := p.raft.fit(args, p.budget), time.Now()
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
+	if invariants.Enabled && len(args.Entries) > 0 {
+		p.sent = lastOf(args.Entries).Index
+	}
 	p.budget = maxRequestBytes
 	if took := time.Since(began); took > time.Second/10 {
 		p.budget = min(max(int(float64(size)/took.Seconds())*seconds, firstRequestBytes), maxRequestBytes)

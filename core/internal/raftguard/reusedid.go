@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
 // A node that joins receives the log from its start, and hashicorp/raft acts on each configuration in
@@ -33,11 +35,22 @@ type voteStore struct {
 
 // SetUint64 implements raft.StableStore.
 func (s voteStore) SetUint64(key []byte, value uint64) error {
-	if string(key) == voteTermKey && !s.raft.mayVote() {
-		s.raft.backOff()
-		return errNotAdmitted
+	if string(key) == voteTermKey {
+		if !s.raft.mayVote() {
+			s.raft.withheld.Store(value)
+			s.raft.backOff()
+			return errNotAdmitted
+		}
+		s.raft.withheld.Store(0)
 	}
 	return s.StableStore.SetUint64(key, value)
+}
+
+// checkVoteSaved is called when this node grants a vote in a term, or acts as its leader.
+func (r *Raft) checkVoteSaved(term uint64) {
+	if term > 0 && r.withheld.Load() == term {
+		invariants.Violated("Raft has used its vote in term %d, which it could not save", term)
+	}
 }
 
 // backOffFactor is how many election timeouts a node waits after it has withheld a vote.

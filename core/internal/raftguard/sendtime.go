@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/internal/invariants"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -127,6 +128,9 @@ func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse
 		if resp, ok := a.Response.(*raft.AppendEntriesResponse); ok && resp != nil {
 			resp.Addr = r.newReport()
 		} else if resp, ok := a.Response.(*raft.RequestVoteResponse); ok && resp != nil {
+			if invariants.Enabled && resp.Granted {
+				r.checkVoteSaved(resp.Term)
+			}
 			resp.Addr = r.newReport()
 		}
 		to <- a
