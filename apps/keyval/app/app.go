@@ -46,9 +46,10 @@ func Run(ctx context.Context, p Plugs, args []string, stdout, stderr io.Writer) 
 // program is the command line together with its dependencies.
 type program struct {
 	cmdline.Process
-	plugs  Plugs
-	serve  func(ctx context.Context, cfg server.Config, p Plugs, stdout, stderr io.Writer) error
-	isEtcd bool // the program was invoked as etcd
+	plugs   Plugs
+	serve   func(ctx context.Context, cfg server.Config, p Plugs, stdout, stderr io.Writer) error
+	outputs *outputs // set by run
+	isEtcd  bool     // the program was invoked as etcd
 }
 
 func newProgram(p Plugs, stdout, stderr io.Writer) program {
@@ -61,10 +62,13 @@ func (p program) run(ctx context.Context, args []string) int {
 		p.isEtcd = true
 		args = append([]string{args[0], etcdName}, args[1:]...)
 	}
+	p.outputs = &outputs{rawStdout: p.Stdout, rawStderr: p.Stderr}
+	defer p.outputs.close()
 	app := p.app()
 	if len(args) > 0 {
 		args = slices.Concat(args[:1], commandFirst(app, args[1:]))
 	}
+	p.Stderr = p.outputs // the commands have their own copy of p
 	return p.Run(ctx, app, args)
 }
 

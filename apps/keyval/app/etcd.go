@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -55,12 +54,12 @@ func (p program) serveEtcd(ctx context.Context, flags *server.Flags, args []stri
 	if err := cfg.CheckDir(); err != nil {
 		return etcdflags.Translate(err)
 	}
-	logs, done, err := p.openLogs(n.Outputs)
+	logs, err := p.outputs.open(cfg, n.Outputs)
 	if err != nil {
 		return err
 	}
 	n.Log(cfg.Logger(logs))
-	return errors.Join(etcdflags.Translate(p.runNode(ctx, cfg, logs)), done())
+	return etcdflags.Translate(p.runNode(ctx, cfg, logs))
 }
 
 // etcdVersion prints the versions. Scripts parse the first line.
@@ -68,33 +67,4 @@ func (p program) etcdVersion() error {
 	_, err := fmt.Fprintf(p.Stdout, "etcd Version: %s\nkeyval Version: %s\nGo Version: %s\nGo OS/Arch: %s/%s\n",
 		etcdapi.Version, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	return err
-}
-
-// openLogs returns a writer that writes to all outputs, and a function that closes them.
-func (p program) openLogs(outputs []string) (to io.Writer, done func() error, err error) {
-	var all []io.Writer
-	var files []*os.File
-	done = func() error {
-		var errs []error
-		for _, f := range files {
-			errs = append(errs, f.Close())
-		}
-		return errors.Join(errs...)
-	}
-	for _, where := range outputs {
-		switch where {
-		case "stderr":
-			all = append(all, p.Stderr)
-		case "stdout":
-			all = append(all, p.Stdout)
-		default:
-			f, err := os.OpenFile(where, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-			if err != nil {
-				_ = done() // nothing was written
-				return nil, nil, cmdline.Usagef("--log-outputs: %w: specify a writable file, or stderr", err)
-			}
-			all, files = append(all, f), append(files, f)
-		}
-	}
-	return io.MultiWriter(all...), done, nil
 }

@@ -48,20 +48,23 @@ func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) e
 	if err := cfg.CheckDir(); err != nil {
 		return err
 	}
-	return p.runNode(c.Context, cfg, p.Stderr)
+	_, stderr := p.outputs.standard(cfg)
+	return p.runNode(c.Context, cfg, stderr)
 }
 
 // runNode runs a node that logs to logs.
 func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer) error {
 	cfg.Version = buildVersion()
 	p.warn(cfg, logs)
+	stdout, stderr := p.outputs.standard(cfg)
 	if p.Restartable {
+		ownOutputs(stderr)
 		crashBySignal()
 		if cfg.AuditFile() != "" {
 			cfg.ReopenAudit = cmdline.Hangups()
 		}
 	}
-	return p.serve(ctx, cfg, p.plugs, p.Stdout, logs)
+	return p.serve(ctx, cfg, p.plugs, stdout, logs)
 }
 
 // warn logs a warning for each setting that has no effect.
@@ -171,7 +174,8 @@ func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
 				return run(c)
 			}
 			if cfg, err := flags.Config(p.Getenv); err == nil { // otherwise serveNode reports the error
-				cfg.Logger(p.Stderr).Warn("keyval "+cmd.Name+" is now a command, but still serves the directory of that name: use ./"+cmd.Name+" instead", "dir", cmd.Name)
+				_, stderr := p.outputs.standard(cfg)
+				cfg.Logger(stderr).Warn("keyval "+cmd.Name+" is now a command, but still serves the directory of that name: use ./"+cmd.Name+" instead", "dir", cmd.Name)
 			}
 			return p.serveNode(c, flags, []string{cmd.Name})
 		}

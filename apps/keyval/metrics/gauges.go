@@ -32,11 +32,12 @@ type Source struct {
 
 	// The following fields may be nil.
 
-	Settings     func() *commandpb.Settings
-	Age          func() (age time.Duration, known bool) // staleness of the node's state
-	Activity     func() httpapi.Activity
-	Certificates func() []api.Certificate
-	Others       []prometheus.Collector // are served too
+	Settings        func() *commandpb.Settings
+	Age             func() (age time.Duration, known bool) // staleness of the node's state
+	Activity        func() httpapi.Activity
+	Certificates    func() []api.Certificate
+	DroppedLogLines func() uint64
+	Others          []prometheus.Collector // are served too
 
 	// Prefixes returns the usage of the main prefixes, and the warnings about them. A scrape gets the names
 	// that [httpapi.VisiblePrefixes] allows, or all with PublicPrefixes.
@@ -279,6 +280,13 @@ var usageGauges = []gauge{
 	},
 	one("keyval_shortages", "Number of resources that are running low. GET /status lists them under usage.warnings.",
 		func(l *readings) float64 { return float64(len(l.usage.Warnings)) }),
+	one("keyval_dropped_log_lines_total", "Lines that this node dropped because its log output was blocked or too slow.",
+		func(l *readings) float64 {
+			if l.source.DroppedLogLines == nil {
+				return 0
+			}
+			return float64(l.source.DroppedLogLines())
+		}),
 	{
 		"keyval_setting", "The cluster's settings, as in GET /settings. 0 often means no limit.",
 		[]string{"setting"},

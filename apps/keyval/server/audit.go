@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"sync"
@@ -22,7 +21,6 @@ const auditToStderr = "stderr"
 
 // auditLog holds the audit log's destination and its writer.
 type auditLog struct {
-	stderr io.Writer
 	file   *audit.File // nil unless the log goes to a file
 	trail  *audit.Trail
 	opened atomic.Bool // set once trail exists
@@ -86,9 +84,9 @@ func (s *server) openTrail(rules func() *access.Rules) {
 	case s.audit.file != nil:
 		h = audit.NewJSON(s.audit.file)
 	case s.cfg.AuditLog == auditToStderr:
-		h = audit.NewJSON(s.audit.stderr)
+		h = audit.NewJSON(s.logs.Audit())
 	default:
-		h = withUsers{s.log.Handler(), rules}
+		h = withUsers{s.cfg.Logger(s.logs.Audit()).Handler(), rules}
 	}
 	if s.cfg.AuditLog != "" {
 		h = h.WithAttrs([]slog.Attr{slog.String("node", s.id.nodeID)})
@@ -121,16 +119,4 @@ type withUsers struct {
 
 func (h withUsers) Enabled(ctx context.Context, l slog.Level) bool {
 	return len(h.rules().Users()) > 0 && h.Handler.Enabled(ctx, l)
-}
-
-// syncWriter lets several loggers share one writer.
-type syncWriter struct {
-	mu sync.Mutex
-	to io.Writer
-}
-
-func (w *syncWriter) Write(line []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.to.Write(line)
 }

@@ -22,8 +22,9 @@ import (
 func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) {
 	t.Helper()
 	var out bytes.Buffer
-	logs := &syncWriter{to: &out}
-	s := &server{cfg: Config{AuditLog: where}, log: slog.New(slog.NewTextHandler(logs, nil)), audit: auditLog{stderr: logs}}
+	cfg := Config{AuditLog: where}
+	logs, done := cfg.queued(&out)
+	s := &server{cfg: cfg, log: cfg.Logger(logs), logs: logs}
 	s.id.nodeID = "node0"
 	if err := s.openAudit(t.Context()); err != nil {
 		t.Fatal(err)
@@ -33,6 +34,7 @@ func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) 
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}
+	done()
 	return out.String()
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdmetrics"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
@@ -39,14 +40,18 @@ import (
 )
 
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
-// is not an error.
+// is not an error. The node drops lines rather than wait for stdout or stderr.
 func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) error {
 	defer paceGarbage(smallHeap)()
 	timerslack.Relax()
+	out, closeOut := cfg.queued(stdout)
+	defer closeOut()
+	logs, closeLogs := cfg.queued(stderr)
+	defer closeLogs()
 	for {
-		err := serveOnce(ctx, cfg, p, stdout, stderr)
+		err := serveOnce(ctx, cfg, p, out, logs)
 		if cfg.mayAutoRejoin(err) {
-			log := cfg.Logger(stderr)
+			log := cfg.Logger(logs)
 			refused := autoRejoin(ctx, cfg, p, log, err)
 			if refused == nil {
 				continue
@@ -63,16 +68,24 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 	}
 }
 
+// queued puts a queue in front of w, unless the caller has done so and will close it.
+func (c Config) queued(w io.Writer) (q logqueue.Writer, done func()) {
+	if q, ok := w.(logqueue.Writer); ok {
+		return q, func() {}
+	}
+	q = logqueue.New(w, c.Logger)
+	return q, q.Close
+}
+
 // startsAgain reports whether Serve repeats a start that failed with err.
 func startsAgain(err error) bool {
 	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken)
 }
 
-func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) (err error) {
+func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer, logs logqueue.Writer) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	logs := &syncWriter{to: stderr}
-	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), audit: auditLog{stderr: logs}, stop: fail, stopping: ctx.Done(), hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
+	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), logs: logs, stop: fail, stopping: ctx.Done(), hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
 	// The net/http client can log only through the standard logger.
 	slog.SetLogLoggerLevel(slog.LevelDebug)
 	slog.SetDefault(s.log)
@@ -121,6 +134,7 @@ type server struct {
 	cfg       Config
 	plugs     plugs.Table
 	log       *slog.Logger
+	logs      logqueue.Writer // what log writes to
 	audit     auditLog
 	stop      context.CancelCauseFunc // stops Serve; the first cause wins
 	stopping  <-chan struct{}         // closed when Serve is to stop

@@ -58,7 +58,7 @@ func (s *server) metricsHandler() http.Handler {
 	source := metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
 		Settings: s.settingsInEffect, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
-		Prefixes: s.prefixes, PublicPrefixes: s.cfg.MetricsPrefixes,
+		Prefixes: s.prefixes, PublicPrefixes: s.cfg.MetricsPrefixes, DroppedLogLines: s.logs.Dropped,
 	}
 	if s.etcdMetrics != nil {
 		source.Others = s.etcdMetrics.Collectors(s.node, etcdapi.MemberID)
