@@ -78,8 +78,8 @@ func (e *Refusal) Error() string { return e.Detail }
 type RefusalCode string
 
 const (
-	// RefusedInvalid is a join with an invalid id or address, or in which only one of the two Raft
-	// addresses is loopback.
+	// RefusedInvalid is a join with an invalid id or address, with another transport than the cluster's,
+	// or in which only one of the two Raft addresses is loopback.
 	RefusedInvalid RefusalCode = "invalid_join"
 	// RefusedIDClash is a join with the id of a live member.
 	RefusedIDClash RefusalCode = "id_clash"

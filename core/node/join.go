@@ -85,12 +85,26 @@ func (n *Node) checkJoin(r JoinRequest) error {
 	case r.CommandVersion < n.state().MinVersion():
 		return refuse(RefusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", n.state().MinVersion(), r.ID, r.CommandVersion)
 	}
+	if own := n.Record().Transport; incompatible(own, r.Transport) {
+		return refuse(RefusedInvalid, "%s", describeTransports(r.ID, r.Transport, own))
+	}
 	mine, known := loopback(n.cfg.RaftAddr)
 	theirs, knownToo := loopback(r.RaftAddr)
 	if known && knownToo && mine != theirs {
 		return refuse(RefusedInvalid, "Raft addresses %s (this leader) and %s (node %s) cannot reach each other: one is loopback; set -raddr or -raddr-adv", n.cfg.RaftAddr, r.RaftAddr, r.ID)
 	}
 	return nil
+}
+
+// incompatible reports whether two transports are known to use different protocols. The name of a custom
+// transport proves nothing, and tcp is called tls once the cluster is secured.
+func incompatible(a, b string) bool {
+	isTCP := func(name string) bool { return name == "tcp" || name == "tls" }
+	return isTCP(a) && b == "grpc" || a == "grpc" && isTCP(b)
+}
+
+func describeTransports(id, theirs, own string) string {
+	return fmt.Sprintf("node %s uses the transport %s and the cluster uses %s: start it with the same -transport as the members", id, theirs, own)
 }
 
 // admit makes r a member, at least a nonvoter, and returns the attempt that will promote it, or nil
@@ -502,8 +516,12 @@ func later(a, b time.Time) time.Time {
 // lock.
 func (n *Node) evict(ctx context.Context, a admission) error {
 	n.log.Warn("removing an admitted node that cannot be reached", "id", a.id, "address", a.addr)
+	theirs, own := n.record(string(a.id)).GetTransport(), n.Record().Transport
 	if err := n.drop(ctx, string(a.id), a.incarnation, false); err != nil {
 		return unknownOnceBegun(err)
+	}
+	if theirs != "" && own != "" && theirs != own {
+		return &Refusal{RefusedUnreachable, fmt.Sprintf("%s; it does not answer at its Raft address %s (-raddr, -raddr-adv)", describeTransports(string(a.id), theirs, own), a.addr)}
 	}
 	return &Refusal{RefusedUnreachable, fmt.Sprintf("node %s does not answer at its Raft address %s: is it running there, and is the address right (-raddr, -raddr-adv)?", a.id, a.addr)}
 }

@@ -104,6 +104,37 @@ func TestJoinRefusals(t *testing.T) {
 	})
 }
 
+func TestJoinWithAnotherTransport(t *testing.T) {
+	tests := []struct {
+		cluster, joiner string
+		runs            bool
+		want            RefusalCode // empty if it joins
+	}{
+		{"tcp", "grpc", false, RefusedInvalid},
+		{"grpc", "tls", false, RefusedInvalid},
+		{"tcp", "unix", false, RefusedUnreachable},
+		{"tcp", "tls", true, ""},
+		{"tls", "tcp", true, ""},
+		{"grpc", "", true, ""},
+		{"tcp", "traced-tcp", true, ""},
+	}
+	for _, tt := range tests {
+		bubble(t, func(t *testing.T, net *network) {
+			leader, cfg := net.found(), net.config("n1")
+			leader.NoteEncryption(0, tt.cluster)
+			if cfg.TransportName = tt.joiner; tt.runs {
+				net.join(cfg)
+				return
+			}
+			_, err := leader.Join(t.Context(), cfg.Record())
+			var refused *Refusal
+			if names := "transport " + tt.joiner + " and the cluster uses " + tt.cluster; !errors.As(err, &refused) || refused.Code != tt.want || !strings.Contains(err.Error(), names) {
+				t.Errorf("got %v, want a refusal %s with %q", err, tt.want, names)
+			}
+		})
+	}
+}
+
 func TestLoopbackAddressIsRefusedTowardRemotePeers(t *testing.T) {
 	for _, tt := range []struct{ leader, joiner string }{
 		{"10.0.0.1:12000", "localhost:12001"},

@@ -171,6 +171,9 @@ func (k *Keeper) ask(ctx context.Context) {
 		case errors.As(err, &refused) && refused.code == "certificate_refused":
 			k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
 			return
+		case errors.As(err, &refused) && refused.code == string(node.RefusedInvalid):
+			k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
+			return
 		case errors.As(err, &refused) && (refused.code == string(node.RefusedIDClash) || refused.code == string(node.RefusedAddressClash)):
 			k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
 			return
