@@ -28,6 +28,7 @@
 //   - removedleader.go: a leader that removes itself keeps the others from electing one
 //   - forgottenleader.go: a voter that was killed forgets that it follows a leader
 //   - reusedid.go: a joining node votes as the earlier member with its id (tested in core/node)
+//   - reusedaddress.go: a vote is granted again to another candidate at the same address
 //   - disk.go: a leader whose disk hangs cannot tell whether another member would do better
 //
 // Other faults:

@@ -13,8 +13,8 @@ func TestForgottenLeader(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		l.start("node", setup{}, "node", "a", "b")
 		started, a := time.Now(), l.peer("a")
-		for _, transfer := range []bool{true, false} { // the target of a leadership transfer need not wait
-			request := &raft.RequestVoteRequest{RPCHeader: a.header(), Term: 5, LastLogIndex: 9, LastLogTerm: 4, LeadershipTransfer: transfer}
+		for i, transfer := range []bool{true, false} { // the target of a leadership transfer need not wait
+			request := &raft.RequestVoteRequest{RPCHeader: a.header(), Term: uint64(5 + i), LastLogIndex: 9, LastLogTerm: 4, LeadershipTransfer: transfer}
 			var resp raft.RequestVoteResponse
 			if err := a.RequestVote("node", "node", request, &resp); err != nil || !resp.Granted {
 				l.Fatalf("no vote: %v", err)
