@@ -15,7 +15,20 @@
 // while. A Raft connection therefore names its target node, and both ends check the id. A node that
 // joins at a member's alias appears silent, and is removed.
 //
+// Members may take each other's addresses; see sharedaddress.go.
+//
 // A follower also closes its connection to the leader if another node responds on it.
+//
+// # Copies
+//
+// A copy of a data directory has its original's id and incarnation, and differs only in its address. It
+// halts when the leader has heard the original after the copy's request arrived. Only a node whose own log
+// records another address can halt, so a copy cannot silence its original.
+//
+// Copies may campaign before they are answered, or elect a leader in isolation. So the receiver of a
+// request from an unrecorded address probes the recorded one, and refuses the sender if another process
+// answers. If none does, the original may be rebooting: the receiver also waits until the others have had
+// time to elect a leader.
 //
 // # Joining
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -113,7 +114,7 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	if err := n.checkJoin(r); err != nil {
 		return nil, err // it was removed while this request waited for its turn
 	}
-	server, err := n.findServer(r)
+	server, err := n.findServer(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -159,18 +160,29 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 }
 
 // findServer returns the server with r's id, or nil. It rejects a join whose addresses belong to
-// another member.
-func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
+// another member. A member may take those that another has left, because that one may be waiting for
+// its own.
+func (n *Node) findServer(ctx context.Context, r JoinRequest) (*raft.Server, error) {
 	var found *raft.Server
-	for _, s := range n.servers() {
-		if string(s.ID) == r.ID {
-			found = &s
-			continue
-		}
+	servers, addr := n.servers(), raft.ServerAddress(r.RaftAddr)
+	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID }); i >= 0 {
+		found = &servers[i]
+	}
+	returns := found != nil && r.Incarnation != 0 && n.maySwap()
+	for _, s := range servers {
 		clash := ""
-		if string(s.Address) == r.RaftAddr {
+		switch {
+		case string(s.ID) == r.ID:
+		case returns:
+			if s.Address == addr && found.Address != addr && n.addressOf(s.ID, s.Address) == addr && n.alive(ctx, s.ID) {
+				clash = r.RaftAddr
+			}
+			if ctx.Err() != nil {
+				return nil, errEndedEarly
+			}
+		case s.Address == addr:
 			clash = r.RaftAddr
-		} else if r.HTTPAddr != "" && !n.cfg.SharedHTTPAddrs && n.peer(string(s.ID), "").HTTPAddr == r.HTTPAddr {
+		case r.HTTPAddr != "" && !n.cfg.SharedHTTPAddrs && n.peer(string(s.ID), "").HTTPAddr == r.HTTPAddr:
 			clash = r.HTTPAddr
 		}
 		if clash != "" {
@@ -193,7 +205,7 @@ func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, 
 	}
 	a := admission{raft.ServerID(r.ID), raft.ServerAddress(r.RaftAddr), r.Incarnation}
 	n.syncPeers() // the id may have belonged to a member that has just left
-	if err := n.awaitConfigChange(n.raft.AddNonvoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.setServer(a.id, a.addr, raft.Nonvoter); err != nil {
 		return nil, err
 	}
 	if err := n.propose(ctx, record); err != nil {
@@ -205,24 +217,27 @@ func (n *Node) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, 
 
 // update records what has changed about a rejoining member: its addresses, log store or release.
 func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, recorded *pb.Member) (*attempt, error) {
-	moved := string(server.Address) != r.RaftAddr
-	if moved {
-		located := n.addressOf(server.ID, server.Address) == raft.ServerAddress(r.RaftAddr)
-		alive := !located && n.alive(ctx, server.ID)
-		if ctx.Err() != nil {
+	addr := raft.ServerAddress(r.RaftAddr)
+	if at := n.addressOf(server.ID, server.Address); at != addr {
+		// The requester may be a copy, so a brief stall of the member must not pass for a move.
+		gone, err := n.presumedDead(ctx, server.ID)
+		gone = gone && !n.alive(ctx, server.ID) // this node may have been paused
+		if err != nil || ctx.Err() != nil {
 			return nil, errEndedEarly
 		}
-		if alive {
-			return nil, &Refusal{RefusedIDClash, fmt.Sprintf("member %s is alive at %s and cannot also be at %s", r.ID, server.Address, r.RaftAddr)}
+		if !gone {
+			return nil, &Refusal{RefusedIDClash, fmt.Sprintf("member %s is alive at %s and cannot also be at %s", r.ID, at, addr)}
 		}
-		n.log.Info("a member has a new address", "id", r.ID, "from", server.Address, "to", r.RaftAddr)
-		move := n.raft.AddNonvoter
-		if server.Suffrage == raft.Voter {
-			move = n.raft.AddVoter // the same call changes a voter's address
-		}
-		if err := n.awaitConfigChange(move(server.ID, raft.ServerAddress(r.RaftAddr), 0, n.changeTimeout())); err != nil {
+	}
+	moved := server.Address != addr
+	if moved {
+		n.log.Info("a member has a new address", "id", r.ID, "from", server.Address, "to", addr)
+		if err := n.setServer(server.ID, addr, server.Suffrage); err != nil {
 			return nil, err
 		}
+		n.syncPeers()
+	} else {
+		n.peers.Relocate(server.ID, addr, addr) // it may have been located elsewhere
 	}
 	want := n.withListing(r.merged(recorded), r, recorded)
 	want.Joining = server.Suffrage != raft.Voter && !isPermanentNonvoter(recorded)
@@ -460,7 +475,7 @@ func (n *Node) promote(ctx context.Context, a admission) error {
 		n.log.Info("a node has caught up and stays a nonvoter", "id", a.id, "address", a.addr)
 		return n.propose(ctx, command.SetMember(asJoined(recorded)))
 	}
-	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.setServer(a.id, a.addr, raft.Voter); err != nil {
 		return unknownOnceBegun(err)
 	}
 	n.log.Info("a node has caught up and is now a voter", "id", a.id, "address", a.addr)

@@ -141,6 +141,7 @@ func (n *Node) reconcile(ctx context.Context) {
 		servers[string(s.ID)] = s
 	}
 	n.reconcileSelf(ctx, servers[n.cfg.ID])
+	n.unmarkAddresses()
 	for id, s := range servers {
 		// A leader that failed between the two steps of an admission left no record.
 		if s.Suffrage != raft.Voter && n.record(id) == nil {
@@ -172,7 +173,7 @@ func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
 		return // being removed
 	}
 	if string(self.Address) != n.cfg.RaftAddr {
-		if err := n.awaitConfigChange(n.raft.AddVoter(self.ID, raft.ServerAddress(n.cfg.RaftAddr), 0, n.changeTimeout())); err != nil {
+		if err := n.setServer(self.ID, raft.ServerAddress(n.cfg.RaftAddr), raft.Voter); err != nil {
 			n.log.Warn("failed to record this node's new address", "address", n.cfg.RaftAddr, "error", err)
 			return
 		}

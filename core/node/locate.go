@@ -4,10 +4,10 @@ import "github.com/hashicorp/raft"
 
 // Locate gives the node the address that a member reports for itself. The node accepts it only if
 // the member does not respond at its old address, since the reporter could be a copy, and uses it
-// until the cluster records another address.
+// until the member reports or the cluster records another address.
 func (n *Node) Locate(id, raftAddr string) {
 	for _, s := range n.servers() {
-		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.peerState(s.ID).Silence.Failing {
+		if string(s.ID) != id || s.ID == n.raftID() || !n.peerState(s.ID).Silence.Failing {
 			continue
 		}
 		if n.peers.Relocate(s.ID, s.Address, raft.ServerAddress(raftAddr)) {
@@ -18,5 +18,5 @@ func (n *Node) Locate(id, raftAddr string) {
 
 // addressOf returns the current address of a member that Raft expects at target.
 func (n *Node) addressOf(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
-	return n.peers.AddressOf(id, target)
+	return n.peers.AddressOf(id, unmarked(target))
 }

@@ -326,7 +326,7 @@ func (n *Node) promoteToVoter(ctx context.Context, id string) error {
 	if a == nil { // a member that is still joining is promoted once it has caught up
 		return n.setRole(ctx, id, votes)
 	}
-	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.setServer(a.id, a.addr, raft.Voter); err != nil {
 		return err
 	}
 	n.log.Info("promoted a member to voter", "id", id)
@@ -377,12 +377,13 @@ func (n *Node) setRole(ctx context.Context, id string, change func(*pb.Member)) 
 // PeerHTTPAddrs returns the likely HTTP addresses of the other members. A node that has just
 // started has applied nothing since its snapshot, because only a leader can tell it what is
 // committed, so it looks up missing addresses in its log, committed or not. This lets a node that
-// was removed or has moved find a cluster that sends it nothing.
+// was removed or has moved find a cluster that sends it nothing. The node's own former address is
+// included, because another member may have taken it.
 func (n *Node) PeerHTTPAddrs() []string {
 	members := n.memberRecords()
 	var addrs []string
 	for _, s := range n.servers() {
-		if addr := members[string(s.ID)].GetHttpAddr(); s.ID != n.raftID() && addr != "" {
+		if addr := members[string(s.ID)].GetHttpAddr(); addr != "" && (s.ID != n.raftID() || addr != n.cfg.HTTPAddr) {
 			addrs = append(addrs, addr)
 		}
 	}

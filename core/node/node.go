@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -69,6 +70,8 @@ type Node struct {
 	halted atomic.Pointer[halt]
 
 	unadmitted atomic.Bool // see mayVote
+	copied     atomic.Bool // see HaltIfCopy
+	strangers  strangers
 }
 
 // Open starts a node from the contents of its store and snapshots. It returns before a leader is
@@ -107,7 +110,8 @@ func Open(cfg Config) (*Node, error) {
 	n.replica.closing, n.replica.onChange, n.replica.beforeApply = n.ctx, cfg.OnChange, n.warnOfLargeRestore
 	n.replica.version.Store(versionIn(cfg.Store))
 	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
-	if err := n.loadJoined(); err != nil {
+	n.strangers.m, n.strangers.probes = map[raft.ServerAddress]*stranger{}, make(chan func(), 16)
+	if err := errors.Join(n.loadJoined(), n.loadCopy()); err != nil {
 		n.cancel()
 		return nil, err
 	}
@@ -130,11 +134,17 @@ func Open(cfg Config) (*Node, error) {
 	if n.votes() && !n.hasOtherVoters() {
 		n.raft.CampaignNow()
 	}
-	n.probeVoters()
+	if !n.copied.Load() {
+		n.probeVoters()
+	}
+	n.wg.Go(n.runProbes)
 	n.wg.Go(n.watchMembers)
 	n.wg.Go(n.sweep)
 	n.loadPurged()
 	n.wg.Go(n.finishPurges)
+	if n.copied.Load() {
+		n.haltCopy()
+	}
 	return n, nil
 }
 
@@ -149,7 +159,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify, Received: n.noteReceived,
+		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()
@@ -242,7 +252,7 @@ func (n *Node) self() (raft.Server, bool) {
 
 // servers returns Raft's latest configuration, which may not be committed yet.
 func (n *Node) servers() []raft.Server {
-	return n.raft.GetConfiguration().Configuration().Servers
+	return withoutMarks(n.raft.GetConfiguration().Configuration().Servers)
 }
 
 func (n *Node) state() *fsm.State { return n.replica.state.Load() }

@@ -115,7 +115,7 @@ func (st *StoredState) add(l *raft.Log, members *raft.Configuration) (err error)
 func (st *StoredState) describe(members raft.Configuration) {
 	sum := st.state.Summary()
 	st.ClusterID, st.Revision, st.Keys = st.state.ClusterID(), sum.Revision, sum.Keys
-	for _, s := range members.Servers {
+	for _, s := range withoutMarks(members.Servers) {
 		m := Member{Peer: Peer{ID: string(s.ID), RaftAddr: string(s.Address)}, Role: RoleVoter}
 		if s.Suffrage != raft.Voter {
 			m.Role = RoleNonvoter
@@ -190,7 +190,7 @@ func StoredMembers(logs raft.LogStore, snapshots raft.SnapshotStore) (members []
 	}
 	var covered uint64 // after a recovery, the log up to here names the old cluster's members
 	if len(list) > 0 {
-		members, covered = list[0].Configuration.Servers, list[0].Index
+		members, covered = withoutMarks(list[0].Configuration.Servers), list[0].Index
 	}
 	first, err := logs.FirstIndex()
 	if err != nil {
@@ -208,7 +208,7 @@ func StoredMembers(logs raft.LogStore, snapshots raft.SnapshotStore) (members []
 			return nil, fmt.Errorf("read log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
-			return raft.DecodeConfiguration(l.Data).Servers, nil
+			return withoutMarks(raft.DecodeConfiguration(l.Data).Servers), nil
 		}
 	}
 	return members, nil

@@ -58,6 +58,7 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 	t.node.raft.Stamp(id, args)
 	t.node.peers.NoteRequest(id, args, bytes)
 	err := t.Transport.AppendEntries(id, target, args, resp)
+	err = checkResponder(id, resp.RPCHeader, err)
 	if err == nil && heartbeat {
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
@@ -110,6 +111,9 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	if handle != nil {
 		report := t.node.raft.Reporting(handle)
 		handle = func(rpc raft.RPC) {
+			if t.node.raft.TurnAway(rpc) {
+				return
+			}
 			t.node.heard.note(rpc.Command)
 			report(rpc)
 		}
@@ -128,6 +132,7 @@ func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 	answer, err, _ := n.snapshotSends.Do(key, func() (any, error) {
 		var answer raft.InstallSnapshotResponse
 		err := t.Transport.InstallSnapshot(id, target, args, &answer, neededSnapshot{data, n, id, args})
+		err = checkResponder(id, answer.RPCHeader, err)
 		if err != nil {
 			n.peers.Count(id, peers.Traffic{Failed: 1})
 		} else {
@@ -149,6 +154,7 @@ func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 	sent := time.Now()
 	target = t.node.addressOf(id, target)
 	err := t.Transport.RequestVote(id, target, args, resp)
+	err = checkResponder(id, resp.RPCHeader, err)
 	if err == nil {
 		t.node.raft.NoteReport(id, sent, resp.RPCHeader)
 	}
@@ -161,6 +167,7 @@ func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAdd
 	target = t.node.addressOf(id, target)
 	return t.node.raft.AskPreVote(id, resp, func() error {
 		err := t.votes.RequestPreVote(id, target, args, resp)
+		err = checkResponder(id, resp.RPCHeader, err)
 		t.node.noteReachability(id, target, err)
 		return err
 	})
@@ -207,12 +214,19 @@ func (n *Node) Reach(id string) error {
 		if string(s.ID) != id {
 			continue
 		}
-		header := n.raft.Header()
-		return n.cfg.Transport.AppendEntries(s.ID, n.addressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
-			RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
-		}, new(raft.AppendEntriesResponse))
+		_, err := n.probeAt(s.ID, n.addressOf(s.ID, s.Address))
+		return err
 	}
 	return fmt.Errorf("no member has the id %s", id)
+}
+
+// probeAt returns the header with which a member answers at addr.
+func (n *Node) probeAt(id raft.ServerID, addr raft.ServerAddress) (raft.RPCHeader, error) {
+	header, resp := n.raft.Header(), new(raft.AppendEntriesResponse)
+	err := n.cfg.Transport.AppendEntries(id, addr, &raft.AppendEntriesRequest{
+		RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
+	}, resp)
+	return resp.RPCHeader, checkResponder(id, resp.RPCHeader, err)
 }
 
 // payloadBytes returns the size of the entries or the snapshot in a request.

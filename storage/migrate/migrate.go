@@ -272,28 +272,35 @@ func number(s raft.StableStore, key string) (uint64, error) {
 	return n, nil
 }
 
-// keyPurged holds the last purge that a keyval node has finished. Without it the node would repeat
-// that work, and remove the source of the migration.
-const keyPurged = "keyval/Purged"
+// The numbers that a keyval node keeps beside Raft's.
+const (
+	// keyPurged holds the last purge that the node has finished. Without it the node would repeat
+	// that work, and remove the source of the migration.
+	keyPurged = "keyval/Purged"
+	// keyCopy marks a copy of another node's data, which must not vote.
+	keyCopy = "keyval/Copy"
+)
 
-func copyPurged(from, to logstore.Store) error {
-	want, err := number(from, keyPurged)
+func copyNumber(from, to logstore.Store, key string) error {
+	want, err := number(from, key)
 	if err != nil {
 		return err
 	}
-	got, err := number(to, keyPurged)
+	got, err := number(to, key)
 	if err == nil && got != want {
-		err = to.SetUint64([]byte(keyPurged), want)
+		err = to.SetUint64([]byte(key), want)
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", keyPurged, err)
+		return fmt.Errorf("write %s: %w", key, err)
 	}
 	return nil
 }
 
 func copyValues(from, to logstore.Store) error {
-	if err := copyPurged(from, to); err != nil {
-		return err
+	for _, key := range []string{keyPurged, keyCopy} {
+		if err := copyNumber(from, to, key); err != nil {
+			return err
+		}
 	}
 	want, err := ReadState(from)
 	if err != nil {

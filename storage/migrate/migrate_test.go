@@ -473,3 +473,18 @@ func TestCopyWithoutVoteToAndFromRaftWAL(t *testing.T) {
 		t.Errorf("got %v, error %v; want no term and no vote", got, err)
 	}
 }
+
+func TestKeepsTheNodesOwnValues(t *testing.T) {
+	from, to := memstore.New(), memstore.New()
+	fill(t, from, 1, 3)
+	keys := []string{"keyval/Purged", "keyval/Copy"}
+	for _, key := range keys {
+		mustDo(t, from.SetUint64([]byte(key), 7))
+	}
+	mustCopy(t, from, to)
+	for _, key := range keys {
+		if got, err := to.GetUint64([]byte(key)); got != 7 || err != nil {
+			t.Errorf("%s: got %d and %v, want 7", key, got, err)
+		}
+	}
+}

@@ -45,11 +45,12 @@ const keeperInterval = 250 * time.Millisecond
 func (k *Keeper) Run(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	if k.Restarted || k.Returns {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
 		asking.Go(func() { k.askWhetherReplaced(ctx) })
 	}
+	asking.Go(func() { k.reportMove(ctx) })
 	ledAt, caughtUp := time.Now(), false
 	timeout := cmp.Or(k.LeaderTimeout, k.Patience)
 	pause := timeout
@@ -63,6 +64,9 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-k.Node.Removed():
 			return
 		}
+		if k.Node.Halted() != nil {
+			continue
+		}
 		leader, led := k.Node.Leader()
 		if led {
 			ledAt = time.Now()
@@ -74,7 +78,11 @@ func (k *Keeper) Run(ctx context.Context) {
 			pause, lost = timeout, false
 		} else if (led || silent) && time.Now().After(nextAsk) && leader.ID != k.Node.ID() {
 			if silent {
-				k.locate(ctx, &lost)
+				if len(k.locate(ctx)) == 0 && !lost && len(k.memberAddrs()) > 0 {
+					lost = true
+					k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: start the other members; if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
+						"asked", slices.Compact(slices.Sorted(slices.Values(k.addresses()))))
+				}
 			}
 			k.ask(ctx)
 			nextAsk = time.Now().Add(pause)
@@ -84,19 +92,37 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // locate looks for members at addresses other than the recorded ones: if all have moved, there is
-// no leader to report to. It warns once if it finds none.
-func (k *Keeper) locate(ctx context.Context, lost *bool) {
-	self, found := k.Node.Record(), false
+// no leader to report to. It returns the reports of the other members.
+func (k *Keeper) locate(ctx context.Context) (found []Report) {
+	self := k.Node.Record()
 	for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
-		if r.ClusterID == self.ClusterID && r.Node.ID != self.ID {
-			found = true
+		if r.ClusterID == self.ClusterID && r.Node.ID != self.ID && r.Node.State != "shutdown" { // as a halted copy is
+			found = append(found, r)
 			k.Node.Locate(r.Node.ID, r.Node.RaftAddr)
 		}
 	}
-	if !found && !*lost && len(k.memberAddrs()) > 0 {
-		*lost = true
-		k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: start the other members; if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
-			"asked", slices.Compact(slices.Sorted(slices.Values(k.addresses()))))
+	return found
+}
+
+// moveInterval is how often a node at an unrecorded address looks for a leader.
+const moveInterval = time.Second
+
+// reportMove looks for a leader while this node is at an unrecorded address, until one has answered. It
+// starts at once and does not back off: a copy must learn what it is before its original goes down.
+func (k *Keeper) reportMove(ctx context.Context) {
+	self := k.Node.Record()
+	recordedElsewhere := func(m node.Member) bool { return m.ID == self.ID && m.RaftAddr != self.RaftAddr }
+	for k.Node.Halted() == nil && slices.ContainsFunc(k.Node.Cluster().Members, recordedElsewhere) {
+		for _, r := range k.locate(ctx) {
+			if r.Leader != nil && k.askAt(ctx, r.At) {
+				return
+			}
+		}
+		select {
+		case <-time.After(moveInterval):
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -154,32 +180,44 @@ func (k *Keeper) measure(ctx context.Context, leader node.Peer) bool {
 // ask announces this node's current record to the other members in turn, until one has passed it to
 // the leader.
 func (k *Keeper) ask(ctx context.Context) {
-	r := k.Node.Record()
-	r.Announce = true
 	addrs := k.Client.Resolve(ctx, k.addresses())
 	if len(addrs) == 0 { // the node stopped before it learned of any member
 		k.Client.Log.Warn("this node has no leader and knows no other node: start it with -join")
 	}
 	for _, addr := range addrs {
-		err := k.Client.Join(ctx, addr, r)
-		var refused *Refusal
-		switch {
-		case err == nil:
-			return
-		case k.removedBy(err):
-			return
-		case errors.As(err, &refused) && refused.code == "certificate_refused":
-			k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
-			return
-		case errors.As(err, &refused) && refused.code == string(node.RefusedInvalid):
-			k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
-			return
-		case errors.As(err, &refused) && (refused.code == string(node.RefusedIDClash) || refused.code == string(node.RefusedAddressClash)):
-			k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
+		if k.askAt(ctx, addr) {
 			return
 		}
-		k.Client.Log.Debug("asked about this node's membership", "via", addr, "error", err)
 	}
+}
+
+// askAt announces this node's current record to one member, and reports whether the cluster has answered.
+func (k *Keeper) askAt(ctx context.Context, addr string) bool {
+	r, asked := k.Node.Record(), time.Now()
+	r.Announce = true
+	err := k.Client.Join(ctx, addr, r)
+	if err == nil || k.removedBy(err) {
+		return true
+	}
+	var refused *Refusal
+	var code node.RefusalCode
+	if errors.As(err, &refused) {
+		code = node.RefusalCode(refused.code)
+	}
+	switch {
+	case code == "certificate_refused":
+		k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
+	case code == node.RefusedInvalid:
+		k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
+	case code == node.RefusedIDClash && k.Node.HaltIfCopy(asked):
+		k.Client.Log.Warn("the cluster refuses this node", "via", addr, "reason", refused.why)
+	case code == node.RefusedIDClash, code == node.RefusedAddressClash:
+		k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
+	default:
+		k.Client.Log.Debug("asked about this node's membership", "via", addr, "error", err)
+		return false
+	}
+	return true
 }
 
 func (k *Keeper) addresses() []string { return append(k.memberAddrs(), k.Addrs...) }
@@ -190,7 +228,7 @@ func (k *Keeper) memberAddrs() (addrs []string) {
 		return k.Node.PeerHTTPAddrs()
 	}
 	for _, m := range k.Node.Cluster().Members {
-		if m.ID != k.Node.ID() {
+		if m.ID != k.Node.ID() || m.RaftAddr != k.Node.Record().RaftAddr { // another member may have taken it
 			addrs = append(addrs, k.Client.AddrOf(m.Peer))
 		}
 	}

@@ -33,6 +33,7 @@
 //
 // Other faults:
 //
+//   - sender.go: a request is obeyed wherever it comes from (tested in core/node)
 //   - halfbootstrap.go: a node that is killed during bootstrap never starts again
 //   - unsavedterm.go: a term that cannot be saved is a panic
 //   - storepanic.go: an error of the log store at startup is a panic

@@ -43,6 +43,8 @@ type Config struct {
 	OnLeaderCommit func(term, commit uint64, asOf time.Time)
 	// Received is called with the requests that arrive, except perhaps heartbeats. It may be nil.
 	Received func(request any)
+	// CheckSender returns an error if Raft must not see a request. It may be nil.
+	CheckSender func(request any) error
 	// Committed is called when Raft considers the entries to apply committed, although this node
 	// may not have stored them yet. It may be nil.
 	Committed func()
@@ -186,6 +188,9 @@ func (r *Raft) sending(request *raft.AppendEntriesRequest) {
 // received prepares a request for Raft, and reports whether Raft may have it now. Otherwise the
 // request has been answered here, or is delivered later.
 func (r *Raft) received(rpc *raft.RPC) bool {
+	if r.TurnAway(*rpc) {
+		return false
+	}
 	if r.config.Received != nil {
 		r.config.Received(rpc.Command)
 	}

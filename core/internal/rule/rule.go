@@ -19,6 +19,8 @@ const (
 	SlowElection   = "slow-election"   // a candidate waits for votes that slow disks delay
 	RequestSize    = "request-size"    // a request carries as many entries as fit
 	AwaitReturn    = "await-return"    // a member that returns gets its entries at once
+	CopyHalts      = "copy-halts"      // a copy of a member halts when the leader has heard its original
+	Strangers      = "strangers"       // a node refuses the requests of a copy of a member
 )
 
 // The rules of restores that can be switched off. The operator test checks them.

@@ -1,0 +1,242 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/rule"
+)
+
+// copyKey is the key in the stable store of the cluster in which this data directory is a copy, as a
+// HashID. A recovery changes the cluster's id, so the key does not apply afterwards.
+const copyKey = "keyval/Copy"
+
+// HaltIfCopy is called when the leader has refused this node's own [Node.Record], sent at the time asked,
+// with [RefusedIDClash]: it has heard the member at its recorded address since then. If that was another
+// process, this node is a copy of it. The node then halts as in [Node.Halt], also whenever it is opened
+// again. A node at the address that its own log records never does. The result says whether it has halted.
+func (n *Node) HaltIfCopy(asked time.Time) bool {
+	self, listed := n.self()
+	// The old and the new address may both lead here, and then the leader has heard this process.
+	heard := n.raft.State() == raft.Leader || !n.raft.LastContact().Before(asked)
+	if !listed || string(self.Address) == n.cfg.RaftAddr || heard || rule.Off(rule.CopyHalts) {
+		return false
+	}
+	n.copied.Store(true)
+	if err := n.cfg.Store.SetUint64([]byte(copyKey), HashID(n.cfg.ClusterID)); err != nil {
+		n.log.Error("failed to record that this node is a copy", "error", err)
+	}
+	n.haltCopy()
+	return true
+}
+
+// loadCopy notes whether an earlier run has found that this node is a copy.
+func (n *Node) loadCopy() error {
+	cluster, err := n.cfg.Store.GetUint64([]byte(copyKey))
+	if err != nil && err.Error() != "not found" { // as hashicorp/raft recognizes a missing key
+		return fmt.Errorf("read whether this node is a copy: %w", err)
+	}
+	n.copied.Store(cluster == HashID(n.cfg.ClusterID))
+	return nil
+}
+
+func (n *Node) haltCopy() {
+	n.log.Error("this node has stopped voting and serving", "reason", n.copyError())
+	n.Halt(n.copyError())
+}
+
+func (n *Node) copyError() error {
+	return fmt.Errorf("this node is a copy of member %s, which was running at another address: delete the copy or, if the original is gone for good, "+
+		"stop this node and run keyval rejoin DIR; if the whole cluster is gone, run keyval recover DIR", n.cfg.ID)
+}
+
+// A stranger sends requests with a member's id from an address that this node has not recorded. It is
+// that member after a move, or a copy.
+type stranger struct {
+	member raft.Server // as recorded
+	addr   []byte      // as in the headers of its requests
+
+	seen     time.Time // its last request
+	probing  bool
+	absent   bool // the last probe did not reach the member at its recorded address
+	alias    bool // the last probe reached the stranger itself
+	isCopy   bool // a probe has reached another process
+	admitted bool
+}
+
+// strangers holds the strangers by their address, until they have been quiet for strangerMemory.
+type strangers struct {
+	mu     sync.Mutex
+	m      map[raft.ServerAddress]*stranger
+	probes chan func()
+}
+
+const (
+	strangerMemory = time.Minute
+
+	// addressVersion is the first version whose nodes send their recorded address in each request, and
+	// understand shared addresses.
+	addressVersion = 10
+)
+
+// LocalAddr implements raft.Transport. A transport may spell the address differently, and this node would
+// then be a stranger to all others.
+func (t memberTransport) LocalAddr() raft.ServerAddress {
+	return raft.ServerAddress(t.node.cfg.RaftAddr)
+}
+
+// checkSender returns an error if Raft must not see a request, because it may come from a copy.
+func (n *Node) checkSender(request any) error {
+	if n.copied.Load() {
+		return n.copyError()
+	}
+	header, ok := senderOf(request)
+	if !ok || rule.Off(rule.Strangers) {
+		return nil
+	}
+	id, from := raft.ServerID(header.ID), n.cfg.Transport.DecodePeer(header.Addr)
+	// A node that catches up passes through configurations with its leader's earlier addresses.
+	if addr, leader := n.raft.LeaderWithID(); from == "" || from == addr && id == leader || n.replica.version.Load() < addressVersion {
+		return nil
+	}
+	if id == "" || id == n.raftID() { // a rejected candidate tries again without its id
+		return n.strangers.verdictOn(from)
+	}
+	servers := n.servers()
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.ID == id })
+	if i < 0 || servers[i].Address == from {
+		n.strangers.forget(from)
+		return nil
+	}
+	return n.checkStranger(servers[i], from, header.Addr)
+}
+
+// senderOf returns the header of a request that can change this node's term, vote or log. A probe cannot,
+// and transport/guard accepts TimeoutNow only from the current leader.
+func senderOf(request any) (header raft.RPCHeader, ok bool) {
+	switch r := request.(type) {
+	case *raft.AppendEntriesRequest:
+		return r.RPCHeader, r.Term > 0
+	case *raft.TimeoutNowRequest:
+	case raft.WithRPCHeader:
+		return r.GetRPCHeader(), true
+	}
+	return header, false
+}
+
+// checkStranger admits a stranger if it is the member under a second address. Otherwise the member must be
+// absent from its recorded address, and the others must have had time to elect a leader without it.
+func (n *Node) checkStranger(member raft.Server, from raft.ServerAddress, encoded []byte) error {
+	all, timing := &n.strangers, n.cfg.Timing
+	s, isNew := all.note(member, from, encoded)
+	if probed := n.probeStranger(s); isNew { // an alias then loses no election
+		select {
+		case <-probed:
+		case <-time.After(timing.HeartbeatTimeout / 4):
+		}
+	}
+	leaderless := n.raft.State() != raft.Leader && time.Since(later(n.opened, n.raft.LastContact())) >= timing.HeartbeatTimeout+2*timing.ElectionTimeout
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	s.admitted = s.admitted || s.absent && leaderless
+	return s.verdict(from)
+}
+
+// verdict returns nil if the stranger's requests are accepted. The caller holds the lock.
+func (s *stranger) verdict(from raft.ServerAddress) error {
+	switch {
+	case s.isCopy:
+		return fmt.Errorf("the node at %s is a copy of member %s, which runs at %s", from, s.member.ID, s.member.Address)
+	case s.alias || s.admitted:
+		return nil
+	}
+	return fmt.Errorf("member %s is recorded at %s, and is not accepted from %s until this node has had no leader for a while", s.member.ID, s.member.Address, from)
+}
+
+// probeStranger starts to find out who answers at the recorded address, unless that is under way. The
+// channel is closed when it knows.
+func (n *Node) probeStranger(s *stranger) <-chan struct{} {
+	all, done := &n.strangers, make(chan struct{})
+	note := func(change func()) {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		change()
+	}
+	probe := func() {
+		// A connection to a machine that is gone takes many seconds to fail.
+		slow := time.AfterFunc(n.cfg.Timing.HeartbeatTimeout, func() { note(func() { s.absent = true }) })
+		answer, err := n.probeAt(s.member.ID, s.member.Address)
+		slow.Stop()
+		alias, found := err == nil && bytes.Equal(answer.Addr, s.addr), false
+		note(func() {
+			found = err == nil && !alias && !s.isCopy
+			s.absent, s.alias, s.isCopy = err != nil, alias, s.isCopy || found
+		})
+		close(done)
+		if found {
+			n.log.Warn("refusing the requests of a copy of a member: stop the copy", "member", s.member.ID, "raft_addr", s.member.Address, "copy_addr", n.cfg.Transport.DecodePeer(s.addr))
+			return // and never probe again
+		}
+		await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/2)
+		note(func() { s.probing = false })
+	}
+	note(func() {
+		if !s.probing {
+			select {
+			case all.probes <- probe:
+				s.probing = true
+			default: // its next request tries again
+			}
+		}
+	})
+	return done
+}
+
+// runProbes starts the probes of strangers until the node closes.
+func (n *Node) runProbes() {
+	for {
+		select {
+		case probe := <-n.strangers.probes:
+			n.wg.Go(probe)
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// note records a request of a stranger.
+func (all *strangers) note(member raft.Server, from raft.ServerAddress, encoded []byte) (s *stranger, isNew bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	maps.DeleteFunc(all.m, func(_ raft.ServerAddress, s *stranger) bool { return time.Since(s.seen) > strangerMemory })
+	s = all.m[from]
+	if isNew = s == nil || s.member.ID != member.ID || s.member.Address != member.Address; isNew {
+		s = &stranger{member: member, addr: bytes.Clone(encoded)}
+		all.m[from] = s
+	}
+	s.seen = time.Now()
+	return s, isNew
+}
+
+// verdictOn repeats the verdict on the stranger at an address, if there is one.
+func (all *strangers) verdictOn(from raft.ServerAddress) error {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if s := all.m[from]; s != nil && time.Since(s.seen) <= strangerMemory {
+		return s.verdict(from)
+	}
+	return nil
+}
+
+func (all *strangers) forget(from raft.ServerAddress) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	delete(all.m, from)
+}
