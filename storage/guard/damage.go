@@ -13,3 +13,9 @@ func (e lossError) Unwrap() error        { return e.error }
 func (e lossError) Is(target error) bool { return target == ErrDamaged }
 
 func (e *damageError) Is(target error) bool { return target == ErrDamaged }
+
+// Remedy returns the advice that ends the error's text, so that a caller can replace it with its own.
+func (lossError) Remedy() string { return remedy }
+
+// Remedy is like that of lossError.
+func (*damageError) Remedy() string { return remedy }

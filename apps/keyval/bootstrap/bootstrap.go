@@ -359,14 +359,16 @@ func precedence(a, b Greeting) int {
 func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 	for _, a := range answers {
 		if a.Err != nil {
-			return fmt.Sprintf("waiting for the node at %s: %s", a.From, a.Err)
+			why := fmt.Sprintf("waiting for the node at %s: %s", a.From, a.Err)
+			return self.inOwnTerms(why, why+"; "+startAll)
 		}
 	}
 	if why := mismatch(self, all); why != "" {
 		return why
 	}
 	if len(all) < self.Expect {
-		return fmt.Sprintf("-join leads to %d nodes, including this one, but -bootstrap-expect is %d: list all of them", len(all), self.Expect)
+		why := fmt.Sprintf("-join leads to %d nodes, including this one, but -bootstrap-expect is %d: list all of them", len(all), self.Expect)
+		return self.inOwnTerms(why, missedChange)
 	}
 	return ""
 }
@@ -378,10 +380,11 @@ func mismatch(self Greeting, all []Greeting) string {
 	}
 	for i, g := range all {
 		if slices.ContainsFunc(all[:i], func(other Greeting) bool { return other.ID == g.ID }) {
-			return fmt.Sprintf("two nodes have the id %s: give each its own -id", g.ID)
+			return fmt.Sprintf("two nodes have the id %s: give each its own %s", g.ID, self.inOwnTerms("-id", "--name"))
 		}
 		if g.Expect != self.Expect {
-			return fmt.Sprintf("node %s has -bootstrap-expect=%d and this one %d: use the same value on all nodes", g.ID, g.Expect, self.Expect)
+			why := fmt.Sprintf("node %s has -bootstrap-expect=%d and this one %d: use the same value on all nodes", g.ID, g.Expect, self.Expect)
+			return self.inOwnTerms(why, missedChange)
 		}
 	}
 	for _, g := range all {

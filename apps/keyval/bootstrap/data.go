@@ -55,6 +55,22 @@ func compareData(a, b Data) int {
 	return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 }
 
+// What a node that converts etcd's data says while it waits. Its data names the others, not its flags.
+const (
+	startEtcdAgain = "start etcd on all members once more, until they are up to date"
+	missedChange   = "the members' data name different members, because one has missed a change: " + startEtcdAgain
+	startAll       = "every member must start on its own data, not only a majority. If that one was removed while this one was down, " + startEtcdAgain +
+		". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and run keyval rejoin -join ADDR DIR on the others"
+)
+
+// inOwnTerms chooses the text for g's operator, by whether g converts etcd's data.
+func (g Greeting) inOwnTerms(usual, converting string) string {
+	if g.Data == (Data{}) {
+		return usual
+	}
+	return converting
+}
+
 // conflict returns why two nodes' data is not of one etcd cluster, or "".
 func conflict(a, b Greeting) string {
 	const restoreAll = "restore the same snapshot on all members, with the same --initial-cluster and --initial-cluster-token"

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -37,7 +36,7 @@ func (p program) readUpToDamage(dir *datadir.Dir, given plugs.Choice, until uint
 	if err == nil || !mayBeDamage(err) {
 		return stored, "", err
 	}
-	damage = strings.ReplaceAll(err.Error(), guardAdvice, "")
+	damage = withoutRemedy(err)
 	p.damaged = true
 	err = catchPanic(func() error {
 		last, err := p.lastIntact(dir, given)

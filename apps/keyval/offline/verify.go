@@ -29,8 +29,14 @@ const (
 	fixUpgrade = "upgrade keyval"
 )
 
-// guardAdvice ends the guard's errors about damage. A finding omits it, because its fix says the same.
-const guardAdvice = ": run keyval rejoin DIR to join again as a new member; if no other member is left, save what is readable with keyval log backup, or restore a backup into a new cluster"
+// withoutRemedy returns the text of err without the advice of the log's guard. A finding has its own.
+func withoutRemedy(err error) string {
+	var advised interface{ Remedy() string }
+	if !errors.As(err, &advised) {
+		return err.Error()
+	}
+	return strings.ReplaceAll(err.Error(), ": "+advised.Remedy(), "")
+}
 
 // verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
 // exit code tells whether any of them is damage.
@@ -100,7 +106,6 @@ type verifier struct {
 const maxProblems = 100
 
 func (v *verifier) problem(where, what, fix string) {
-	what = strings.ReplaceAll(what, guardAdvice, "")
 	v.problems++
 	if v.problems <= maxProblems {
 		v.listed = append(v.listed, finding{where, what, fix})
@@ -154,7 +159,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		return err
 	}
 	if err != nil {
-		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker names the log store %s, but the log cannot be opened: %v", m.LogStore, err),
+		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker names the log store %s, but the log cannot be opened: %s", m.LogStore, withoutRemedy(err)),
 			"if the marker belongs to another node, restore the right one; otherwise "+fixRejoin)
 		return nil
 	}
@@ -167,7 +172,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		return nil
 	})
 	if errors.As(err, new(storePanic)) {
-		v.problem(v.dir.LogDir(), err.Error(), fixRejoin)
+		v.problem(v.dir.LogDir(), withoutRemedy(err), fixRejoin)
 		return nil
 	}
 	return err
@@ -261,7 +266,7 @@ func (v *verifier) checkLog(ctx context.Context, store logstore.Store) (err erro
 		v.last, err = store.LastIndex()
 	}
 	if err != nil {
-		v.problem(v.dir.LogDir(), err.Error(), fixRejoin)
+		v.problem(v.dir.LogDir(), withoutRemedy(err), fixRejoin)
 		return nil
 	}
 	m := v.dir.Marker()
@@ -289,7 +294,7 @@ func (v *verifier) checkLog(ctx context.Context, store logstore.Store) (err erro
 		}
 		before = index
 		if err != nil {
-			v.problem(entryAt(index), "it cannot be read: "+err.Error(), fixRejoin)
+			v.problem(entryAt(index), "it cannot be read: "+withoutRemedy(err), fixRejoin)
 			continue
 		}
 		v.checkEntry(index, &e)
@@ -361,7 +366,7 @@ func (v *verifier) checkEnd(newest uint64) {
 func (v *verifier) checkState(store logstore.Store) {
 	var err error
 	if v.state, err = migrate.ReadState(store); err != nil {
-		v.problem("term and vote", err.Error(), fixRejoin)
+		v.problem("term and vote", withoutRemedy(err), fixRejoin)
 		return
 	}
 	if newest := max(v.lastTerm, v.coveredTerm); v.state.Term < newest {

@@ -68,9 +68,6 @@ func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, e
 		return greetPeers(ctx, s.peers, addrs, g)
 	}
 	return n.Run(ctx, greetAll, func(why string) {
-		if s.conversion != nil {
-			why = conversionAdvice(why)
-		}
 		s.gate.wait(why)
 		s.log.Info("there is no cluster yet", "reason", why)
 	})

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -53,23 +52,6 @@ type conversion struct {
 	opened   atomic.Bool // server.node is set
 	copied   atomic.Bool // see lacksCopies
 	complete atomic.Bool // all members have caught up
-}
-
-// startEtcdAgain is the remedy for members that are too far apart.
-const startEtcdAgain = "start etcd on all members once more, until they are up to date"
-
-const missedChange = "the members' data name different members, because one has missed a change: " + startEtcdAgain
-
-// conversionAdvice puts a reason of the bootstrap protocol into the terms of a conversion.
-func conversionAdvice(why string) string {
-	switch {
-	case strings.HasPrefix(why, "waiting for the node at "):
-		return why + "; every member must start on its own data, not only a majority. If that one was removed while this one was down, " + startEtcdAgain +
-			". If it has lost its data, start the member that logs the highest etcd_term and etcd_index with --force-new-cluster, and run keyval rejoin -join ADDR DIR on the others"
-	case strings.Contains(why, "-bootstrap-expect"):
-		return missedChange
-	}
-	return strings.Replace(why, "its own -id", "its own --name", 1)
 }
 
 // readEtcdData begins a conversion if the data directory is etcd's.

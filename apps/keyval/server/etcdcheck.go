@@ -132,9 +132,9 @@ func (k *conversionCheck) compareFiles(all []*conversion) *conversion {
 			k.problem(fmt.Errorf("--force-new-cluster: member %s has newer data than this one: use the flag there instead", nameOf(founder.from.Self)))
 		}
 	case why != "":
-		k.problem(errors.New(conversionAdvice(why)))
+		k.problem(errors.New(why))
 	case slices.ContainsFunc(all, func(c *conversion) bool { return !c.reaches(founder) || !founder.reaches(c) }):
-		k.problem(errors.New(missedChange))
+		k.problem(errors.New("the members' data name different members, because one has missed a change: start etcd on all members once more, until they are up to date"))
 	}
 	var unread []string
 	for _, m := range founder.others {
