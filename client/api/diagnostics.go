@@ -111,6 +111,8 @@ type PeerReach struct {
 	RaftAddr  string `json:"raft_addr"`
 	HTTPError string `json:"http_error,omitempty"`
 	RaftError string `json:"raft_error,omitempty"`
+	// RaftTimedOut reports that RaftError is a timeout.
+	RaftTimedOut bool `json:"raft_timed_out,omitempty"`
 }
 
 // Port is a port that the node listens on: "http", "raft" or "metrics".

@@ -78,6 +78,8 @@ type PrefixWarning struct {
 	Prefix string `json:"prefix,omitempty"`
 	// Other is set instead of Prefix if the warning is not about one prefix, but for example about leases.
 	Other string `json:"other,omitempty"`
+	// Share reports that what is full is a share of the cluster's quota, and not a quota of its own.
+	Share bool `json:"share,omitempty"`
 	// Message continues a sentence that begins with the prefix. It may change between releases.
 	Message string `json:"message"`
 }
@@ -93,7 +95,7 @@ func (w PrefixWarning) String() string {
 // Redacted returns w if its prefix is visible, and otherwise a warning that tells neither its name nor its size.
 func (w PrefixWarning) Redacted(visible func(prefix string) bool) PrefixWarning {
 	if w.Other == "" && !visible(w.Prefix) { // a prefix that is not UTF-8 counts as the empty one
-		w.Prefix, w.Message = "", "is at or near its limit"
+		w.Prefix, w.Share, w.Message = "", false, "is at or near its limit"
 		if w.Kind == PrefixCause {
 			w.Message = "is the cause"
 		}

@@ -174,12 +174,14 @@ type TimelineEvent struct {
 
 	// User is who caused the event, if known.
 	User string `json:"user,omitempty"`
-	// Subject is the setting, user, role, port or prefix that changed.
+	// Subject is the setting, user, role, port or prefix that changed. It is "drained" if a member
+	// was drained or undrained.
 	Subject string `json:"subject,omitempty"`
-	// Old and New are the values of a setting.
+	// Old and New are the values of a setting, or "on" and "off".
 	Old string `json:"old,omitempty"`
 	New string `json:"new,omitempty"`
-	// Reason is the problem code of refused or failed writes, and Count their number.
+	// Reason is the problem code of refused or failed writes, and Count their number. For
+	// [KindSpaceShort], Reason is "cluster" if Message tells of no prefix, and otherwise "prefix".
 	Reason string `json:"reason,omitempty"`
 	Count  uint64 `json:"count,omitempty"`
 	// Term is the Raft term of an election.

@@ -64,19 +64,25 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 
 // silentMembers returns a warning for each member that the leader has not heard from for a long
 // time.
-func (h *Handler) silentMembers() (warnings []string) {
+func (h *Handler) silentMembers() (warnings []api.Warning) {
 	if h.optional.silence == nil {
 		return nil
 	}
 	for _, m := range h.optional.silence.Silent() {
-		w := fmt.Sprintf("%s has not answered for %v: restart it or, if it is gone for good, remove it with keyval members remove %s",
-			m.ID, h.opts.Now().Sub(m.Since).Round(time.Second), m.ID)
-		if m.RemovedAfter > 0 {
-			w += fmt.Sprintf("; it is removed automatically after %v", m.RemovedAfter)
-		}
-		warnings = append(warnings, w)
+		warnings = append(warnings, api.Warning{
+			Code: api.WarningSilent, Member: m.ID, RemovedAfterMS: m.RemovedAfter.Milliseconds(),
+			Message: fmt.Sprintf("has not answered for %v", h.opts.Now().Sub(m.Since).Round(time.Second)),
+			Remedy:  "restart it or, if it is gone for good, remove it with keyval members remove " + m.ID,
+		})
 	}
 	return warnings
+}
+
+func sentences(warnings []api.Warning) (all []string) {
+	for _, w := range warnings {
+		all = append(all, w.String())
+	}
+	return all
 }
 
 // usage returns the node's resource usage, including all warnings for the operator.
@@ -86,7 +92,10 @@ func (h *Handler) usage() *api.Usage {
 		return of
 	}
 	u := *of
-	u.Warnings = slices.Concat(u.Warnings, silent)
+	if len(u.WarningDetails) == len(u.Warnings) { // Options.Usage may return only texts
+		u.WarningDetails = slices.Concat(u.WarningDetails, silent)
+	}
+	u.Warnings = slices.Concat(u.Warnings, sentences(silent))
 	return &u
 }
 
@@ -139,7 +148,7 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 	now := h.opts.Now()
 	resp := api.Cluster{
 		ClusterID: c.ClusterID, Term: c.Term, Leader: c.Leader, Members: make([]api.Member, 0, len(c.Members)), HTTPS: h.servesHTTPS(r),
-		Warnings: h.silentMembers(),
+		WarningDetails: h.silentMembers(),
 	}
 	for _, m := range c.Members {
 		member := api.Member{
@@ -147,7 +156,9 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 			Role: string(m.Role), Joining: m.Joining, Drained: m.Drained, LogStore: m.LogStore, Transport: m.Transport,
 		}
 		if m.Behind != "" {
-			resp.Warnings = append(resp.Warnings, m.ID+" is "+m.Behind)
+			w := api.Warning{Code: api.WarningBehind, Member: m.ID, Snapshot: m.ReceivesSnapshot}
+			w.Message, w.Remedy, _ = strings.Cut(m.Behind, ": ") // as node.Member documents
+			resp.WarningDetails = append(resp.WarningDetails, w)
 		}
 		if m.Incarnation != 0 {
 			member.Incarnation = formatHex(m.Incarnation)
@@ -163,10 +174,14 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 	}
 	for _, a := range c.Announced {
 		if age := now.Sub(a.Time); age >= oldAnnouncement {
-			resp.Warnings = append(resp.Warnings, fmt.Sprintf("member %x at %s was announced %v ago and has not joined: start it, or remove it with etcdctl member remove %[1]x",
-				a.ID, strings.Join(a.PeerURLs, ","), age.Round(time.Minute)))
+			resp.WarningDetails = append(resp.WarningDetails, api.Warning{
+				Code:    api.WarningAnnounced,
+				Message: fmt.Sprintf("member %x at %s was announced %v ago and has not joined", a.ID, strings.Join(a.PeerURLs, ","), age.Round(time.Minute)),
+				Remedy:  fmt.Sprintf("start it, or remove it with etcdctl member remove %x", a.ID),
+			})
 		}
 	}
+	resp.Warnings = sentences(resp.WarningDetails)
 	return resp
 }
 

@@ -271,13 +271,21 @@ func TestSilentMembers(t *testing.T) {
 	if !slices.Equal(s.Usage.Warnings, append([]string{"the disk is full"}, want...)) || len(usage.Warnings) != 1 {
 		t.Errorf("GET /status warns of %q", s.Usage.Warnings)
 	}
+	usage.WarningDetails = []api.Warning{{Code: api.WarningDisk, Message: "the disk is full"}}
+	if got := h.usage().WarningDetails; len(got) != 3 || got[2].Code != api.WarningSilent || got[2].Member != "n3" || got[2].RemovedAfterMS != 7_200_000 {
+		t.Errorf("GET /status has the details %#v", got)
+	}
 }
 
 func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
 	n := newFake("n1")
-	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB"}}
+	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB: write less", ReceivesSnapshot: true}}
 	c := clusterOf(t, call(New(n, Options{}), "GET", "/cluster", "").Body.String())
-	if want := []string{"n2 is behind by 1MiB"}; !slices.Equal(c.Warnings, want) {
+	details := []api.Warning{{Code: api.WarningBehind, Member: "n2", Snapshot: true, Message: "behind by 1MiB", Remedy: "write less"}}
+	if !slices.Equal(c.WarningDetails, details) {
+		t.Errorf("got the details %#v, want %#v", c.WarningDetails, details)
+	}
+	if want := []string{"n2 is behind by 1MiB: write less"}; !slices.Equal(c.Warnings, want) {
 		t.Errorf("got the warnings %q, want %q", c.Warnings, want)
 	}
 }

@@ -116,6 +116,8 @@ type Member struct {
 	// rate it receives data, and when it will have caught up or why it will not. It starts with
 	// "behind by", and any advice follows a colon. Empty otherwise, or when this node does not lead.
 	Behind string
+	// ReceivesSnapshot reports that a member that is behind is receiving a snapshot.
+	ReceivesSnapshot bool
 }
 
 // Cluster is a node's view of the membership.
@@ -289,6 +291,7 @@ func (n *Node) Cluster() Cluster {
 			m.LastContact, m.LastIndex, m.RoundTrip = p.Sent, p.LastIndex, p.Traffic.RoundTrip
 			if p.Term == c.Term {
 				m.Behind, m.SilentSince = p.Progress.String(), p.Watched
+				m.ReceivesSnapshot = m.Behind != "" && p.Progress.Snapshot
 			}
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()

@@ -202,8 +202,8 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 	} {
 		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ absences }) => {
 			const at = (minutes) => new Date(1e12 + 60_000 * minutes).toISOString()
-			const changes = { drain: 'a was drained', undrain: 'a is no longer drained' }
-			const events = %q.split(' ').map((e, i) => ({ at: at(i), node: 'a', kind: 'member_' + (changes[e] ? 'changed' : e), message: changes[e] ?? '' }))
+			const changes = { drain: { subject: 'drained', new: 'on' }, undrain: { subject: 'drained', new: 'off' } }
+			const events = %q.split(' ').map((e, i) => ({ at: at(i), node: 'a', kind: 'member_' + (changes[e] ? 'changed' : e), message: '', ...changes[e] }))
 			return absences({ at: at(9), outages: [], events, members: [{ id: 'a', error: 'no answer' }] }, { now: %t ? ['a'] : [], events })[0].planned
 		})`, tt.events, tt.drained))
 		if got != tt.planned {

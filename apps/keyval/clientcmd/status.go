@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -164,9 +165,6 @@ func nodesByCluster(answers []api.Status) (clusters []string) {
 	return clusters
 }
 
-// silenceWarning is part of the leader's warning about a silent member.
-const silenceWarning = " has not answered for "
-
 // warnForLeader prints the warnings about other members that only the leader has. If the leader is
 // among answers, those about silent members were printed already.
 func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error {
@@ -180,11 +178,11 @@ func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error
 	if err != nil {
 		return nil //nolint:nilerr // the user did not ask for the leader, which may be down
 	}
-	for _, w := range c.Warnings {
-		if strings.Contains(w, silenceWarning) && slices.ContainsFunc(answers, leads) {
+	for _, w := range oldtext.Warnings(c.WarningDetails, c.Warnings) {
+		if w.Code == api.WarningSilent && slices.ContainsFunc(answers, leads) {
 			continue
 		}
-		if err := s.line(w); err != nil {
+		if err := s.line(w.String()); err != nil {
 			return err
 		}
 	}
@@ -233,11 +231,12 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 		if a.Usage == nil {
 			continue
 		}
-		for _, w := range a.Usage.Warnings {
-			if !strings.Contains(w, silenceWarning) { // otherwise it names another member
-				w = a.Node.ID + ": " + w
+		for _, w := range oldtext.Warnings(a.Usage.WarningDetails, a.Usage.Warnings) {
+			text := w.String()
+			if w.Member == "" {
+				text = a.Node.ID + ": " + text
 			}
-			if err := s.line(w); err != nil {
+			if err := s.line(text); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
@@ -54,10 +55,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 			f.Remedy = "check the machine and the log of " + m.ID + ": the process may be frozen, or the machine down or disconnected" +
 				ifLost + m.ID
 		}
-		for _, w := range x.Cluster.Warnings {
-			if _, removal, found := strings.Cut(w, "; "); found && strings.HasPrefix(w, m.ID+silenceWarning) {
-				f.Remedy += "; " + removal
-			}
+		if w, _ := findWarning(x.leaderWarnings(), api.WarningSilent, m.ID); w.RemovedAfterMS > 0 {
+			f.Remedy += fmt.Sprintf("; it is removed automatically after %v", time.Duration(w.RemovedAfterMS)*time.Millisecond)
 		}
 	}
 }
@@ -106,9 +105,6 @@ func addOtherCluster(r *Report, name string, m *Member) {
 
 // ifLost ends the remedy for a member that does not respond. The member's ID follows.
 const ifLost = "; if it is permanently lost, run keyval members remove "
-
-// silenceWarning follows a member's ID in the leader's warning about that member.
-const silenceWarning = " has not answered for "
 
 // judgeContact reports a member that responds over HTTP but is out of contact with the leader.
 func (x *Examination) judgeContact(r *Report, m *Member) {
@@ -216,7 +212,10 @@ var (
 )
 
 // A link is the result of one member's probe of another.
-type link struct{ from, to, addr, failure string }
+type link struct {
+	from, to, addr, failure string
+	raftTimedOut            bool
+}
 
 // links returns the probes of running members at p. Members that are down are reported elsewhere.
 func (x *Examination) links(p port) (working, broken []link) {
@@ -229,7 +228,7 @@ func (x *Examination) links(p port) (working, broken []link) {
 			if to == nil || !x.running(to) || to.vanished() != "" || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && (to.justStarted() || x.receivesSnapshot(to)) {
 				continue
 			}
-			l := link{from: from.ID, to: to.ID}
+			l := link{from: from.ID, to: to.ID, raftTimedOut: peer.RaftTimedOut || oldtext.TimedOut(peer)}
 			if l.addr, l.failure = p.probe(peer); l.failure == "" {
 				working = append(working, l)
 			} else {
@@ -268,7 +267,7 @@ func (x *Examination) judgeReach(r *Report, p port) {
 			from = append(from, l.from)
 		}
 		// A probe of the Raft address waits for the member's disk.
-		late := p.code == raftPort.code && !slices.ContainsFunc(in, func(l link) bool { return !strings.HasPrefix(l.failure, "no response within") })
+		late := p.code == raftPort.code && !slices.ContainsFunc(in, func(l link) bool { return !l.raftTimedOut })
 		heard := late && x.heardDespite(m, in)
 		if heard && m.slowLog() != "" {
 			continue // reported as slow-log

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
+	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/apps/keyval/moment"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -92,8 +94,8 @@ func (x *Examination) judgeQuota(r *Report) {
 	u, before := newest.Usage, len(r.Findings)
 	if u.QuotaBytes > 0 && float64(u.StateBytes) >= 0.999*float64(u.QuotaBytes) {
 		r.add("quota-full", "", "the quota of %s is used up", size(u.QuotaBytes))
-	} else if i := slices.IndexFunc(u.Warnings, isQuotaWarning); i >= 0 {
-		r.advise("shortage", "", u.Warnings[i])
+	} else if w, ok := findWarning(oldtext.Warnings(u.WarningDetails, u.Warnings), api.WarningQuota, ""); ok {
+		r.warn("shortage", "", w)
 	}
 	if i := slices.IndexFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause }); i >= 0 && len(r.Findings) > before {
 		r.last().Message += "; " + u.Prefixes[i].String()
@@ -118,15 +120,25 @@ func (x *Examination) judgeQuota(r *Report) {
 func shareRemedy(w api.PrefixWarning) string {
 	const raise = ", or raise the cluster's quota with keyval settings quota_bytes=SIZE"
 	switch {
-	case strings.Contains(w.Other, "leases"):
+	case w.Other == space.LeaseShare:
 		return "see keyval lease list; stop the program that leaks leases and revoke them" + raise
-	case strings.Contains(w.Message, "its share"):
+	case w.Share || oldtext.FillsShare(w):
 		return "see keyval usage; delete what has piled up and stop its source" + raise
 	}
 	return ""
 }
 
-func isQuotaWarning(w string) bool { return strings.Contains(w, "the quota of ") }
+func findWarning(all []api.Warning, code, member string) (w api.Warning, found bool) {
+	if i := slices.IndexFunc(all, func(w api.Warning) bool { return w.Code == code && w.Member == member }); i >= 0 {
+		return all[i], true
+	}
+	return w, false
+}
+
+// leaderWarnings returns the leader's warnings about the members.
+func (x *Examination) leaderWarnings() []api.Warning {
+	return oldtext.Warnings(x.Cluster.WarningDetails, x.Cluster.Warnings)
+}
 
 // judgeFailures reports members that fail many requests. A missing leader or a full quota makes
 // healthy members fail requests too, and is reported instead.
@@ -175,9 +187,9 @@ func judgeJoining(r *Report, m *Member) {
 
 // judgeAnnouncements reports the members that an installer has added and never started.
 func (x *Examination) judgeAnnouncements(r *Report) {
-	for _, w := range x.Cluster.Warnings {
-		if strings.Contains(w, " ago and has not joined: ") {
-			r.advise("announced", "", w)
+	for _, w := range x.leaderWarnings() {
+		if w.Code == api.WarningAnnounced {
+			r.warn("announced", "", w)
 		}
 	}
 }
@@ -265,38 +277,24 @@ func (x *Examination) judgeDifferences(r *Report) {
 	}
 }
 
-// A lag is the leader's report on a member that is behind.
-type lag struct {
-	text      string // begins with "behind by"
-	snapshot  bool   // the member receives a snapshot, behind which a probe of its Raft address waits
-	hasRemedy bool   // the text ends with one
+// lagOf returns the leader's warning that m is behind, and whether there is one.
+func (x *Examination) lagOf(m *Member) (api.Warning, bool) {
+	return findWarning(x.leaderWarnings(), api.WarningBehind, m.ID)
 }
 
-// lagOf returns the leader's report on m, and whether there is one. The API has it only as a warning,
-// in the form that node.Member.Behind documents.
-func (x *Examination) lagOf(m *Member) (lag, bool) {
-	for _, w := range x.Cluster.Warnings {
-		if text, ok := strings.CutPrefix(w, m.ID+" is "); ok && strings.HasPrefix(text, "behind by ") {
-			return lag{text, strings.Contains(text, " a snapshot "), strings.Contains(text, ": ")}, true
-		}
-	}
-	return lag{}, false
-}
-
-// receivesSnapshot reports whether the leader is sending m a snapshot.
+// receivesSnapshot reports whether the leader is sending m a snapshot, behind which a probe of its Raft
+// address waits.
 func (x *Examination) receivesSnapshot(m *Member) bool {
-	l, _ := x.lagOf(m)
-	return l.snapshot
+	w, _ := x.lagOf(m)
+	return w.Snapshot
 }
 
 // judgeLag reports a member that is behind. The leader knows only what the member has stored, not
 // what it has applied.
 func (x *Examination) judgeLag(r *Report, m *Member) {
-	if l, behind := x.lagOf(m); behind {
-		r.advise("behind", m.ID, l.text)
-		if !l.hasRemedy {
-			r.last().Remedy = "wait for it, and stop no other member until then"
-		}
+	if w, behind := x.lagOf(m); behind {
+		w.Remedy = cmp.Or(w.Remedy, "wait for it, and stop no other member until then")
+		r.warn("behind", m.ID, w)
 		return
 	}
 	if leader := x.leader(); leader != nil && m.Status != nil && m.Status.AppliedIndex+maxLag < leader.Status.CommitIndex {

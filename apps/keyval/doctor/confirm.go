@@ -168,7 +168,8 @@ func (cl *Client) refreshContacts(ctx context.Context, x *Examination) {
 	var now []api.Member
 	if source != nil {
 		if c, err := decode[api.Cluster](cl.get(ctx, source.URL, "/cluster")); err == nil && c.ClusterID == x.Cluster.ClusterID {
-			now, x.Cluster.Leader, x.Cluster.Term, x.Cluster.Warnings = c.Members, c.Leader, c.Term, c.Warnings
+			now, x.Cluster.Leader, x.Cluster.Term = c.Members, c.Leader, c.Term
+			x.Cluster.Warnings, x.Cluster.WarningDetails = c.Warnings, c.WarningDetails
 		}
 	}
 	for i, m := range x.Members {

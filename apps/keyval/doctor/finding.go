@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // Severity is how serious a finding is.
@@ -81,6 +83,14 @@ func (r *Report) advise(code, node, message string) {
 	r.add(code, node, "%s", reason)
 	if found {
 		r.last().Remedy = advice
+	}
+}
+
+// warn adds a finding for a node's warning.
+func (r *Report) warn(code, node string, w api.Warning) {
+	r.add(code, node, "%s", w.Message)
+	if w.Remedy != "" {
+		r.last().Remedy = w.Remedy
 	}
 }
 

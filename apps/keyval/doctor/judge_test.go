@@ -174,6 +174,10 @@ func faults() []fault {
 			x.Cluster.Warnings = []string{"node1 is behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}
 			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "no response within 1.5s"}}
 		}, "in about 9s"},
+		{"behind", 3, func(x *Examination) {
+			x.Cluster.WarningDetails = []api.Warning{{Code: api.WarningBehind, Member: "node1", Snapshot: true, Message: "in other words"}}
+			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "too late", RaftTimedOut: true}}
+		}, "in other words"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
 		{"clock", 3, func(x *Examination) { x.Members[0].clock = clock{true, time.Hour, time.Hour} }, "1h0m0s ahead of node2"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},

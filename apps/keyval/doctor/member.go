@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -83,10 +84,7 @@ func (m *Member) judgeReadiness(r *Report) {
 			case c.OK || c.Name == "leader": // reported for the cluster as a whole
 			case c.Name == "member" && m.Joining:
 			case c.Name == "state" && len(m.Status.DivergedFrom) > 0:
-				if !strings.Contains(c.Reason, "keyval rejoin") { // the advice of an older release may destroy data
-					c.Reason, _, _ = strings.Cut(c.Reason, ": ")
-				}
-				r.advise("state", m.ID, c.Reason)
+				r.advise("state", m.ID, oldtext.WithoutUnsafeAdvice(c.Reason))
 			case c.Name == "state":
 				r.add("state", m.ID, "%s", c.Reason)
 			case c.Name == "log_store":
@@ -113,10 +111,10 @@ func (m *Member) judgeUsage(r *Report) {
 	if u == nil {
 		return
 	}
-	for _, w := range u.Warnings {
+	for _, w := range oldtext.Warnings(u.WarningDetails, u.Warnings) {
 		// The quota concerns the cluster, and the leader's warning concerns the silent member.
-		if !isQuotaWarning(w) && !strings.Contains(w, silenceWarning) {
-			r.advise("shortage", m.ID, w)
+		if w.Code != api.WarningQuota && w.Member == "" {
+			r.warn("shortage", m.ID, w)
 		}
 	}
 	if u.EtcdBytes > 0 {

@@ -234,7 +234,10 @@ func (p *peerProber) others(n reachable) []api.PeerReach {
 	for i := range all {
 		peer := &all[i]
 		work.Go(func() { peer.HTTPError = errorText(p.byHTTP(ctx, peer)) })
-		work.Go(func() { peer.RaftError = errorText(p.byRaft(ctx, n, peer.ID)) })
+		work.Go(func() {
+			err := p.byRaft(ctx, n, peer.ID)
+			peer.RaftError, peer.RaftTimedOut = errorText(err), errors.Is(err, context.DeadlineExceeded)
+		})
 	}
 	work.Wait()
 	for i, peer := range all {

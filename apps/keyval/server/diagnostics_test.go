@@ -90,7 +90,7 @@ func TestPeerProberReportsEachMember(t *testing.T) {
 		const late = "no response within 1.5s"
 		want := []api.PeerReach{
 			{ID: "well"},
-			{ID: "frozen", HTTPError: late, RaftError: late},
+			{ID: "frozen", HTTPError: late, RaftError: late, RaftTimedOut: true},
 			{ID: "moved", HTTPError: "a different node, another, is listening at that address", RaftError: "connection refused"},
 			{ID: "stranger", HTTPError: "the server at that address is not a keyval node"},
 		}

@@ -5,14 +5,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -155,12 +153,6 @@ func sizeOf(dir string) uint64 {
 
 // usage returns the resource usage for GET /status.
 func (s *server) usage() *api.Usage {
-	u, _ := s.usageAndShortages()
-	return u
-}
-
-// usageAndShortages also returns the warnings keyed by resource.
-func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	state := s.node.Status()
 	u := &api.Usage{
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes, JournalBytes: state.JournalBytes,
@@ -179,20 +171,19 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	}
 	outlook := s.space.Outlook(u.StateBytes, u.QuotaBytes)
 	u.QuotaFullSeconds, u.Prefixes = int64(outlook.FullIn/time.Second), outlook.Warnings
-	short := shortages(u)
-	if why := historyShortage(&state, s.limits.total); why != "" {
-		short["history"] = why
+	if vanished := s.dir.report.Load(); vanished != nil {
+		u.WarningDetails = append(u.WarningDetails, *vanished)
 	}
-	u.Warnings = slices.Sorted(maps.Values(short))
-	if report := s.dir.report.Load(); report != nil {
-		u.Warnings = slices.Insert(u.Warnings, 0, *report)
+	u.WarningDetails = slices.Concat(u.WarningDetails, shortages(u), historyShortage(&state, s.limits.total))
+	for _, w := range u.WarningDetails {
+		u.Warnings = append(u.Warnings, w.String())
 	}
-	return u, short
+	return u
 }
 
 // historyShortage returns a warning if the history that is held for a compacting client is about to
 // exceed this node's memory, or to be cut short. A limit that an operator set causes no warning.
-func historyShortage(s *node.Status, memory uint64) string {
+func historyShortage(s *node.Status, memory uint64) []api.Warning {
 	l, room := s.HistoryLimits, node.HistoryCapacity(memory, s.StateBytes+s.JournalBytes)
 	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
 	budget, remedy := l.Budget, "raise quota_bytes with keyval settings"
@@ -202,12 +193,19 @@ func historyShortage(s *node.Status, memory uint64) string {
 	switch {
 	case budget == 0:
 	case memory != 0 && budget > room+memory/20 && full(room): // the margin covers the leader's delay
-		return fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s: give it as much memory as the leader, or set history_bytes with keyval settings",
-			sizeText(l.Bytes), sizeText(memory), sizeText(room))
+		return []api.Warning{{
+			Code:    api.WarningHistory,
+			Message: fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s", sizeText(l.Bytes), sizeText(memory), sizeText(room)),
+			Remedy:  "give it as much memory as the leader, or set history_bytes with keyval settings",
+		}}
 	case full(l.Bytes):
-		return fmt.Sprintf("the history is near its limit of %s, so watchers and listings may have to start over: %s, or compact more often", sizeText(l.Bytes), remedy)
+		return []api.Warning{{
+			Code:    api.WarningHistory,
+			Message: fmt.Sprintf("the history is near its limit of %s, so watchers and listings may have to start over", sizeText(l.Bytes)),
+			Remedy:  remedy + ", or compact more often",
+		}}
 	}
-	return ""
+	return nil
 }
 
 // requestCounts holds the node's request counters at one time.
@@ -264,9 +262,11 @@ func (w *requestWindow) recent(now requestCounts) *api.RecentRequests {
 	}
 }
 
-// shortages returns a warning for each resource that is running low, keyed by resource.
-func shortages(u *api.Usage) map[string]string {
-	short := make(map[string]string)
+// shortages returns a warning for each resource that is running low.
+func shortages(u *api.Usage) (short []api.Warning) {
+	warn := func(code, remedy, format string, args ...any) {
+		short = append(short, api.Warning{Code: code, Message: fmt.Sprintf(format, args...), Remedy: remedy})
+	}
 	var forecast string
 	if in := time.Duration(u.QuotaFullSeconds) * time.Second; in > 0 && in < space.Horizon {
 		forecast = fmt.Sprintf(", and at this rate it is full in %v", in)
@@ -275,20 +275,20 @@ func shortages(u *api.Usage) map[string]string {
 	if slices.ContainsFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause && w.Other == fsm.LeaseGroup }) {
 		remedy = "revoke leases"
 	}
+	remedy += ", or raise quota_bytes with keyval settings"
 	switch used := 100 * float64(u.StateBytes) / float64(u.QuotaBytes); {
 	case u.QuotaBytes == 0 || used < warnPercent && forecast == "":
 	case used >= 99.9:
-		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; %s, or raise quota_bytes with keyval settings",
-			sizeText(u.QuotaBytes), remedy)
+		warn(api.WarningQuota, "writes that add data are refused; "+remedy, "the quota of %s is used up", sizeText(u.QuotaBytes))
 	default:
-		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used%s: %s, or raise quota_bytes with keyval settings", used, sizeText(u.QuotaBytes), forecast, remedy)
+		warn(api.WarningQuota, remedy, "%.0f %% of the quota of %s is used%s", used, sizeText(u.QuotaBytes), forecast)
 	}
 	if needed := datadir.SpaceNeeded(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
-		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",
-			sizeText(*u.FreeBytes), sizeText(needed))
+		warn(api.WarningDisk, "free some space, because a node stops when its disk is full",
+			"the disk of the data directory has %s left, but the log and the next snapshot may need %s", sizeText(*u.FreeBytes), sizeText(needed))
 	}
 	if u.OpenFilesLimit > 0 && u.OpenFiles >= u.OpenFilesLimit*warnPercent/100 {
-		short["files"] = fmt.Sprintf("%d of %d files are open, including connections: raise the limit (LimitNOFILE, ulimit -n)", u.OpenFiles, u.OpenFilesLimit)
+		warn(api.WarningFiles, "raise the limit (LimitNOFILE, ulimit -n)", "%d of %d files are open, including connections", u.OpenFiles, u.OpenFilesLimit)
 	}
 	return short
 }
@@ -298,7 +298,7 @@ func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt
 // watchUsage samples the metrics of the timeline. It logs once when a resource runs low, and once
 // when it recovers.
 func (s *server) watchUsage(ctx context.Context) {
-	var known map[string]string
+	var known map[string]api.Warning
 	var recorded map[api.PrefixWarning]bool
 	quota := quotaCheck{log: s.log, memory: sizing.Limit()}
 	tick := time.NewTicker(usageInterval)
@@ -307,19 +307,24 @@ func (s *server) watchUsage(ctx context.Context) {
 		s.disk.measure(s.id.dir)
 		s.checkSnapshots()
 		s.requests.advance(s.countRequests(s.node.Status()))
-		usage, now := s.usageAndShortages()
+		usage, now := s.usage(), make(map[string]api.Warning)
+		for _, w := range usage.WarningDetails {
+			if w.Code != api.WarningDataDirectory { // logged when it is found
+				now[w.Code] = w
+			}
+		}
 		s.sampleTimeline(usage)
 		if s.node.CaughtUp() { // until then, the quota may be an earlier one
 			quota.check(usage.QuotaBytes)
 		}
-		recorded = s.recordSpace(usage, now["quota"], recorded)
+		recorded = s.recordSpace(usage, now[api.WarningQuota].Message, recorded)
 		for what, why := range now {
-			if known[what] == "" {
-				s.log.Warn("a resource is running low", "what", what, "reason", why)
+			if known[what].Code == "" {
+				s.log.Warn("a resource is running low", "what", what, "reason", why.String())
 			}
 		}
 		for what := range known {
-			if now[what] == "" {
+			if now[what].Code == "" {
 				s.log.Info("a resource is no longer low", "what", what)
 			}
 		}
@@ -349,7 +354,7 @@ func (c *quotaCheck) check(quota uint64) {
 }
 
 // recordSpace adds the warnings about space to the leader's timeline and log, unless they were there at
-// the last call, which returned known. Quota is the warning about the cluster's quota, or empty.
+// the last call, which returned known. Quota is the message about the cluster's quota, or empty.
 func (s *server) recordSpace(u *api.Usage, quota string, known map[api.PrefixWarning]bool) map[api.PrefixWarning]bool {
 	// An older member would pass the names on to any user.
 	if status := s.node.Status(); status.State != "leader" || status.MinVersion < api.QuotaVersion {
@@ -357,13 +362,13 @@ func (s *server) recordSpace(u *api.Usage, quota string, known map[api.PrefixWar
 	}
 	now := make(map[api.PrefixWarning]bool)
 	record := func(w api.PrefixWarning, message string) {
+		cause := w
 		if w.Message = ""; !known[w] && !now[w] {
-			s.timeline.SpaceShort(w.Prefix, message)
+			s.timeline.SpaceWarning(cause, message)
 			s.log.Warn("space is running out", "reason", message)
 		}
 		now[w] = true
 	}
-	quota, _, _ = strings.Cut(quota, ": ")
 	cause := api.PrefixWarning{Kind: api.PrefixCause}
 	for _, w := range u.Prefixes {
 		if w.Kind == api.PrefixFull {

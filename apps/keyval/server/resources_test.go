@@ -103,7 +103,7 @@ func TestShortages(t *testing.T) {
 				t.Fatalf("got %q, want %q", got, c.want)
 			}
 			for _, why := range got {
-				if !strings.HasPrefix(why, c.want) {
+				if !strings.HasPrefix(why.String(), c.want) {
 					t.Errorf("got %q, want %q", why, c.want)
 				}
 			}
@@ -131,7 +131,7 @@ func TestHistoryShortage(t *testing.T) {
 		{"small follower", held, 380, 1000, "1000MiB of memory have room for 400MiB"},
 	} {
 		got := historyShortage(&node.Status{HistoryBytes: c.history * mib, HistoryLimits: c.limits}, c.memory*mib)
-		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if (got == nil) != (c.want == "") || got != nil && !strings.Contains(got[0].String(), c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -217,7 +217,7 @@ func (n simNode) status() api.Status {
 		s.Usage.FreeBytes = new(uint64(1 << 20))
 	}
 	for _, w := range shortages(s.Usage) {
-		s.Usage.Warnings = append(s.Usage.Warnings, w)
+		s.Usage.Warnings = append(s.Usage.Warnings, w.String())
 	}
 	s.Usage.Warnings = slices.Concat(s.Usage.Warnings, n.cluster().Warnings)
 	return s

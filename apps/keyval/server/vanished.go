@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -30,9 +31,9 @@ var errVanished = errors.New("this node's data directory has vanished (see keyva
 
 // dirWatch holds what the node knows about the loss of its data directory.
 type dirWatch struct {
-	started atomic.Bool            // until then the node has served nothing, and exits as for any failure
-	report  atomic.Pointer[string] // "reason: advice"; nil while the directory is there
-	found   chan struct{}          // is closed after report is set
+	started atomic.Bool                 // until then the node has served nothing, and exits as for any failure
+	report  atomic.Pointer[api.Warning] // nil while the directory is there
+	found   chan struct{}               // is closed after report is set
 	once    sync.Once
 }
 
@@ -94,7 +95,7 @@ func (s *server) dirVanished() bool {
 		advice := s.vanishedAdvice()
 		s.log.Error(reason, "remedy", advice)
 		notify("STATUS=" + reason + ": " + advice)
-		w.report.Store(new(reason + ": " + advice))
+		w.report.Store(&api.Warning{Code: api.WarningDataDirectory, Message: reason, Remedy: advice})
 		close(w.found)
 	})
 	return true
@@ -133,7 +134,7 @@ func (s *server) failUnlessVanished(err error) {
 // vanishedChecks returns the readiness check that fails once the data directory has vanished.
 func (s *server) vanishedChecks() []node.Check {
 	if report := s.dir.report.Load(); report != nil {
-		return []node.Check{{Name: "data_directory", Reason: *report}}
+		return []node.Check{{Name: "data_directory", Reason: report.String()}}
 	}
 	return nil
 }

@@ -92,10 +92,21 @@ func (c *changes) members(before, after []*pb.Member) {
 			c.add(api.TimelineEvent{Kind: api.KindMemberJoined, Node: id}, "%s joined the cluster", id)
 		default:
 			if what := memberChanges(was, is); what != nil {
-				c.add(api.TimelineEvent{Kind: api.KindMemberChanged, Node: id}, "%s %s", id, list(what))
+				e := api.TimelineEvent{Kind: api.KindMemberChanged, Node: id}
+				if was.GetDrained() != is.GetDrained() {
+					markDrained(&e, is.GetDrained())
+				}
+				c.add(e, "%s %s", id, list(what))
 			}
 		}
 	})
+}
+
+// markDrained records in e that it drained its member, or ended that.
+func markDrained(e *api.TimelineEvent, drained bool) {
+	if e.Subject, e.Old, e.New = "drained", "on", "off"; drained {
+		e.Old, e.New = e.New, e.Old
+	}
 }
 
 func memberChanges(was, is *pb.Member) (what []string) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -37,6 +38,14 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	for _, part := range parts {
 		t.Members = append(t.Members, part.Members...)
 		seen = append(seen, part.Events...)
+	}
+	for i, e := range seen {
+		if e.Kind != api.KindMemberChanged || e.Subject != "" {
+			continue
+		}
+		if drained, changed := oldtext.Drained(e); changed {
+			markDrained(&seen[i], drained)
+		}
 	}
 	byTime := func(a, b api.TimelineEvent) int { return a.At.Compare(b.At) }
 	slices.SortStableFunc(seen, byTime)

@@ -286,7 +286,21 @@ func (r *Recorder) Certificate(port, serial string, expires time.Time) {
 	}
 }
 
-// SpaceShort records a warning about space. The message may name the prefix, which may be empty.
+// SpaceWarning records a warning about space. The message may include cause, unless that has no message.
+func (r *Recorder) SpaceWarning(cause api.PrefixWarning, message string) {
+	reason := reasonPrefix
+	if cause.Message == "" || cause.Other != "" {
+		reason = reasonCluster
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Severity: warning, Subject: cause.Prefix, Reason: reason, Message: message})
+}
+
+// SpaceShort records a warning about space as older releases did. The message may name the prefix, which
+// may be empty.
+//
+// Deprecated: [Recorder.SpaceWarning] records whether the message tells of a prefix.
 func (r *Recorder) SpaceShort(prefix, message string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

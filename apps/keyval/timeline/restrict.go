@@ -2,8 +2,8 @@ package timeline
 
 import (
 	"slices"
-	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/oldtext"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -92,11 +92,20 @@ func HidePrefixes(t *api.Timeline, visible func(prefix string) bool) {
 	}
 }
 
+// The reasons of an event of api.KindSpaceShort.
+const (
+	reasonCluster = "cluster" // it tells of no prefix, so any user may see it
+	reasonPrefix  = "prefix"
+)
+
 func isAboutPrefix(e api.TimelineEvent) bool {
-	if e.Kind == api.KindSpaceShort { // without a prefix, it is about the cluster's quota
-		return e.Subject != "" || strings.Contains(e.Message, api.PrefixWarning{}.String())
+	switch {
+	case e.Kind != api.KindSpaceShort:
+		return e.Kind == api.KindQuotaChanged
+	case e.Reason == "":
+		return oldtext.NamesPrefix(e)
 	}
-	return e.Kind == api.KindQuotaChanged
+	return e.Reason != reasonCluster // a later release may add reasons
 }
 
 var namelessMessages = map[string]string{

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -39,6 +41,37 @@ func TestHiddenPrefixesRevealNoLimits(t *testing.T) {
 	for n := 771; n <= 777; n++ {
 		if !strings.Contains(got, fmt.Sprint(n)) {
 			t.Errorf("a user who may read all keys got\n%swant %d in it", got, n)
+		}
+	}
+}
+
+func TestPrefixesAreHiddenWhateverTheWording(t *testing.T) {
+	r := load("a", "")
+	r.SpaceWarning(api.PrefixWarning{Message: "uses 771"}, "a folder that is not UTF-8 uses 771")
+	r.SpaceWarning(api.PrefixWarning{Prefix: "secret", Message: "uses 772"}, "secret uses 772")
+	r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Reason: "of a later release", Message: "773"})
+	r.SpaceWarning(api.PrefixWarning{}, "the quota is full, and a prefix would be named")
+	r.SpaceWarning(api.PrefixWarning{Other: "leases", Message: "use it"}, "leases use it")
+	got := r.Local(always)
+	HidePrefixes(&got, func(string) bool { return false })
+	hidden := namelessMessages[api.KindSpaceShort]
+	wantMessages(t, got.Events, hidden, hidden, hidden, "the quota is full", "leases use it")
+}
+
+func TestDrainsHaveASubject(t *testing.T) {
+	var now changes
+	now.members([]*pb.Member{{Id: "a"}, {Id: "b", Drained: true}, {Id: "c"}}, []*pb.Member{{Id: "a", Drained: true}, {Id: "b"}, {Id: "c", Nonvoting: true}})
+	var older []api.TimelineEvent
+	for i, e := range now {
+		older = append(older, api.TimelineEvent{At: second(float64(i)), ID: e.Node, Kind: e.Kind, Node: e.Node, Message: e.Message})
+	}
+	for name, events := range map[string][]api.TimelineEvent{"recorded": now, "of an older release": Merge(always, []api.Timeline{{Events: older}}).Events} {
+		var got []string
+		for _, e := range events {
+			got = append(got, e.Subject+"="+e.New)
+		}
+		if want := []string{"drained=on", "drained=off", "="}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 }

@@ -66,7 +66,10 @@ func (m *Monitor) Report() fsm.UsageReport {
 }
 
 // otherShares names the shares of the reserve that belong to no prefix.
-var otherShares = map[string]string{"": "the group of new prefixes, keys without one, and prefixes beyond the first 256", fsm.LeaseGroup: "the group of all leases"}
+var otherShares = map[string]string{"": "the group of new prefixes, keys without one, and prefixes beyond the first 256", fsm.LeaseGroup: LeaseShare}
+
+// LeaseShare is [api.PrefixWarning.Other] for the share of all leases. Older releases send the same.
+const LeaseShare = "the group of all leases"
 
 // An Outlook says how space is running out.
 type Outlook struct {
@@ -87,6 +90,7 @@ func (m *Monitor) Outlook(size, quota uint64) (o Outlook) {
 		if s.Exhausted && len(exhausted) < maxFull {
 			exhausted[s.Prefix] = true
 			w := warning(api.PrefixFull, s.Prefix, "has filled its share of the cluster's quota of %s, and cannot grow", sizeText(float64(quota)))
+			w.Share = true
 			if w.Other = otherShares[s.Prefix]; w.Other != "" {
 				w.Prefix = ""
 			}

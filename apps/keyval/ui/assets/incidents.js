@@ -10,7 +10,7 @@ import { count, duration, sentence, time } from './text.js'
 /**
  * The response to GET /timeline, and its parts.
  * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
- *   seen_by: string[], user?: string, count?: number, term?: number}} Event
+ *   seen_by: string[], user?: string, subject?: string, new?: string, count?: number, term?: number}} Event
  * @typedef {{since: string, until?: string, at_most?: boolean, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
  * @typedef {{at: string, seconds: number, writes: number, incomplete?: boolean, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
  *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
@@ -35,14 +35,14 @@ const leaves = new Set(['member_silent', 'node_crashed', 'node_stopped', 'sync_f
 const returns = new Set(['member_back', 'node_started', 'member_joined', 'member_removed', 'leader_elected'])
 
 /**
- * Reports whether a member was drained at a time. Only the message of an event says what changed about a member.
+ * Reports whether a member was drained at a time.
  * @param {Drains} drains
  * @param {string} node
  * @param {number} at
  */
 function wasDrained({ now, events }, node, at) {
-  const begins = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.message.includes(' was drained')
-  const ends = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.message.includes(' is no longer drained')
+  const begins = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.subject === 'drained' && e.new === 'on'
+  const ends = (/** @type {Event} */ e) => e.kind === 'member_changed' && e.subject === 'drained' && e.new === 'off'
   const changes = events.filter((e) => e.node === node && (begins(e) || ends(e) || e.kind === 'member_removed')).sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
   if (changes.length === 0) return now.includes(node)
   const last = changes.findLast((e) => Date.parse(e.at) <= at)
