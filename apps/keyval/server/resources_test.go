@@ -91,7 +91,8 @@ func TestShortages(t *testing.T) {
 		{"quota nearly used", api.Usage{StateBytes: 95, QuotaBytes: 100}, "95 % of the quota of 100B is used"},
 		{"quota used", api.Usage{StateBytes: 4<<30 - 100, QuotaBytes: 4 << 30}, "the quota of 4GiB is used up"},
 		{
-			"quota used by leases", api.Usage{StateBytes: 95, QuotaBytes: 100, Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Other: "leases"}}},
+			"quota used by leases",
+			api.Usage{StateBytes: 95, QuotaBytes: 100, Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Other: "leases"}}},
 			"95 % of the quota of 100B is used: revoke leases",
 		},
 		{"disk", api.Usage{FreeBytes: &little, SnapshotBytes: 2 << 30}, "the disk of the data directory has 100MiB left, but the log and the next snapshot may need 1.2GiB"},
