@@ -74,7 +74,7 @@ APART := $(wildcard examples/*) bench/peers deploy/kubernetes robustness/etcd/ch
 STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
 # These packages run without it too. Their tests drive other processes or compute on one goroutine,
 # and take seven times as long with it. Those of core/fsm that use goroutines run with it as well.
-SEQUENTIAL := apps/keyval/demo/scenes apps/keyval/walkthrough core/fsm robustness/sim
+SEQUENTIAL := apps/keyval apps/keyval/demo/scenes apps/keyval/interchange apps/keyval/walkthrough core/fsm robustness/sim storage/internal/boltfile
 CONCURRENT := TestReadersDuringWrites|TestListingsWhileKeysAreDeleted
 RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 # The tests of these packages start first, so that none is left running alone at the end.
@@ -185,7 +185,7 @@ etcd-suites: build tools-etcd tools-etcdctl tools-kubernetes ## compare keyval w
 
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
 	cd robustness/etcd/clients && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
-		$(GO) test -tags long -count=1 -timeout 0 -v -run '^TestLikeEtcd$$' ./differential -seed $(SEED) -hours $(HOURS)
+		$(GO) test -tags long -count=1 -timeout 0 -v -run '^TestLikeEtcd$$' ./differential -requests 5000 -seed $(SEED) -hours $(HOURS)
 
 etcd-checker: ROUNDS = 200
 etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1

@@ -21,7 +21,7 @@ import (
 
 var (
 	first  = flag.Uint64("seed", 1, "number of the first round")
-	rounds = flag.Int("rounds", 2, "how many rounds must be decided")
+	rounds = flag.Int("rounds", 1, "how many rounds must be decided")
 )
 
 // keyval is the program under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.

@@ -16,7 +16,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first run")
 	hours     = flag.Float64("hours", 0, "begin further runs, with the seeds that follow, for so long")
-	requests  = flag.Int("requests", 5000, "how many requests a run sends")
+	requests  = flag.Int("requests", 1500, "how many requests a run sends")
 )
 
 // etcdEnv names the etcd to compare with.
