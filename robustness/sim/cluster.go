@@ -84,6 +84,8 @@ func newCluster(config Config) *cluster {
 			sim: c, id: fmt.Sprintf("n%d", i), skew: 0.85 + 0.3*c.rand.Float64(),
 			incarnation: uint64(i + 1), changing: newMutex(), mu: newMutex(),
 		}
+		m.host, m.join, m.elections = m.id, []string{allMachines}, c.elections
+		m.place.Store(&place{number: i})
 		m.snaps = c.newSnapshots(m)
 		if (config.ClockDrift || config.WildClocks) && i == 0 {
 			m.skew *= 5

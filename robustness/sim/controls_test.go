@@ -40,6 +40,8 @@ var controls = []struct {
 	{"fail-stop", Config{Faults: []string{"failing disk", "kill"}}, nil},
 	{"stale-snapshot", Config{Faults: []string{"replacement", "repeated snapshot"}}, nil},
 	{"snapshot-metadata", Config{BareSnapshots: true, Faults: []string{"mislabelled snapshot"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState}},
+	{"copy-halts", Config{Faults: []string{"copies"}}, nil},
+	{"strangers", Config{Faults: []string{"forked copies"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.TrueRead, check.WatchOrder}},
 
 	{"retained-log", Config{Slow: true, Faults: []string{"thin link"}}, []check.Rule{CatchesUp}},
 	{"slow-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"slow leader"}}, []check.Rule{TimelyWrites}},

@@ -19,6 +19,11 @@
 // deposed leaders that return during the election; elections that one node misses; leadership
 // transfers whose message arrives late; and members that are replaced, drained or temporarily
 // demoted. Purges make every member drop its log and older snapshots in the middle of all that.
+// Name lookups fail, and members restart at new, earlier or each other's addresses.
+//
+// Copies of machines start only while no other fault is active, because a copy whose original is
+// unreachable looks like a move. They either reach the cluster and must halt, or first elect a leader
+// of their own, which then sends its log to real machines.
 //
 // # Liveness
 //
@@ -52,6 +57,7 @@
 //     without that disk on too few followers, or announces the commit of an entry that it failed
 //     to store; a follower commits entries that the request does not prove to match; a former
 //     leader can trigger an election; a node applies something different from the others.
+//   - Copies: a copy runs on beside its original; a node follows the leader of copies.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.
 //   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately.

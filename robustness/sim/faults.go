@@ -52,6 +52,10 @@ var faults = []fault{
 	{"drain", 2, (*cluster).drainOne},
 	{"demotion", 1, (*cluster).demoteOne},
 	{"purge", 2, (*cluster).purge},
+	{"move", 2, (*cluster).move},
+	{"failing lookups", 1, (*cluster).failLookups},
+	{"copies", 1, (*cluster).copyMachines},
+	{"forked copies", 1, (*cluster).fork},
 }
 
 func (c *cluster) drawFault() fault {
@@ -102,12 +106,15 @@ func (c *cluster) injectFaults(length time.Duration) map[string]int {
 			c.trace("over is %s: %s", f.name, what)
 		})
 	}
-	time.Sleep(15 * time.Second) // let the last fault end
+	time.Sleep(longestFault)
 	c.heal()
 	return count
 }
 
-// heal restores the networks, and the speed of all disks and processors.
+// longestFault is the time within which every fault ends.
+const longestFault = 15 * time.Second
+
+// heal restores the networks, name lookups, and the speed of all disks and processors.
 func (c *cluster) heal() {
 	c.mu.Lock()
 	clear(c.cuts)
@@ -118,6 +125,7 @@ func (c *cluster) heal() {
 	for _, m := range c.machines {
 		m.disk.Load().delay.Store(int64(usualSync))
 		m.taken.Store(0)
+		m.withoutDNS.Store(false)
 		m.applyDelay.Store(0)
 		m.inbound.rate.Store(0)
 	}

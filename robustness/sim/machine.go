@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,7 @@ const (
 type machine struct {
 	sim   *cluster
 	id    string
+	host  string  // its name on the HTTP network and in the trace: its id, unless it is a copy
 	skew  float64 // clock skew: the true length of this machine's second
 	disk  atomic.Pointer[disk]
 	snaps raft.SnapshotStore
@@ -47,7 +49,13 @@ type machine struct {
 	applyDelay atomic.Int64 // how long a change of settings or members takes to apply
 	inbound    inbound
 
+	place      atomic.Pointer[place] // where its next process runs
+	join       []string              // as in -join
+	withoutDNS atomic.Bool
+	walledIn   atomic.Bool // it is a copy, and cannot reach the real machines
+
 	incarnation uint64
+	elections   *elections // observes its disk
 
 	changing mutex    // held while starting and stopping
 	mu       mutex    // guards the fields below; held while a transport closes, which can take time
@@ -66,7 +74,8 @@ func newMutex() mutex { return make(mutex, 1) }
 func (m mutex) Lock()   { m <- struct{}{} }
 func (m mutex) Unlock() { <-m }
 
-func (m *machine) httpAddr() string { return m.id + ".http:80" }
+// httpAddr returns the address at which clients reach the machine, wherever it runs.
+func (m *machine) httpAddr() string { return m.host + ".http:80" }
 
 // process returns the process that is serving on the machine, or nil.
 func (m *machine) process() *process {
@@ -78,6 +87,8 @@ func (m *machine) process() *process {
 // process is one run of a node, from start to exit.
 type process struct {
 	machine   *machine
+	place     place
+	resolved  sync.Map // the Raft addresses that it has looked up
 	node      *node.Node
 	mount     *mount
 	snaps     *snapshots
@@ -102,14 +113,14 @@ func (m *machine) config(p *process) node.Config {
 		commitTimeout = 300 * time.Millisecond
 	}
 	return node.Config{
-		ID: m.id, RaftAddr: m.id, HTTPAddr: m.httpAddr(), ClusterID: clusterID, Incarnation: m.incarnation,
+		ID: m.id, RaftAddr: p.place.raftAddr(), HTTPAddr: p.place.httpAddr(), ClusterID: clusterID, Incarnation: m.incarnation,
 		Store: p.store, Snapshots: p.snaps, Transport: p.transport,
 		LogStoreName: "sim", TransportName: "sim",
 		Timing: node.Timing{
 			HeartbeatTimeout: second, ElectionTimeout: second, CommitTimeout: commitTimeout,
 			SnapshotInterval: 20 * second, SnapshotThreshold: 100, TrailingLogs: 50, LogCache: 64,
 		},
-		Logger: m.sim.logger(m.id),
+		Logger: m.sim.logger(m.host),
 		OnFail: p.fail, OnChange: m.applying,
 		KeepSlowLeader: m.sim.config.KeepSlowLeader,
 	}
@@ -120,7 +131,7 @@ func (m *machine) config(p *process) node.Config {
 func (m *machine) start(bootstrap bool) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	p := &process{machine: m, mount: &mount{elections: m.sim.elections}, snaps: &snapshots{store: m.snaps}, started: make(chan struct{})}
+	p := &process{machine: m, mount: &mount{elections: m.elections}, snaps: &snapshots{store: m.snaps}, started: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	defer close(p.started)
 	m.mu.Lock()
@@ -128,7 +139,7 @@ func (m *machine) start(bootstrap bool) error {
 		m.mu.Unlock()
 		return nil
 	}
-	m.running = p
+	m.running, p.place = p, m.currentPlace()
 	p.disk = m.disk.Load()
 	p.disk.endAtHole()
 	p.mount.disk.Store(p.disk)
@@ -163,7 +174,7 @@ func (p *process) open(bootstrap bool) (err error) {
 	if m.running != p {
 		network = new(memtransport.Network) // it was killed: keep it off the real network
 	}
-	link := rafttransport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID}
+	link := rafttransport.Config{ID: m.id, Bind: p.place.raftAddr(), ClusterID: clusterID}
 	if m.sim.config.Slow { // no message is lost, and a snapshot gets this long for each 256 KiB
 		link.Arg = "timeout=25s"
 	}
@@ -173,7 +184,7 @@ func (p *process) open(bootstrap bool) (err error) {
 	case m.sim.config.Slow:
 		p.transport = p.thin(t)
 	default:
-		p.transport = m.busy(t)
+		p.transport = p.busy(t)
 	}
 	m.mu.Unlock()
 	if err != nil {
@@ -195,7 +206,7 @@ func (p *process) serve() {
 		served = serve(p.node)
 	}
 	p.handler = httpapi.New(served, httpapi.Options{
-		RequestTimeout: 5 * time.Second, Dial: m.sim.web.dialer(m.id),
+		RequestTimeout: 5 * time.Second, Dial: m.sim.web.dialer(m.host),
 		Call: func(ctx context.Context, from *httpapi.Caller, name string, request []byte) ([]byte, bool) {
 			return p.etcd.Call(ctx, from, name, request)
 		},
@@ -203,7 +214,7 @@ func (p *process) serve() {
 	p.etcd = etcdapi.New(etcdapi.Config{Node: p.node, HTTP: p.handler})
 	all := p.etcd.Handler(p.handler)
 	p.web = httpapi.NewServer(all, httpapi.Options{})
-	p.listener = m.sim.web.listen(m.id, m.httpAddr(), all)
+	p.listener = m.sim.web.listen(m.host, all, m.httpAddr(), p.place.httpAddr())
 	m.sim.running.Go(func() { _ = p.web.Serve(p.listener) }) // until the process ends
 	if m.joins {
 		m.joins = false
@@ -211,7 +222,7 @@ func (p *process) serve() {
 	}
 	m.sim.running.Go(p.keep)
 	m.serving = p
-	m.sim.trace("%s started", m.id)
+	m.sim.trace("%s started at %s", m.host, p.place.raftAddr())
 }
 
 // openStore opens the log store with the same wrappers as the keyval program. An in-memory

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/membership"
@@ -16,15 +15,15 @@ import (
 // peers returns a membership client like the one that the keyval program uses.
 func (m *machine) peers() *membership.Client {
 	return &membership.Client{
-		HTTP: &http.Client{Transport: m.sim.client(m.id)}, Log: m.sim.logger(m.id), Self: []string{m.httpAddr()},
-		Lookup: func(context.Context, string, string) ([]netip.Addr, error) { return nil, errors.New("there is no DNS") },
+		HTTP: &http.Client{Transport: m.sim.client(m.host)}, Log: m.sim.logger(m.host), Lookup: m.lookup,
+		Self: []string{m.httpAddr(), m.currentPlace().httpAddr()},
 	}
 }
 
 // admit asks the cluster to add a machine with an empty disk. The machine may run only
 // after that.
 func (c *cluster) admit(ctx context.Context, m *machine) error {
-	r := m.config(&process{machine: m}).Record()
+	r := m.config(&process{machine: m, place: m.currentPlace()}).Record()
 	r.Announce = true
 	err := m.peers().JoinVia(ctx, c.endpoints(), r)
 	if err == nil {
@@ -47,7 +46,7 @@ func (p *process) keep() {
 	m, peers := p.machine, p.machine.peers()
 	peers.Log = slog.New(slog.DiscardHandler) // it would warn about clock skew
 	m.sim.running.Go(func() { membership.CompareStates(p.ctx, p.node, peers) })
-	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.sim.endpoints(), LeaderTimeout: 3 * time.Second, Restarted: true}
+	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.join, LeaderTimeout: 3 * time.Second, Restarted: true}
 	k.Run(p.ctx)
 	if p.ctx.Err() != nil || !m.kill(p) {
 		return

@@ -17,15 +17,16 @@ import (
 // virtual time, so a goroutine normally checks a condition and acts on it before anything
 // else can happen. busy inserts delays in between, wherever Raft encodes or decodes an
 // address: Raft does so in the middle of each request and response, without holding a
-// lock.
+// lock. It also fails requests whose address the process cannot look up or reach.
 type busy struct {
 	rafttransport.Transport
 	raft.WithPreVote
 	machine *machine
+	route   func(raft.ServerAddress) error
 }
 
-func (m *machine) busy(t rafttransport.Transport) rafttransport.Transport {
-	return busy{t, t.(raft.WithPreVote), m}
+func (p *process) busy(t rafttransport.Transport) rafttransport.Transport {
+	return busy{t, t.(raft.WithPreVote), p.machine, p.route}
 }
 
 // EncodePeer implements raft.Transport.
@@ -40,14 +41,21 @@ func (b busy) DecodePeer(addr []byte) raft.ServerAddress {
 	return b.Transport.DecodePeer(addr)
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. Raft opens a pipeline or sends a snapshot only after it has
+// succeeded.
 func (b busy) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := b.route(target); err != nil {
+		return err
+	}
 	b.machine.sim.missed.hold(b.machine.id, string(id), args)
 	return b.Transport.AppendEntries(id, target, args, resp)
 }
 
 // RequestVote implements raft.Transport.
 func (b busy) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if err := b.route(target); err != nil {
+		return err
+	}
 	if next, _ := b.machine.sim.missed.by(b.machine.id, string(id)); next != nil {
 		return errRefused
 	}
@@ -57,6 +65,9 @@ func (b busy) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raf
 // RequestPreVote implements raft.WithPreVote. A node that misses an election cannot campaign, which
 // would bring it to the term that it missed.
 func (b busy) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if err := b.route(target); err != nil {
+		return err
+	}
 	if b.machine.sim.missed.isMissedBy(b.machine.id) {
 		return errRefused
 	}

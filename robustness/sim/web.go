@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -135,24 +136,27 @@ func (w *web) carry(from, to net.Conn, sender, receiver string) {
 	}
 }
 
-// listen makes a host reachable at an address, served by h.
-func (w *web) listen(host, addr string, h http.Handler) *listener {
-	l := &listener{web: w, host: host, addr: addr, handler: h, accepted: make(chan net.Conn)}
+// listen makes a host reachable at addresses, served by h.
+func (w *web) listen(host string, h http.Handler, addrs ...string) *listener {
+	l := &listener{web: w, host: host, addrs: addrs, handler: h, accepted: make(chan net.Conn)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.alive, l.die = context.WithCancel(context.Background())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.listeners[addr] = l
+	for _, addr := range addrs {
+		w.listeners[addr] = l
+	}
 	return l
 }
 
 type listener struct {
-	web        *web
-	host, addr string
-	handler    http.Handler
-	accepted   chan net.Conn
-	ctx        context.Context // canceled when the listener is closed
-	cancel     context.CancelFunc
+	web      *web
+	host     string
+	addrs    []string
+	handler  http.Handler
+	accepted chan net.Conn
+	ctx      context.Context // canceled when the listener is closed
+	cancel   context.CancelFunc
 
 	// alive is canceled when the process ends, which closes every connection. net/http
 	// does not close the connections of watches.
@@ -174,15 +178,13 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) Close() error {
 	l.web.mu.Lock()
 	defer l.web.mu.Unlock()
-	if l.web.listeners[l.addr] == l {
-		delete(l.web.listeners, l.addr)
-	}
+	maps.DeleteFunc(l.web.listeners, func(_ string, at *listener) bool { return at == l })
 	l.cancel()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return address(l.addr) }
+func (l *listener) Addr() net.Addr { return address(l.addrs[0]) }
 
 type address string
 
