@@ -29,7 +29,7 @@ type cluster struct {
 	writer *writer // nil while the clients are paused
 }
 
-// node is a machine. It always starts with the same flags, as under a service manager.
+// node is a machine. It starts with the same flags, as under a service manager, unless it has moved.
 type node struct {
 	id, http, raft, data, log string
 

@@ -29,6 +29,8 @@ var procedures = []procedure{
 	{"rejoin a healthy node", rejoinOne},
 	{"rejoin most nodes at once", rejoinAll},
 	{"start a node with the other cluster's addresses", joinOther},
+	{"restart nodes at each other's addresses", moveNodes},
+	{"start copies of machines beside them", rehearse},
 	{"recover after losing two disks", recoverSurvivor},
 	{"recover the wrong node", recoverStale},
 	{"recover every node", recoverAll},
