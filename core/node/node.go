@@ -159,7 +159,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender,
+		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender, LedUntil: n.ledUntil,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()

@@ -288,6 +288,23 @@ func (n *Node) hasLeaderLease() bool {
 		n.handedOver.Load() != term
 }
 
+// ledUntil returns the latest time, up to now, by which no term after the given one can have had a leader,
+// or zero if there is none. A voter helps to elect another only a heartbeat timeout after its last
+// acknowledgement, unless this node asks for that.
+func (n *Node) ledUntil(term uint64) time.Time {
+	now, q := time.Now(), n.peers.Quorum()
+	if n.handedOver.Load() != term {
+		q.At = q.At.Add(n.cfg.Timing.HeartbeatTimeout)
+	}
+	switch {
+	case q.Term == term && now.Before(q.At), n.Term() == term && n.leadsAlone():
+		return now
+	case q.Term == term:
+		return q.At
+	}
+	return time.Time{}
+}
+
 func (n *Node) leadsAlone() bool {
 	return n.raft.State() == raft.Leader && peers.OthersNeeded(n.raftID(), n.servers()) == 0
 }

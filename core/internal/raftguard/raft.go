@@ -41,6 +41,9 @@ type Config struct {
 	// OnLeaderCommit is called with each commit index received from the leader of a term, and a time
 	// at which the leader had no higher one. That time is zero if it is unknown.
 	OnLeaderCommit func(term, commit uint64, asOf time.Time)
+	// LedUntil returns the latest time, up to now, by which no term after the given one can have had a
+	// leader. It is zero if there is none. Only [Raft.Stamp] calls it.
+	LedUntil func(term uint64) time.Time
 	// Received is called with the requests that arrive, except perhaps heartbeats. It may be nil.
 	Received func(request any)
 	// CheckSender returns an error if Raft must not see a request. It may be nil.

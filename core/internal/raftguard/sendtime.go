@@ -153,12 +153,18 @@ func (r *Raft) NoteReport(id raft.ServerID, sent time.Time, resp raft.RPCHeader)
 
 // Stamp puts the time and the commit index as of that time in a request to id, unless it is a
 // heartbeat. Call it just before the request is sent.
+//
+// The time stops when the leader loses its quorum. Raft would step down, but not while a disk blocks its
+// main loop, and the others may elect a leader and commit more.
 func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
 	if IsHeartbeat(request) {
 		return
 	}
 	if p := r.followers.of(id); !p.older {
-		sent := p.clockAt(time.Now()) // first: the index must be no older than the time
+		var sent reading
+		if asOf := r.config.LedUntil(request.Term); !asOf.IsZero() { // first: the index must be no older than the time
+			sent = p.clockAt(asOf)
+		}
 		attachStamp(request, r.VisibleCommit(), sent)
 	}
 }

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
+)
+
+// linkFault decides how long a request with the given bytes of entries takes, and whether it then fails.
+type linkFault func(from, to string, bytes uint64) (time.Duration, error)
+
+// faultyLink applies a fault to requests with entries, heartbeats and requests for votes.
+type faultyLink struct {
+	heartbeatLink
+	fault   *atomic.Pointer[linkFault]
+	changed *await.Signal // ends the delays
+}
+
+func (l faultyLink) pass(to raft.ServerID, request any) error {
+	changed, fault := l.changed.Next(), l.fault.Load()
+	if fault == nil || *fault == nil {
+		return nil
+	}
+	delay, err := (*fault)(strings.TrimPrefix(string(l.LocalAddr()), "raft-"), string(to), payloadBytes(request))
+	if delay > 0 {
+		await.SleepOrWake(context.Background(), delay, changed)
+	}
+	return err
+}
+
+func (l faultyLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := l.pass(id, args); err != nil {
+		return err
+	}
+	return l.heartbeatLink.AppendEntries(id, target, args, resp)
+}
+
+func (l faultyLink) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if err := l.pass(id, args); err != nil {
+		return err
+	}
+	return l.heartbeatLink.RequestVote(id, target, args, resp)
+}
+
+// clusterOnFaultyLinks is like clusterOnDisks, and returns a function that sets the fault of all links.
+func (net *network) clusterOnFaultyLinks(size int, with func(*Config)) (nodes []*testNode, setFault func(linkFault)) {
+	net.t.Helper()
+	fault, changed := new(atomic.Pointer[linkFault]), new(await.Signal)
+	nodes = net.clusterOnDisks(size, with, func(cfg *Config) {
+		if inner := net.wrap; cfg.Bootstrap {
+			net.wrap = func(l raft.LoopbackTransport) raft.Transport {
+				return faultyLink{inner(l).(heartbeatLink), fault, changed}
+			}
+		}
+	})
+	return nodes, func(f linkFault) {
+		fault.Store(&f)
+		changed.Send()
+	}
+}
+
+// A leader whose disk blocks Raft's main loop does not step down when it loses its quorum. It must not tell
+// the follower that it still reaches that nothing has changed.
+func TestLeaderWithoutQuorumKeepsNoFollowerFresh(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes, setFault := net.clusterOnFaultyLinks(5, func(c *Config) { c.KeepSlowLeader = true })
+		hung, follower := nodes[0], nodes[1]
+		follower.MarkCatchUp(0)
+		time.Sleep(3 * time.Second)
+		setSync(time.Hour, hung)
+		defer setSync(0, hung)
+		hung.raft.Barrier(0)
+		time.Sleep(100 * time.Millisecond)
+		setFault(func(from, to string, _ uint64) (time.Duration, error) {
+			if (from <= "n1") != (to <= "n1") {
+				return 0, errors.New("no route")
+			}
+			return 0, nil
+		})
+		net.awaitWrite(nodes[2:]...)
+		const wait = 3 * time.Second
+		time.Sleep(wait)
+		if hung.raft.State() != raft.Leader || follower.Get([]byte("last")).Found {
+			t.Fatalf("the former leader is a %v, or its follower has the write", hung.raft.State())
+		}
+		if age, err := follower.read(t, time.Second, ReadOptions{}); err != nil || age < wait {
+			t.Errorf("the state lacks a write of %v ago, and its age is %v (%v)", wait, age, err)
+		}
+	})
+}
