@@ -41,7 +41,7 @@ const (
 	MemberBack
 	// SnapshotInstalled means that the node has replaced its state with the leader's snapshot.
 	SnapshotInstalled
-	// LeaderYielded means that the node has asked another to lead, because of its disk.
+	// LeaderYielded means that the node has asked another to lead, because of its disk or its network.
 	LeaderYielded
 )
 

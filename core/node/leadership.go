@@ -66,6 +66,7 @@ func (n *Node) lead(ctx context.Context) {
 	defer duties.Wait()
 	defer n.wg.Go(n.closePipelines)
 	duties.Go(func() { n.watchDisk(ctx) }) // the first write may hang
+	duties.Go(func() { n.links.watch(ctx) })
 	// Everything committed in earlier terms becomes visible with the first command
 	// of this one (Raft thesis section 6.4); raft's own no-op never reaches the
 	// state machine.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
@@ -94,4 +95,69 @@ func TestLeaderWithoutQuorumKeepsNoFollowerFresh(t *testing.T) {
 			t.Errorf("the state lacks a write of %v ago, and its age is %v (%v)", wait, age, err)
 		}
 	})
+}
+
+// dropLarge is the fault of links that lose large packets, if bad returns true for them.
+func dropLarge(bad func(from, to string) bool) linkFault {
+	return func(from, to string, bytes uint64) (time.Duration, error) {
+		if bytes <= 1400 || !bad(from, to) {
+			return 0, nil
+		}
+		return 10 * time.Second, errors.New("timed out")
+	}
+}
+
+// thin is like dropLarge, for links that carry the given bytes per second.
+func thin(rate uint64, bad func(from, to string) bool) linkFault {
+	return func(from, to string, bytes uint64) (time.Duration, error) {
+		if !bad(from, to) {
+			return 0, nil
+		}
+		return time.Duration(bytes) * time.Second / time.Duration(rate), nil
+	}
+}
+
+func ofLeader(from, to string) bool { return from == "n0" || to == "n0" }
+
+// linkCase is a fault that begins before the leader n0 gets a large write.
+type linkCase struct {
+	name  string
+	size  int
+	fault linkFault
+	want  string // the members of which one takes over; empty if n0 stays
+}
+
+func (c linkCase) run(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var yields atomic.Uint64
+		nodes, setFault := net.clusterOnFaultyLinks(c.size, func(cfg *Config) {
+			cfg.Timing.CommitTimeout = time.Second // fewer idle requests
+			cfg.OnEvent = func(e Event) {
+				if e.Kind == LeaderYielded {
+					yields.Add(1)
+				}
+			}
+		})
+		term, elections := net.leader().Term(), uint64(min(len(c.want), 1))
+		time.Sleep(time.Second) // until all have the same log
+		setFault(c.fault)
+		go nodes[0].Propose(t.Context(), command.Write(command.Put([]byte("k"), make([]byte, 100<<10)))) //nolint:errcheck // it may be lost
+		time.Sleep(16 * time.Second)
+		if c.want != "" {
+			if leader, took := net.awaitWrite(nodes[1:]...); took > time.Second || !strings.Contains(c.want, leader.ID()) {
+				t.Errorf("%s accepted a write after another %v, want one of %s at once", leader.ID(), took, c.want)
+			}
+		}
+		time.Sleep(15 * time.Second)
+		setFault(nil)
+		if got := net.leader().Term() - term; got != elections || yields.Load() != elections {
+			t.Errorf("got %d elections and %d events, want %d", got, yields.Load(), elections)
+		}
+		net.put(net.leader(), "healed", "v")
+		net.awaitKey(nodes[0], "healed", "v")
+	})
+}
+
+func TestLeaderWhoseEntriesAreDroppedYields(t *testing.T) {
+	linkCase{size: 3, fault: dropLarge(ofLeader), want: "n1 n2"}.run(t)
 }

@@ -37,6 +37,7 @@ type Node struct {
 
 	elections elections
 	witness   witness
+	links     linkTester
 
 	confirmRounds *rounds // leadership confirmations, on the leader
 	askRounds     *rounds // read index requests to the leader, on a follower
@@ -105,6 +106,7 @@ func Open(cfg Config) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
 	n.witness.node = n
+	n.links.node, n.links.asked = n, make(chan raft.ServerID, 1)
 	n.close = sync.OnceValue(n.shutdown)
 
 	n.replica.closing, n.replica.onChange, n.replica.beforeApply = n.ctx, cfg.OnChange, n.warnOfLargeRestore
@@ -139,6 +141,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.wg.Go(n.runProbes)
 	n.wg.Go(n.watchMembers)
+	n.wg.Go(n.links.serve)
 	n.wg.Go(n.sweep)
 	n.loadPurged()
 	n.wg.Go(n.finishPurges)
@@ -171,11 +174,12 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 				b.noteQuorum()
 			}
 		},
-		ClockError: cfg.clockError,
-		Yields:     n.yields,
-		MayVote:    n.mayVote,
-		Positions:  n.positions,
-		HasSpace:   func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
+		ClockError:  cfg.clockError,
+		Yields:      n.yields,
+		MayVote:     n.mayVote,
+		Positions:   n.positions,
+		LinksPassed: n.links.passed,
+		HasSpace:    func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
 		StateBytes: func() uint64 {
 			state := n.state()
 			return state.Size() + state.HistorySize()

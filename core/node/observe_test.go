@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/peers"
 )
 
 func TestOnCommitIsCalled(t *testing.T) {
@@ -135,7 +136,7 @@ func (p closedPipeline) Close() error {
 }
 
 func TestPipelinesThatCloseTheirAnswers(t *testing.T) {
-	n := &Node{cfg: Config{OnStored: func(string, uint64) {}}}
+	n := &Node{cfg: Config{OnStored: func(string, uint64) {}}, peers: peers.New(time.Second)}
 	synctest.Test(t, func(t *testing.T) { // which waits for all goroutines
 		for range 100 {
 			if err := n.newPipeline("n1", 1, closedPipeline{answers: make(chan raft.AppendFuture)}).Close(); err != nil {

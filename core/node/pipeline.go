@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -41,6 +42,7 @@ func (n *Node) newPipeline(id raft.ServerID, term uint64, inner raft.AppendPipel
 	closed := make(chan struct{})
 	p.close = sync.OnceValue(func() error {
 		n.pipelines.remove(p)
+		n.peers.NoteDrop(id, term, time.Now()) // a failure is the usual reason
 		close(closed)
 		return inner.Close()
 	})

@@ -95,7 +95,8 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if why == "" {
 			continue
 		}
-		if err := n.stepAside(ctx, able, why, pause); err != nil && ctx.Err() == nil {
+		err := n.stepAside(ctx, able, func(term uint64, to raft.ServerID) { n.noteYield(term, string(to), why, pause) })
+		if err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to transfer leadership because of this node's disk", "reason", why, "error", err)
 		}
 		w.pending, w.slow = 0, 0
@@ -137,7 +138,7 @@ func (w *diskWatch) checkSlow() (able []raft.ServerID, why string) {
 	if own.Typical >= slowWrite && !n.yielded.slow.active() && !lacksCPU(own.Typical) {
 		able = n.votersThat(func(id raft.ServerID) bool {
 			disk, asOf := n.raft.DiskOf(id)
-			faster := !asOf.IsZero() && muchSlower(own, disk) && disk.Pending < own.Typical
+			faster := !asOf.IsZero() && !n.peerState(id).Behind() && muchSlower(own, disk) && disk.Pending < own.Typical
 			if faster {
 				theirs = max(theirs, disk.Typical)
 			}
@@ -189,10 +190,14 @@ func (w *diskWatch) hangs(ctx context.Context) bool {
 	return w.pending >= hungAfter || w.pending >= overtakenAfter && !n.yielded.hung.active()
 }
 
-// canWrite reports whether a member's disk has kept working since the test began.
+// canWrite reports whether a member is not behind, and its disk has kept working since the test began.
 func (w *diskWatch) canWrite(id raft.ServerID) bool {
+	p := w.node.peerState(id)
+	if p.Behind() {
+		return false
+	}
 	disk, asOf := w.node.raft.DiskOf(id)
-	stored := w.node.peerState(id).LastIndex >= w.index
+	stored := p.LastIndex >= w.index
 	if asOf.IsZero() {
 		return stored && w.pending >= hungAfter
 	}
@@ -235,10 +240,10 @@ func (n *Node) hasSlowDisk(id raft.ServerID) bool {
 	return n.tooSlowToLead(id) || muchSlower(disk, own)
 }
 
-// votersThat returns the other voters that respond, are not behind, and satisfy ok.
+// votersThat returns the other voters that respond and satisfy ok.
 func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, s := range n.servers() {
-		if p := n.peerState(s.ID); s.Suffrage == raft.Voter && s.ID != n.raftID() && p.Responds() && !p.Behind() && ok(s.ID) {
+		if s.Suffrage == raft.Voter && s.ID != n.raftID() && n.peerState(s.ID).Responds() && ok(s.ID) {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -249,8 +254,9 @@ func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 func (n *Node) quorum() int { return peers.OthersNeeded("", n.servers()) }
 
 // stepAside makes one of the given voters start an election. Unlike handOverTo, it needs neither this
-// node's disk nor Raft's main loop, which the disk may block.
-func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, pause *yieldPause) error {
+// node's disk nor Raft's main loop, which the disk may block, and the voter need not have all entries.
+// It calls asked if a voter has accepted.
+func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, asked func(term uint64, to raft.ServerID)) error {
 	term := n.Term()
 	select {
 	case n.handingOver <- struct{}{}:
@@ -283,7 +289,7 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, why string, 
 		return fmt.Errorf("ask %s to lead: %w", target.ID, err)
 	}
 	n.awaitBriefly(ctx, transferTimeout, n.deposed)
-	n.noteYield(term, string(target.ID), why, pause) // first, so that waiting proposals learn of the target
+	asked(term, target.ID) // first, so that waiting proposals learn of the target
 	return nil
 }
 

@@ -72,6 +72,9 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 		t.node.proveLeadership(args.Term)
 		t.node.reportStored(id, args)
 	}
+	if err != nil && len(args.Entries) > 0 {
+		t.node.peers.NoteDrop(id, args.Term, time.Now())
+	}
 	if err != nil && !heartbeat && awaitsReturn() {
 		t.node.awaitReturn(id, args.Term)
 	}
@@ -114,7 +117,7 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 			if t.node.raft.TurnAway(rpc) {
 				return
 			}
-			t.node.heard.note(rpc.Command)
+			t.node.noteReceived(rpc.Command)
 			report(rpc)
 		}
 	}
@@ -198,12 +201,13 @@ func (n *Node) probeVoters() {
 
 // noteReceived is called for each request from another node.
 func (n *Node) noteReceived(request any) {
-	if from, ok := request.(raft.WithRPCHeader); ok && payloadBytes(request) > 0 {
-		n.peers.Count(raft.ServerID(from.GetRPCHeader().ID), peers.Traffic{Received: payloadBytes(request)})
-	}
 	n.heard.note(request)
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 {
 		n.peers.NoteProbe(raft.ServerID(r.ID))
+	} else if ok && raftguard.AsksForLinkTest(r) {
+		n.links.ask(raft.ServerID(r.ID))
+	} else if bytes := payloadBytes(request); bytes > 0 {
+		n.peers.Count(raft.ServerID(request.(raft.WithRPCHeader).GetRPCHeader().ID), peers.Traffic{Received: bytes})
 	}
 }
 
@@ -220,11 +224,11 @@ func (n *Node) Reach(id string) error {
 	return fmt.Errorf("no member has the id %s", id)
 }
 
-// probeAt returns the header with which a member answers at addr.
-func (n *Node) probeAt(id raft.ServerID, addr raft.ServerAddress) (raft.RPCHeader, error) {
+// probeAt returns the header with which a member answers at addr. The member discards the entries.
+func (n *Node) probeAt(id raft.ServerID, addr raft.ServerAddress, entries ...*raft.Log) (raft.RPCHeader, error) {
 	header, resp := n.raft.Header(), new(raft.AppendEntriesResponse)
 	err := n.cfg.Transport.AppendEntries(id, addr, &raft.AppendEntriesRequest{
-		RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
+		RPCHeader: header, Leader: header.Addr, Entries: entries, //nolint:staticcheck // deprecated, and still sent
 	}, resp)
 	return resp.RPCHeader, checkResponder(id, resp.RPCHeader, err)
 }

@@ -126,13 +126,14 @@ func (t *Tracker) NoteSnapshotBytes(id raft.ServerID, term, bytes uint64) {
 func (t *Tracker) EndSnapshot(id raft.ServerID, term uint64, failure error, now time.Time) (retry time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := &t.recordIn(term, id).catchUp
+	p := t.recordIn(term, id)
+	c := &p.catchUp
 	if c.snapshot.active, c.failure = false, failure; failure == nil {
 		c.failures = 0
 		return now
 	}
 	pause := min(now.Sub(c.snapshot.began), MaxSnapshotPause) * time.Duration(c.failures)
-	c.snapshot.sent = 0
+	c.snapshot.sent, p.dropped = 0, now
 	c.failures++
 	return now.Add(min(pause, MaxSnapshotPause))
 }

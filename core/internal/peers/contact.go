@@ -51,9 +51,27 @@ func (t *Tracker) NoteAck(id raft.ServerID, a Ack, now time.Time) {
 	} else {
 		p.Matched = true
 	}
-	if a.Sent.After(p.Sent) {
-		p.Sent, p.sentTo, p.LastIndex = a.Sent, a.SentTo, a.LastIndex
+	if !a.Sent.After(p.Sent) {
+		return
 	}
+	if a.LastIndex != p.LastIndex {
+		p.advanced = now
+	}
+	p.Sent, p.sentTo, p.LastIndex = a.Sent, a.SentTo, a.LastIndex
+}
+
+// NoteDrop records that a request with entries has failed, or may have.
+func (t *Tracker) NoteDrop(id raft.ServerID, term uint64, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.recordIn(term, id).dropped = now
+}
+
+// Drops reports whether a request with entries or a snapshot has failed after the member had stored nothing
+// for the given duration, counted from since at the earliest. Transports fail a request that stalls, and
+// not one that is only slow.
+func (t Tenure) Drops(since time.Time, d time.Duration) bool {
+	return t.dropped.Sub(since) >= d && t.dropped.Sub(t.advanced) >= d
 }
 
 // Quorum proves that a node was the leader: a quorum of voters, including the node, acknowledged

@@ -67,3 +67,28 @@ func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 		}
 	}
 }
+
+// A failure counts only if it follows a time in which entries waited and the member stored none.
+func TestDrops(t *testing.T) {
+	began := time.Now()
+	at := func(s int) time.Time { return began.Add(time.Duration(s) * time.Second) }
+	for _, tt := range []struct {
+		name                   string
+		since, stored, dropped int
+		want                   bool
+	}{
+		{"after a stall", 10, 0, 15, true},
+		{"before the entries waited", 10, 0, 8, false},
+		{"soon after they began to wait", 10, 0, 11, false},
+		{"while the member advances", 10, 14, 15, false},
+		{"before the member advanced", 10, 20, 15, false},
+	} {
+		tracker := New(time.Second)
+		tracker.NoteAck("n1", Ack{Term: 1, Sent: at(tt.stored), LastIndex: 7}, at(tt.stored))
+		tracker.NoteAck("n1", Ack{Term: 1, Sent: at(30), LastIndex: 7}, at(30))
+		tracker.NoteDrop("n1", 1, at(tt.dropped))
+		if got := tracker.Get("n1", at(30)).Drops(at(tt.since), 5*time.Second); got != tt.want {
+			t.Errorf("a failure %s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}

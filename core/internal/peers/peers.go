@@ -54,9 +54,11 @@ type Tenure struct {
 	Watched  time.Time // when this leader began to wait for the member; see [Tracker.Watch]
 	Progress Progress  // of a member that is behind
 
-	warned  time.Time // the start of the last long silence that was due to be logged
-	catchUp catchUp
-	commit  uint64 // the commit index that is being sent to it; 0 for none
+	warned   time.Time // the start of the last long silence that was due to be logged
+	advanced time.Time // when LastIndex last changed
+	dropped  time.Time // when a request with entries or a snapshot last failed
+	catchUp  catchUp
+	commit   uint64 // the commit index that is being sent to it; 0 for none
 }
 
 // Get returns what is known about a member at the given time.

@@ -30,6 +30,7 @@
 //   - reusedid.go: a joining node votes as the earlier member with its id (tested in core/node)
 //   - reusedaddress.go: a vote is granted again to another candidate at the same address
 //   - disk.go: a leader whose disk hangs cannot tell whether another member would do better
+//   - linktest.go: a leader whose entries do not arrive stays the leader (tested in core/node)
 //
 // Other faults:
 //

@@ -65,6 +65,9 @@ type Config struct {
 	// Positions returns, on the leader, the members to keep the log for, each with the entry after
 	// which it needs the log. It may be nil.
 	Positions func() map[raft.ServerID]uint64
+	// LinksPassed reports whether this node's links have just passed the test that a leader asked for. It
+	// may be nil.
+	LinksPassed func() bool
 	// HasSpace reports whether the log's disk has room for that many more bytes. It may be nil.
 	HasSpace func(bytes uint64) bool
 

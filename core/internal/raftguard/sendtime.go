@@ -142,7 +142,7 @@ func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse
 func (r *Raft) newReport() []byte {
 	disk, _ := r.Disk()
 	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes)))
-	return binary.BigEndian.AppendUint64(b, uint64(r.ownClock()))
+	return r.appendLinkTest(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())))
 }
 
 // NoteReport records the report in id's response to a heartbeat or a request for a vote that was

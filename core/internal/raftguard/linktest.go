@@ -1,0 +1,34 @@
+package raftguard
+
+import "github.com/hashicorp/raft"
+
+// hashicorp/raft keeps a leader whose heartbeats arrive, even if its entries never do. To decide whether
+// another member would do better, a leader asks it to test its own links. The question is a heartbeat, and
+// the answer follows the report in the response (see sendtime.go), because the connection for heartbeats
+// may be the only one that works. A member of an older release ignores the question.
+
+// linkTestMark is the Leader field of such a heartbeat; see toldcommit.go.
+const linkTestMark = "\x00links"
+
+// AskForLinkTest asks a member to test its links, and reports whether they have just passed a test.
+func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
+	var resp raft.AppendEntriesResponse
+	request := &raft.AppendEntriesRequest{RPCHeader: r.Header(), Term: term, Leader: []byte(linkTestMark)} //nolint:staticcheck // deprecated, and still sent
+	if r.Transport.AppendEntries(s.ID, s.Address, request, &resp) != nil || !resp.Success {
+		return false
+	}
+	return len(resp.Addr) > reportBytes && resp.Addr[0] == 0 && resp.Addr[reportBytes] == 1
+}
+
+// AsksForLinkTest reports whether a request comes from [Raft.AskForLinkTest].
+func AsksForLinkTest(request *raft.AppendEntriesRequest) bool {
+	return string(request.Leader) == linkTestMark //nolint:staticcheck // deprecated, and still sent
+}
+
+// appendLinkTest adds the result of this node's test to its report.
+func (r *Raft) appendLinkTest(report []byte) []byte {
+	if r.config.LinksPassed != nil && r.config.LinksPassed() {
+		return append(report, 1)
+	}
+	return report
+}
