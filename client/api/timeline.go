@@ -213,7 +213,7 @@ const (
 
 	KindSyncFailed    = "sync_failed"    // a write to the log failed or hung, and Node stopped
 	KindSyncSlow      = "sync_slow"      // Count writes to the log took a second or more
-	KindLeaderYielded = "leader_yielded" // Node gave up leadership because of its disk
+	KindLeaderYielded = "leader_yielded" // Node gave up leadership because of its disk or its network
 	KindWritesRefused = "writes_refused" // see [Point.Refused]
 	KindWritesFailed  = "writes_failed"  // see [Point.Failed]
 

@@ -19,6 +19,10 @@
 //
 // A follower also closes its connection to the leader if another node responds on it.
 //
+// What a node knows about another member is in one record, in package peers. Every node compares the
+// records with the membership once a second, and forgets a member that has left or was replaced. A member
+// responds if it has acknowledged a request that the leader sent within the last heartbeat timeout.
+//
 // # Copies
 //
 // A copy of a data directory has its original's id and incarnation, and differs only in its address. It
@@ -115,6 +119,13 @@
 // disks of a majority work, which the members report in their responses to heartbeats. So does
 // a leader whose disk is much slower than theirs. Until its disk has recovered, it campaigns like a
 // drained voter, and other leaders avoid it as a successor.
+//
+// # Links that drop entries
+//
+// A leader also transfers leadership if its heartbeats reach a quorum and its entries do not. It waits for
+// the transport to fail those requests, which distinguishes such a link from a thin one. The successor must
+// first deliver a large probe to a quorum without the leader. The entries that did not arrive are lost,
+// and their outcome is unknown to their proposers.
 //
 // # Members that are behind
 //
