@@ -97,3 +97,13 @@ func TestDataJoinsNoOtherCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestConvertingNodeNamesEtcdsFlags(t *testing.T) {
+	data := Data{Cluster: 1, Term: 2, Index: 3}
+	for want, other := range map[string]Config{"its own --name": {ID: "a", Expect: 2}, missedChange: {ID: "b", Expect: 3}} {
+		other.Data = data
+		if _, why := Predict([]Config{{ID: "a", Expect: 2, Data: data}, other}); !strings.Contains(why, want) {
+			t.Errorf("got %q, want %q in it", why, want)
+		}
+	}
+}
