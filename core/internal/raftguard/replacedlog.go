@@ -39,15 +39,15 @@ var errPlaceholders = errors.New("the request has placeholders instead of entrie
 // the snapshot are missing as usual, so that a leader with an empty log sends its snapshot. A follower
 // does not look those up, because transport/guard removes applied entries from requests.
 //
-// A node that has placeholders is never elected: it campaigns with the last entry of the dropped log,
-// which conflicts with a committed one.
+// A leader gets none. It should not need any: a node that does campaigns with the last entry of the
+// dropped log, which conflicts with a committed one.
 func (l replacedLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.LogStore.GetLog(index, log)
 	r := l.raft
 	if !errors.Is(err, raft.ErrLogNotFound) || !r.started.Load() || index <= r.AppliedIndex() || index > r.LastIndex() {
 		return err
 	}
-	if first, failed := l.FirstIndex(); failed != nil || first > 0 {
+	if first, failed := l.FirstIndex(); failed != nil || first > 0 || r.State() == raft.Leader {
 		return err
 	}
 	*log = raft.Log{Index: index, Type: noEntry}
