@@ -8,6 +8,9 @@
 // ids are not compared. With [rafttransport.Config.TLS], the handshake itself runs over TLS
 // 1.3.
 //
+// Without TLS, all data after the handshake has checksums, in tunnels too. Damage in transit is logged
+// and ends the connection, so Raft sends its request again. A connection to an older release has none.
+//
 // An extra frame type lets a node ask a peer for its id and HTTP address, with the same
 // encryption and admission. Older nodes close the connection; the caller reports that and
 // retries. The same request can open a tunnel, which hands the connection to the programs at both

@@ -33,8 +33,9 @@ import (
 // A dialer may instead ask for the node's HTTP address, which is returned in want. The
 // connection then closes. Releases that predate this request just close the connection.
 //
-// That request may want a tunnel. A node that serves tunnels says so, and the connection then
-// belongs to the programs at both ends. Other nodes and earlier releases ignore want.
+// That request may want a tunnel, with or without checksums. A node that serves such tunnels says
+// so, and the connection then belongs to the programs at both ends. Other nodes and earlier releases
+// ignore want.
 //
 // The magic and version fields are the same in every version, so that different versions
 // can at least recognize each other.
@@ -42,10 +43,13 @@ const (
 	magic   = "\xc1keyval"
 	version = 2
 
-	offerNotices = "notices"
-	offerReports = "reports"
+	offerNotices   = "notices"
+	offerReports   = "reports"
+	offerChecksums = "checksums"
+	olderOffers    = offerNotices + " " + offerReports
 
-	wantTunnel = "tunnel"
+	wantTunnel        = "tunnel"
+	wantCheckedTunnel = "tunnel with checksums"
 
 	prefixLen = len(magic) + 1
 
@@ -201,12 +205,15 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 		verdict = kindOtherVersion
 	case err != nil:
 		return identity.Node{}, err
-	case hello.kind == kindWhere && hello.want == wantTunnel && tunnels:
+	case hello.kind == kindWhere && isTunnel(hello.want) && tunnels:
 		if err := hello.from.Proven(certificate(c)); err != nil {
 			return hello.from, &untrustedError{reason: err.Error()}
 		}
 		if _, err := c.Write((frame{kindTunnel, self, ""}).encode()); err != nil {
 			return hello.from, err
+		}
+		if hello.want == wantCheckedTunnel {
+			return hello.from, errCheckedTunnel
 		}
 		return hello.from, errTunnel
 	case hello.kind == kindWhere:
@@ -231,7 +238,7 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 	}
 	reply := frame{verdict, self, ""}
 	if verdict == kindAccepted {
-		reply.want = offerNotices + " " + offerReports
+		reply.want = olderOffers + " " + offerChecksums
 	}
 	if _, werr := c.Write(reply.encode()); werr != nil && err == nil {
 		return hello.from, werr
@@ -255,8 +262,8 @@ func (n *network) Locate(ctx context.Context, target raft.ServerAddress) (string
 	return http, err
 }
 
-// locate returns the HTTP address of the node at address or, if want is wantTunnel and the node
-// serves them, a tunnel.
+// locate returns the HTTP address of the node at address or, if want names a tunnel that the
+// node serves, that tunnel.
 func (l *layer) locate(ctx context.Context, address, want string) (tunnel net.Conn, http string, err error) {
 	deadline := time.Now().Add(l.limit)
 	dialing, cancel := context.WithDeadline(ctx, deadline)
@@ -277,7 +284,7 @@ func (l *layer) locate(ctx context.Context, address, want string) (tunnel net.Co
 		err = ctx.Err()
 	}
 	if errors.Is(err, errTunnel) {
-		tunnel, err = c.release()
+		tunnel, err = c.release(want == wantCheckedTunnel)
 		return tunnel, "", err
 	}
 	_ = c.Close() // the exchange is complete
@@ -310,7 +317,7 @@ func queryHTTPAddr(c io.ReadWriter, self identity.Node, want string) (string, er
 		return "", untrustedf("hung up when asked for its HTTP address: if it is a keyval node, it uses TLS while this node does not, or it runs an older release")
 	case err != nil:
 		return "", err
-	case reply.kind == kindTunnel && want == wantTunnel:
+	case reply.kind == kindTunnel && isTunnel(want):
 		if err := reply.from.Proven(certificate(c)); err != nil {
 			return "", &untrustedError{reason: err.Error()}
 		}

@@ -172,7 +172,7 @@ func (l *layer) admit(c *conn) {
 		return
 	}
 	if errors.Is(err, errTunnel) {
-		l.serveTunnel(c, peer)
+		l.serveTunnel(c, peer, errors.Is(err, errCheckedTunnel))
 		return
 	}
 	_ = c.Close()
@@ -200,8 +200,6 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 		l.warnings.Refused(c.raw.RemoteAddr(), peer.ID, err)
 		c.raw.Close()
 	})
-	c.reporter = &reporter{w: c.Conn}
-	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, readTimeout: l.settings.timeout, reporter: c.reporter}
 	if err := l.introduced(c); err != nil {
 		return peer, err
 	}
@@ -300,7 +298,7 @@ func (l *layer) drain(limit time.Duration) error {
 // conn is a connection that its layer tracks until it is closed, so that closing the
 // layer closes it too.
 type conn struct {
-	net.Conn // raw at first, then wrapped in TLS and limits
+	net.Conn // raw at first, then wrapped in TLS, checksums and limits
 
 	// raw is what the layer closes, because closing a TLS connection can block on its
 	// close alert.
@@ -313,8 +311,6 @@ type conn struct {
 
 	// retired means that no new request may start on this dialed connection.
 	retired atomic.Bool
-
-	reporter *reporter // of an accepted connection
 
 	notices    bool // the peer accepts notices
 	reports    bool // the peer reports its progress
@@ -385,8 +381,15 @@ func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time)
 	}
 	c.notices = slices.Contains(strings.Fields(offers), offerNotices)
 	c.reports = slices.Contains(strings.Fields(offers), offerReports)
+	checked, err := offersChecksums(offers)
+	if err != nil {
+		return err
+	}
 	// The peer sends only answers here. The next request dials again, and the handshake decides.
 	c.recheck.Start(l.checker, certificate(c), func(error) { c.retired.Store(true) })
+	if checked && !c.encrypted {
+		c.Conn = l.withChecksums(c.Conn)
+	}
 	c.Conn = &outgoing{Conn: c.Conn}
 	if err := l.introduced(c); err != nil {
 		return err

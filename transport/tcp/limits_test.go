@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/transport/checksum"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -170,9 +171,10 @@ func TestPeerWithEndlessResponse(t *testing.T) {
 		if _, err := receive(c, identity.Node{ID: "mad"}, "", false); err != nil {
 			t.Error(err)
 		}
-		_, err = io.WriteString(c, "\xdb\xff\xff\xff\xff") // an error with a text of 4 GiB
+		w := checksum.NewWriter(c)
+		_, err = io.WriteString(w, "\xdb\xff\xff\xff\xff") // an error with a text of 4 GiB
 		for flood := make([]byte, 1<<16); err == nil; {
-			_, err = c.Write(flood)
+			_, err = w.Write(flood)
 		}
 	}()
 	a := open(t, rafttransport.Config{ID: "a"})

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -23,11 +25,26 @@ var errNoticeRefused = errors.New("a notice was refused")
 // serve handles the requests of an accepted connection, one at a time, and then closes it.
 func (n *network) serve(c *conn) {
 	defer c.Close() //nolint:errcheck // nothing is left to send
-	err := n.handleAll(newStream(c, c, bufferSize, responseBuffer), c.reporter)
-	expected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, errNoticeRefused)
-	if !expected && n.layer.ctx.Err() == nil {
+	carrier, err := n.layer.awaitFirstRequest(c)
+	if err != nil {
+		return
+	}
+	reports, limits := &reporter{w: carrier}, n.layer.settings
+	in := &incoming{Conn: carrier, requests: requests{limit: limits.message}, readTimeout: limits.timeout, reporter: reports}
+	err = n.handleAll(newStream(in, in, bufferSize, responseBuffer), reports)
+	if checked, ok := carrier.(*checkedConn); ok && checked.damaged.Load() {
+		return // it has logged that
+	}
+	if !isExpected(err) && n.layer.ctx.Err() == nil {
 		n.log.Error("failed to serve a peer's request", "peer", c.RemoteAddr().String(), "error", err)
 	}
+}
+
+// isExpected reports whether err only says that one end has closed the connection. A peer resets it if
+// it leaves responses unread, as it does after a damaged one.
+func isExpected(err error) bool {
+	closed := []error{io.EOF, net.ErrClosed, io.ErrClosedPipe, syscall.ECONNRESET, syscall.EPIPE, errNoticeRefused}
+	return slices.ContainsFunc(closed, func(target error) bool { return errors.Is(err, target) })
 }
 
 func (n *network) handleAll(s *stream, reports *reporter) error {

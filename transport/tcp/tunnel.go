@@ -3,6 +3,7 @@ package tcp
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -14,36 +15,50 @@ import (
 
 var _ rafttransport.Tunneler = (*network)(nil)
 
-// errTunnel ends the handshake of a connection that has become a tunnel.
-var errTunnel = errors.New("the peer opened a tunnel")
+// These errors end the handshake of a connection that has become a tunnel.
+var (
+	errTunnel        = errors.New("the peer opened a tunnel")
+	errCheckedTunnel = fmt.Errorf("%w with checksums", errTunnel)
+)
+
+func isTunnel(want string) bool { return want == wantTunnel || want == wantCheckedTunnel }
 
 // Tunnel implements rafttransport.Tunneler.
 func (n *network) Tunnel(ctx context.Context, target raft.ServerAddress) (net.Conn, string, error) {
 	if n.layer.ctx.Err() != nil {
 		return nil, "", raft.ErrTransportShutdown
 	}
+	if e := n.layer.currentEncryption(); e.TLS == nil || e.DialPlain {
+		// An earlier release declines this kind of tunnel.
+		if conn, _, err := n.layer.locate(ctx, string(target), wantCheckedTunnel); conn != nil || err != nil {
+			return conn, "", err
+		}
+	}
 	return n.layer.locate(ctx, string(target), wantTunnel)
 }
 
 // serveTunnel hands an accepted tunnel to the program.
-func (l *layer) serveTunnel(c *conn, peer identity.Node) {
-	if conn, err := c.release(); err == nil {
+func (l *layer) serveTunnel(c *conn, peer identity.Node, checked bool) {
+	if conn, err := c.release(checked); err == nil {
 		l.tunnels.ServeTunnel(conn, peer.ID, certificate(c))
 	}
 }
 
 // release returns the connection without its deadline, for an owner other than the layer. It is still
 // closed when its peer's certificate is no longer accepted. On error it closes the connection.
-func (c *conn) release() (net.Conn, error) {
+func (c *conn) release(checked bool) (net.Conn, error) {
 	if err := c.raw.SetDeadline(time.Time{}); err != nil {
 		_ = c.Close()
 		return nil, err
 	}
 	c.forget.Do(func() { c.owner.forget(c) })
-	leaf := certificate(c)
-	if leaf == nil || c.owner.checker == nil {
-		return c.Conn, nil
+	released := c.Conn
+	if leaf := certificate(c); leaf != nil && c.owner.checker != nil {
+		c.recheck.Start(c.owner.checker, leaf, func(error) { _ = c.raw.Close() })
+		released = c
 	}
-	c.recheck.Start(c.owner.checker, leaf, func(error) { _ = c.raw.Close() })
-	return c, nil
+	if checked {
+		return c.owner.withChecksums(released), nil
+	}
+	return released, nil
 }

@@ -15,7 +15,8 @@ import (
 
 // After the handshake, the format is that of raft.NetworkTransport, which older releases use. A
 // request is one byte for its kind and a MessagePack map; a snapshot's data follows its request. A
-// response is a string, which is the error or empty, and a map. progress.go adds to this format.
+// response is a string, which is the error or empty, and a map. progress.go adds to this format,
+// and checksums.go wraps it.
 const (
 	appendEntries byte = iota
 	requestVote

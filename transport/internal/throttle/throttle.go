@@ -53,10 +53,6 @@ func (w *Warnings) Warn(kind, msg string, args ...any) {
 
 // Refused logs that the peer at addr was refused. Its node id may be empty.
 func (w *Warnings) Refused(addr net.Addr, node string, reason error) {
-	host, _, err := net.SplitHostPort(addr.String())
-	if err != nil {
-		host = addr.String()
-	}
 	args := []any{"peer", addr.String(), "reason", reason.Error()}
 	if node != "" {
 		args = append(args, "node", node)
@@ -66,7 +62,23 @@ func (w *Warnings) Refused(addr net.Addr, node string, reason error) {
 	if op := (*net.OpError)(nil); errors.As(reason, &op) {
 		cause = op.Err
 	}
-	w.Warn(host+" "+node+" "+cause.Error(), "refused a connection", args...)
+	w.Warn(hostOf(addr.String())+" "+node+" "+cause.Error(), "refused a connection", args...)
+}
+
+// Damaged logs that data from the peer at addr had a wrong checksum. An empty addr is unknown.
+func (w *Warnings) Damaged(addr string) {
+	var args []any
+	if addr != "" {
+		args = []any{"peer", addr}
+	}
+	w.Warn("damaged "+hostOf(addr), "rejected data that was damaged in transit: check the network hardware between the nodes", args...)
+}
+
+func hostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return host
+	}
+	return addr
 }
 
 func (w *Warnings) due(kind string) (skipped int, due bool) {
