@@ -51,17 +51,11 @@ type remote struct {
 
 	// Two connections, so that heartbeats and votes never wait behind entries and
 	// snapshots that fill the socket's buffer on a slow link.
-	urgent, bulk connection
+	urgent, bulk *connection
 
 	path        *flow.Path
 	reports     atomic.Bool // the peer's last response offered to report parts
 	noTransfers atomic.Bool // SnapshotService is out of reach: a proxy may know only RaftService
-}
-
-// connection is a gRPC connection, which reconnects on demand.
-type connection struct {
-	raftpb.RaftServiceClient
-	conn *grpc.ClientConn
 }
 
 // remote returns the client for the node id at target. A node has one address at a time,
@@ -106,42 +100,28 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 			MinConnectTimeout: min(n.settings.timeout, connectLimit),
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingLimit}),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(&codec{warnings: n.warnings, peer: address})),
 		grpc.WithIdleTimeout(idleLimit),
 		grpc.WithStaticStreamWindowSize(window), // avoids window-sizing pings here too
 	}
-	p := &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id), path: n.uplink.NewPath()}
-	for _, l := range []*connection{&p.urgent, &p.bulk} {
-		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(address), options...)
-		if err != nil {
-			p.close()
-			return nil, err
-		}
-		*l = connection{raftpb.NewRaftServiceClient(conn), conn}
+	open := func() (*grpc.ClientConn, error) {
+		return grpc.NewClient("passthrough:///"+url.PathEscape(address), options...)
 	}
-	return p, nil
-}
-
-// forget makes the next call to p reconnect, after a different node answered. The name
-// may have resolved to that node only briefly, and gRPC keeps connections for as long as
-// they are used.
-func (n *network) forget(p *remote) {
-	n.mu.Lock()
-	known := !n.closed && n.peers[raft.ServerID(p.id)] == p
-	if known {
-		delete(n.peers, raft.ServerID(p.id))
+	urgent, err := n.newConnection(open)
+	if err != nil {
+		return nil, err
 	}
-	n.mu.Unlock()
-	if known {
-		p.close()
+	bulk, err := n.newConnection(open)
+	if err != nil {
+		urgent.close()
+		return nil, err
 	}
+	return &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id), urgent: urgent, bulk: bulk, path: n.uplink.NewPath()}, nil
 }
 
 func (rm *remote) close() {
-	for _, l := range []connection{rm.urgent, rm.bulk} {
-		if l.conn != nil {
-			_ = l.conn.Close() // it fails only if it is closed
-		}
-	}
+	rm.urgent.close()
+	rm.bulk.close()
 }
 
 // The metadata of every call; see raftpb/raft.proto.
@@ -181,7 +161,6 @@ func (rm *remote) refused(by identity.Node, says string) error {
 	reason := "refuses this node, which " + says
 	if err := rm.owner.self.Reach(by, rm.id); err != nil {
 		reason = err.Error()
-		rm.owner.forget(rm)
 	}
 	rm.owner.warnings.Warn(rm.address+" "+reason, "cannot talk to a peer", "peer", rm.address, "reason", reason)
 	return fmt.Errorf("%s %s", rm.address, reason)

@@ -6,6 +6,9 @@
 // either answered by that node or refused. A connection that carries no calls is closed.
 // With [rafttransport.Config.TLS], all traffic uses TLS 1.3.
 //
+// Every message has a checksum. Damage in transit is logged and fails the call, so Raft sends its
+// request again. An older release neither sends nor verifies checksums.
+//
 // Nodes are identified with every call because a proxy opens its own connections. Each
 // peer gets two connections: on one, heartbeats would queue behind a snapshot in the
 // socket buffer of a slow link.

@@ -91,9 +91,9 @@ func (rm *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Re
 	ctx, end := context.WithCancelCause(rm.ctx)
 	defer end(nil)
 	timeout := flow.SnapshotTimeout(rm.owner.settings.timeout, args.Size)
-	lateTimer := time.AfterFunc(timeout(0), func() { end(fmt.Errorf("%s: the snapshot makes no progress", rm.address)) })
+	lateTimer := time.AfterFunc(timeout(0), func() { end(lateError{fmt.Errorf("%s: the snapshot makes no progress", rm.address)}) })
 	defer lateTimer.Stop()
-	stream, err := raftpb.NewSnapshotServiceClient(rm.bulk.conn).Transfer(ctx)
+	stream, err := raftpb.NewSnapshotServiceClient(rm.bulk).Transfer(ctx)
 	if err != nil {
 		return nil, rm.explain(err)
 	}

@@ -59,7 +59,7 @@ func (n *network) newPipeline(peer *remote) (_ raft.AppendPipeline, err error) {
 	}
 	p.ctx, p.end = context.WithCancelCause(peer.ctx)
 	timeout := n.settings.timeout
-	p.lateTimer = time.AfterFunc(timeout, func() { p.end(fmt.Errorf("%s: no answer within %v", peer.address, timeout)) })
+	p.lateTimer = time.AfterFunc(timeout, func() { p.end(lateError{fmt.Errorf("%s: no answer within %v", peer.address, timeout)}) })
 	if p.stream, err = peer.bulk.AppendEntries(p.ctx); err == nil {
 		err = n.run(p.read)
 	}

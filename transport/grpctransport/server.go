@@ -45,6 +45,7 @@ func (n *network) listen(bind string) error {
 	n.listener = &listener{Listener: l, creds: n.creds, warnings: n.warnings}
 	n.server = grpc.NewServer(
 		grpc.Creds(n.listener),
+		grpc.ForceServerCodecV2(&codec{warnings: n.warnings}),
 		grpc.ConnectionTimeout(limit),
 		grpc.InTapHandle(n.admit),
 		grpc.MaxRecvMsgSize(int(n.settings.message)),

@@ -18,6 +18,9 @@
 //
 // Any other node responds with FAILED_PRECONDITION and a Refusal in the details. If Raft
 // refuses a request, the status is UNKNOWN with the text of Raft's error.
+//
+// Field 2047 of every request and response is a fixed32 that is sent first: the CRC-32C of the
+// message's name, such as AppendEntriesRequest, and all bytes after the field. It is optional.
 
 package raftpb
 

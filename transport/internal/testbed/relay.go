@@ -128,7 +128,7 @@ func CheckEveryDamagedByte(t *testing.T, open rafttransport.Opener) {
 // damageByte reports whether the exchange has a byte at that position.
 func damageByte(t *testing.T, open rafttransport.Opener, at int) bool {
 	sent := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, LeaderCommitIndex: 6, Entries: []*raft.Log{{Index: 8, Term: 3, Data: []byte("amount=100")}}}
-	want := raft.AppendEntriesResponse{Term: 3, LastLog: 8, Success: true}
+	want := raft.AppendEntriesResponse{Term: 3, LastLog: 8, Success: true, NoRetryBackoff: true}
 	const arg = "timeout=500ms"
 	a, b := Open(t, open, rafttransport.Config{ID: "a", ClusterID: "c", Arg: arg}), Open(t, open, rafttransport.Config{ID: "b", ClusterID: "c", Arg: arg})
 	Serve(t, b, func(rpc raft.RPC) {
