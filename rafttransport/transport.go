@@ -28,6 +28,8 @@ import (
 //     [raft.ErrPipelineReplicationNotSupported].
 //   - InstallSnapshot consumes no more of the reader than the request's size, and
 //     does not touch it after it has returned.
+//   - A request, response or snapshot that was damaged in transit is not delivered, even
+//     without TLS. The call fails, and a later one succeeds.
 //   - Requests and responses share no memory between sender and receiver.
 //   - Responding to a request never blocks, even if the caller is gone.
 //   - Close unblocks every call, releases the address and is safe to call twice.

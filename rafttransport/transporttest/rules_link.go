@@ -17,6 +17,7 @@ func linkRules() []Rule {
 		{Name: "thin-link", Description: "a request does not time out while it arrives at 1 Mbit/s, and heartbeats pass it", Source: promised, waits: true, optional: true, check: thinLink},
 		{Name: "snapshot-deadline", Description: "a large snapshot that the peer stops reading fails within a minute", Source: promised, waits: true, optional: true, check: snapshotDeadline},
 		{Name: "pipeline-far", Description: "a pipeline to a distant peer allows 8 requests in flight", Source: promised, waits: true, optional: true, check: pipelineFar},
+		{Name: "damaged-in-transit", Description: "a request, response or snapshot with a flipped bit is not delivered, and can be sent again", Source: promised, optional: true, check: damagedInTransit},
 	}
 }
 

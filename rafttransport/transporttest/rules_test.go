@@ -99,12 +99,13 @@ func TestEachRuleAboutUntrustedPeersCatchesItsWrongTransport(t *testing.T) {
 
 // brokenOnLinks holds the error that each rule about links reports for raft.NetworkTransport.
 var brokenOnLinks = map[string]string{
-	"thin-link":         "i/o timeout",
-	"snapshot-deadline": "still waits",
-	"pipeline-far":      "was blocked after",
+	"thin-link":          "i/o timeout",
+	"snapshot-deadline":  "still waits",
+	"pipeline-far":       "was blocked after",
+	"damaged-in-transit": "was delivered",
 }
 
-// raft.NetworkTransport has one deadline for a whole request, and a fixed window.
+// raft.NetworkTransport has one deadline for a whole request, a fixed window, and no checksums.
 func TestEachRuleAboutLinksCatchesRaftsTransport(t *testing.T) {
 	open := func(c rafttransport.Config) (rafttransport.Transport, error) {
 		return raft.NewTCPTransport(c.Bind, nil, 3, 2*time.Second, io.Discard)
