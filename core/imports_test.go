@@ -71,20 +71,21 @@ func TestImportsNoEngine(t *testing.T) {
 	}
 }
 
-// Of keyval's other modules, core knows the wire types, where HTTP is, and the guard of
-// transports, where hashicorp/raft is mended.
+// Of keyval's other modules, core knows the wire types, where HTTP is, the guard of
+// transports, where hashicorp/raft is mended, and their checksums.
 func TestImportsOfKeyval(t *testing.T) {
 	const api = keyval + "client/api"
-	known := map[string]string{
-		keyval + "core/httpapi":            api,
-		keyval + "core/leaderlink":         api,
-		keyval + "core/opstream":           api,
-		keyval + "core/internal/raftguard": keyval + "transport/guard",
+	known := map[string][]string{
+		keyval + "core/httpapi":                {api},
+		keyval + "core/leaderlink":             {api},
+		keyval + "core/opstream":               {api},
+		keyval + "core/internal/raftguard":     {keyval + "transport/guard"},
+		keyval + "core/internal/checkedstream": {api, keyval + "transport/checksum"},
 	}
 	for _, p := range list(t) {
 		for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			ours := within(path, keyval) && !within(path, keyval+"core")
-			if ours && !within(path, known[p.ImportPath]) {
+			if ours && !slices.ContainsFunc(known[p.ImportPath], func(root string) bool { return within(path, root) }) {
 				t.Errorf("%s imports %s", p.ImportPath, path)
 			}
 		}

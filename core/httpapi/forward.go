@@ -3,12 +3,14 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -123,7 +125,9 @@ func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node
 	err = from.Relay(ctx, func(onBehalfOf, checked string) (unauthenticated bool, err error) {
 		o.Fields = withSender(fields, onBehalfOf, checked)
 		result, err = h.sendToLeader(ctx, leader, o)
-		h.forwards.record(err)
+		if h.forwards.record(err); errors.Is(err, checkedstream.ErrDamaged) {
+			h.logDamage(leader.ID)
+		}
 		return err == nil && result.Status == http.StatusUnauthorized, err
 	})
 	return result, err

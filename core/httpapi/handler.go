@@ -230,6 +230,7 @@ type Handler struct {
 
 	streamFailures atomic.Uint64             // see Activity
 	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full
+	damageLogged   atomic.Pointer[time.Time] // see logDamage
 
 	revisions *keptRevisions
 

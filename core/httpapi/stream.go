@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -26,12 +27,13 @@ var typeOperations = []string{mux.Type}
 
 // postStream serves a stream of operations until its client ends it, or the node does.
 func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
-	conn := operationsConn{responseSink{w, http.NewResponseController(w.ResponseWriter)}, r}
+	conn := operationsConn{responseSink: responseSink{w, http.NewResponseController(w.ResponseWriter)}, request: r}
 	header := w.Header()
 	header[contentType] = typeOperations
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
 	h.setCommon(header)
 	common := header.Clone()
+	conn.Reader, conn.results = checkedstream.Accept(r, header, conn.write, func() { h.logDamage(r.RemoteAddr) })
 	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
 		header.Set("Connection", "close")
 	}
@@ -54,18 +56,29 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	return nil
 }
 
+// logDamage logs, at most once a minute, that the stream from or to another node was damaged.
+func (h *Handler) logDamage(peer string) {
+	last := h.damageLogged.Load()
+	if (last == nil || time.Since(*last) >= time.Minute) && h.damageLogged.CompareAndSwap(last, new(time.Now())) {
+		h.opts.Logger.Warn("rejected data that was damaged in transit: check the network hardware between the nodes", "peer", peer)
+	}
+}
+
 // operationsConn is the connection of a stream. Once its read deadline has passed, net/http does
 // not read the rest of the request either.
 type operationsConn struct {
 	responseSink
+	io.Reader
+	results io.Writer
 	request *http.Request
 }
 
-func (c operationsConn) Read(b []byte) (int, error) { return c.request.Body.Read(b) }
-
 func (c operationsConn) SetReadDeadline(t time.Time) error { return c.control.SetReadDeadline(t) }
 
-func (c operationsConn) Send(results []byte) error { return c.write(results) }
+func (c operationsConn) Send(results []byte) error {
+	_, err := c.results.Write(results)
+	return err
+}
 
 func (c operationsConn) AfterGone(ctx context.Context, leave func()) (stop func() bool) {
 	conn := requestConn(c.request)

@@ -8,5 +8,7 @@
 // An error tells whether the operation may have taken effect: a [NotServedError] means that it
 // did not, and [node.ErrUnknownOutcome] means that it may have.
 //
-// Operations are carried by POST /stream, which every release serves.
+// Operations are carried by POST /stream, which every release serves. Without TLS it has checksums, if
+// the leader's release knows them. An operation that was damaged in transit is not served, and so is sent
+// again. A damaged result leaves the outcome unknown.
 package leaderlink

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -172,6 +173,9 @@ func (l *Link) unreachable(leader node.Peer, cause error) error {
 func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
 	if o.Method == http.MethodGet || o.Method == http.MethodHead {
 		return l.unreachable(leader, err)
+	}
+	if errors.Is(err, checkedstream.ErrDamaged) {
+		return fmt.Errorf("%w: the answer of the leader, %s, was rejected (%w)", node.ErrUnknownOutcome, leader.ID, checkedstream.ErrDamaged)
 	}
 	if now, known := l.node.Leader(); known && now.ID != leader.ID {
 		err = fmt.Errorf("%s is now the leader", now.ID)

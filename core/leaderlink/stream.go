@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -85,7 +86,7 @@ func (l *Link) open(s *stream) {
 		return
 	}
 	to := l.transportTo(s.to)
-	conn, err := mux.Open(ctx, to, "http://"+to.addr, l.header)
+	conn, err := mux.Open(ctx, checkedstream.Offer{RoundTripper: to}, "http://"+to.addr, l.header)
 	if err != nil {
 		s.err = l.unreachable(s.to, err)
 		return
