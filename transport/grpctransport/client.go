@@ -93,7 +93,7 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		// Resolve the name through the system for each connection, and ignore proxy
 		// settings in the environment.
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
+			return n.names.DialContext(ctx, "tcp", address)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: retryPause, Multiplier: 1, Jitter: 0.2, MaxDelay: retryPause},

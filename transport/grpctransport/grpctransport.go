@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/options"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
+	"github.com/forkbikash/keyval/transport/resolve"
 )
 
 var (
@@ -59,6 +60,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		creds:    newCreds(conf, c.Peers),
 		warnings: throttle.New(log),
+		names:    resolve.Dialer{Logger: log},
 		requests: make(chan raft.RPC),
 		peers:    map[raft.ServerID]*remote{},
 	}
@@ -77,6 +79,7 @@ type network struct {
 	self     identity.Node
 	creds    creds
 	warnings *throttle.Warnings
+	names    resolve.Dialer
 	uplink   flow.Uplink
 
 	requests  chan raft.RPC
@@ -126,6 +129,7 @@ func (n *network) Close() error {
 			defer close(stopped)
 			n.server.Stop()
 			n.loops.Wait()
+			n.names.Close()
 		}()
 		limit := time.NewTimer(closeLimit)
 		defer limit.Stop()

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
+	"github.com/forkbikash/keyval/transport/resolve"
 )
 
 const (
@@ -38,11 +39,6 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interv
 
 // A dialFunc connects to a peer.
 type dialFunc func(ctx context.Context, address string) (net.Conn, error)
-
-// dialTCP is the default dialFunc. Go sets TCP_NODELAY, as it does on accepted connections.
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
-}
 
 // cancelable makes dial return when its context is done. The Dial of a [raft.StreamLayer] has no
 // context, and would delay Close.
@@ -81,6 +77,7 @@ type layer struct {
 	settings settings
 	limit    time.Duration // handshake timeout
 	dialer   dialFunc
+	names    resolve.Dialer // the default dialer; Go sets TCP_NODELAY, as it does on accepted connections
 	warnings *throttle.Warnings
 
 	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
@@ -110,6 +107,7 @@ func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encry
 		http:     c.HTTPAddr,
 		settings: s,
 		limit:    min(s.timeout, handshakeTimeout),
+		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: keepAlive}, Logger: log},
 		warnings: throttle.New(log),
 		conns:    map[*conn]struct{}{},
 		idle:     make(chan struct{}),
@@ -121,6 +119,10 @@ func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encry
 		acceptEnded: make(chan struct{}),
 	}
 	return l
+}
+
+func (l *layer) dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return l.names.DialContext(ctx, "tcp", address)
 }
 
 // start begins to accept connections.
@@ -278,6 +280,7 @@ func (l *layer) close() error {
 		err = errors.Join(err, fmt.Errorf("the listener's Accept has not returned %v after its Close: make Close end it", closeLimit))
 	}
 	l.loops.Wait()
+	l.names.Close()
 	return err
 }
 

@@ -27,7 +27,7 @@ func openGated(t *testing.T) (n *network, dials chan chan struct{}) {
 		case <-gate:
 		case <-ctx.Done():
 		}
-		return dialTCP(ctx, address)
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	if err != nil {
 		return nil, hostport.ListenError(c.Bind, err)
 	}
-	n.layer.start(l, dialTCP, n.serve)
+	n.layer.start(l, n.layer.dialTCP, n.serve)
 	return n, nil
 }
 
@@ -76,7 +76,7 @@ func OpenOn(c rafttransport.Config, l net.Listener, dial func(ctx context.Contex
 		return nil, errors.Join(err, l.Close())
 	}
 	if dial == nil {
-		n.layer.start(l, dialTCP, n.serve)
+		n.layer.start(l, n.layer.dialTCP, n.serve)
 	} else {
 		n.layer.start(l, cancelable(dial), n.serve)
 	}

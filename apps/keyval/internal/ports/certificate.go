@@ -202,7 +202,7 @@ func (c *clusterCA) load() error {
 	if err != nil {
 		return errors.Join(err, source.Close())
 	}
-	c.loaded.Store(&loaded{source, source.TLS(), &https{HTTPS: web}})
+	c.loaded.Store(&loaded{source, source.TLS(), &https{HTTPS: web, from: c.member}})
 	return nil
 }
 
@@ -277,7 +277,7 @@ func (c *clusterCA) certificateClient() (*membership.Client, error) {
 	}
 	client := membership.New(c.log)
 	client.Self, client.AfterTry = c.cfg.Peers.Self, c.cfg.Peers.AfterTry
-	client.HTTP = membership.NewHTTP(dialer(conf))
+	client.HTTP = membership.NewHTTP(c.dialer(conf))
 	client.HTTP.Transport = &bearer{token.Secret, client.HTTP.Transport}
 	return client, nil
 }
@@ -361,12 +361,9 @@ func (b *bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // dialer returns a dial function that uses TLS regardless of the URL's scheme.
-func dialer(conf *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	d := &tls.Dialer{NetDialer: &net.Dialer{Timeout: peerTimeout}, Config: conf}
+func (m *member) dialer(conf *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-		defer cancel()
-		return d.DialContext(ctx, network, addr)
+		return m.dialTLS(ctx, network, addr, peerTimeout, conf)
 	}
 }
 

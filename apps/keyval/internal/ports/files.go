@@ -57,7 +57,7 @@ func openFiles(m *member) (*files, error) {
 	if err != nil {
 		return nil, errors.Join(cmdline.Usagef("HTTPS: %w", err), f.Close())
 	}
-	f.http, f.web = port{required, source.Server()}, &https{HTTPS: source}
+	f.http, f.web = port{required, source.Server()}, &https{HTTPS: source, from: m}
 	if m.cfg.Files.verifiesClients() {
 		f.http.conf = closingAtExpiry(f.http.conf)
 	}

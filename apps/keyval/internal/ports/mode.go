@@ -55,8 +55,9 @@ func (plaintext) serve(w http.ResponseWriter, r *http.Request, next http.Handler
 	next.ServeHTTP(w, r)
 }
 
-// dialWith returns the dial function for HTTP requests to peers. It uses d for plaintext.
-func (s *Security) dialWith(d *net.Dialer) func(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialWithin returns the dial function for HTTP requests to peers. Unless timeout is 0, it limits
+// connecting in plaintext.
+func (s *Security) dialWithin(timeout time.Duration) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if m := s.mode(); m.httpPort().step >= sent {
 			if h := m.https(); h != nil { // nil until the node has a certificate
@@ -67,18 +68,47 @@ func (s *Security) dialWith(d *net.Dialer) func(ctx context.Context, network, ad
 				return conn, err
 			}
 		}
-		return d.DialContext(ctx, network, addr)
+		return s.dialPlain(ctx, network, addr, timeout)
 	}
 }
 
-func peerDialer() *net.Dialer {
-	return &net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}
+// plainTimeout limits connecting to a peer without TLS.
+const plainTimeout = 2 * time.Second
+
+func (m *member) dialPlain(ctx context.Context, network, addr string, timeout time.Duration) (net.Conn, error) {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return m.names.DialContext(ctx, network, addr)
+}
+
+// dialTLS is like [tls.Dialer.DialContext]. Timeout limits the part before TLS.
+func (m *member) dialTLS(ctx context.Context, network, addr string, timeout time.Duration, conf *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	raw, err := m.dialPlain(ctx, network, addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	if conf.ServerName == "" {
+		conf = conf.Clone()
+		conf.ServerName, _, _ = net.SplitHostPort(addr) // it was just dialed
+	}
+	conn := tls.Client(raw, conf)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // https connects a node that serves HTTPS to its peers, which do too. TLS is added by the dialer,
 // so URLs of peers still begin with http://.
 type https struct {
 	*certs.HTTPS
+	from  *member
 	names sync.Map // maps an IP address to the host name that resolved to it
 }
 
@@ -96,9 +126,7 @@ func (h *https) dial(ctx context.Context, network, addr string) (net.Conn, error
 	if name, known := h.names.Load(host); known {
 		others = append(others, name.(string))
 	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	conn, err := (&tls.Dialer{NetDialer: peerDialer(), Config: h.Client(host, others...)}).DialContext(ctx, network, addr)
+	conn, err := h.from.dialTLS(ctx, network, addr, plainTimeout, h.Client(host, others...))
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return nil, fmt.Errorf("%s does not serve HTTPS, but this node does: start all nodes of a cluster with -http-cert and -http-key", addr)
 	}

@@ -79,7 +79,7 @@ func (p *peerPort) Dial(ctx context.Context, raftAddr string) (net.Conn, error) 
 	if err := address.CheckReachable(httpAddr); err != nil {
 		return nil, fmt.Errorf("the node at %s advertises the HTTP address %q: %w", raftAddr, httpAddr, err)
 	}
-	if conn, err = p.s.dialWith(peerDialer())(ctx, "tcp", httpAddr); err != nil {
+	if conn, err = p.s.dialWithin(plainTimeout)(ctx, "tcp", httpAddr); err != nil {
 		return nil, fmt.Errorf("it serves other nodes only at its HTTP address %s: %v", httpAddr, address.PlainError(err))
 	}
 	return conn, nil

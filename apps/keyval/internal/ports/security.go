@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
+	"github.com/forkbikash/keyval/transport/resolve"
 )
 
 // Config is what a node knows before it opens its data directory.
@@ -67,6 +68,8 @@ type member struct {
 	log  *slog.Logger
 	id   Identity
 	node *node.Node // nil until UseNode
+
+	names resolve.Dialer // connects to the HTTP ports of other nodes
 }
 
 // followsCluster reports whether the cluster decides on the node's encryption.
@@ -96,11 +99,11 @@ func (s *Security) mode() mode {
 
 // Open loads the certificates that the operator provides. It writes nothing.
 func Open(cfg Config) (_ *Security, err error) {
-	m := &member{cfg: cfg, log: cfg.Logger}
+	m := &member{cfg: cfg, log: cfg.Logger, names: resolve.Dialer{Logger: cfg.Logger}}
 	ca := &clusterCA{member: m, opened: make(chan struct{})}
 	s := &Security{member: m, base: plaintext{}, ca: ca, steps: &steps{clusterCA: ca}}
 	s.peerPort = &peerPort{s: s, accepted: newConnQueue(&net.TCPAddr{})}
-	cfg.Peers.HTTP, cfg.Peers.PeerPort = membership.NewHTTP(s.dialWith(new(net.Dialer))), s.peerPort
+	cfg.Peers.HTTP, cfg.Peers.PeerPort = membership.NewHTTP(s.dialWithin(0)), s.peerPort
 	if cfg.Secured {
 		return s, ca.open()
 	}
@@ -233,7 +236,7 @@ func (s *Security) EnableAuth(ctx context.Context) error {
 
 // ConfigureAPI sets the options that depend on certificates.
 func (s *Security) ConfigureAPI(o *httpapi.Options) {
-	o.Dial = s.dialWith(peerDialer())
+	o.Dial = s.dialWithin(plainTimeout)
 	if s.peerPort.available() {
 		o.PeerPort = s.peerPort
 	}
@@ -313,5 +316,6 @@ func (s *Security) ReplaceJoinCertificate(ctx context.Context) {
 
 // Close stops reloading certificates, and removes those of an in-memory node. Run must have returned.
 func (s *Security) Close() error {
+	s.names.Close()
 	return errors.Join(s.peerPort.accepted.Close(), s.base.Close(), s.ca.Close())
 }
