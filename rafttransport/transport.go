@@ -189,3 +189,17 @@ type Notifier interface {
 	// or is rejected too. The caller must not modify args afterwards.
 	Notify(args *raft.AppendEntriesRequest) bool
 }
+
+// A Preconnector is a [Transport] that connects to the members before Raft calls them. Followers do not
+// call each other, so an election would otherwise depend on DNS, and on firewalls that may admit only
+// connections that are already open. It is optional: detect it with a type assertion. Without it,
+// connections are made on demand.
+type Preconnector interface {
+	Transport
+
+	// Preconnect is called about once a second with all members, including this node. While this node is a
+	// voter, the transport keeps the connections that it needs to win an election and to lead, and replaces
+	// those that end. It releases its connections to nodes and addresses that are no longer listed, but
+	// can still call them. It does not wait for the network.
+	Preconnect(members []raft.Server)
+}

@@ -298,6 +298,10 @@ func (h *Handler) EndStreams() {
 // Options.Dial has changed.
 func (h *Handler) Reconnect() { h.leader.Reconnect() }
 
+// Preconnect makes h keep connections to all voters until it is closed, so that it can forward to a new
+// leader while DNS or a firewall prevents new ones. Call it at most once.
+func (h *Handler) Preconnect() { h.leader.Preconnect(h.node.Cluster) }
+
 // Close ends the watches, lets their clients know, and drops the connection to the
 // leader.
 func (h *Handler) Close() {

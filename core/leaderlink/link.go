@@ -62,6 +62,8 @@ type Link struct {
 	ctx       context.Context                // of all streams
 	cancel    context.CancelFunc
 
+	standbys sync.Map // a *mux.Conn for each standby; see Preconnect
+
 	loads groupLoads
 	bulk  bulkQueue
 

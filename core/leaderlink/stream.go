@@ -42,7 +42,7 @@ func (l *Link) streamTo(leader node.Peer, in lane) *stream {
 	s = &stream{to: leader, opened: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(l.ctx)
 	l.newest[in] = s
-	go l.open(s)
+	go l.open(s, in)
 	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, false) })
 	return s
 }
@@ -78,21 +78,29 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 	time.AfterFunc(next, func() { l.checkLeader(s, otherLeads) })
 }
 
-func (l *Link) open(s *stream) {
+func (l *Link) open(s *stream, in lane) {
 	defer close(s.opened)
-	ctx, cancel := context.WithTimeout(s.ctx, openTimeout)
-	defer cancel()
-	if s.err = l.verifyPeer(ctx, s.to); s.err != nil {
-		return
+	if s.conn = l.takeStandby(s, in); s.conn == nil {
+		s.conn, s.err = l.connect(s.ctx, s.to)
 	}
-	to := l.transportTo(s.to)
+	if s.err == nil {
+		context.AfterFunc(s.ctx, s.conn.Abort)
+	}
+}
+
+// connect opens a stream to a member. The error is a [*NotServedError].
+func (l *Link) connect(ctx context.Context, member node.Peer) (*mux.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	if err := l.verifyPeer(ctx, member); err != nil {
+		return nil, err
+	}
+	to := l.transportTo(member)
 	conn, err := mux.Open(ctx, checkedstream.Offer{RoundTripper: to}, "http://"+to.addr, l.header)
 	if err != nil {
-		s.err = l.unreachable(s.to, err)
-		return
+		return nil, l.unreachable(member, err)
 	}
-	s.conn = conn
-	context.AfterFunc(s.ctx, conn.Abort)
+	return conn, nil
 }
 
 // verifyPeer checks that the node at the leader's address is the expected one.

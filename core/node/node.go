@@ -142,6 +142,7 @@ func Open(cfg Config) (*Node, error) {
 	n.wg.Go(n.runProbes)
 	n.wg.Go(n.watchMembers)
 	n.wg.Go(n.links.serve)
+	n.wg.Go(n.preconnect)
 	n.wg.Go(n.sweep)
 	n.loadPurged()
 	n.wg.Go(n.finishPurges)

@@ -54,6 +54,7 @@ type remote struct {
 	urgent, bulk *connection
 
 	path        *flow.Path
+	called      atomic.Bool // since Preconnect last found it unlisted
 	reports     atomic.Bool // the peer's last response offered to report parts
 	noTransfers atomic.Bool // SnapshotService is out of reach: a proxy may know only RaftService
 }
@@ -74,12 +75,14 @@ func (n *network) remote(id raft.ServerID, target raft.ServerAddress) (*remote, 
 	}
 	known := n.peers[id]
 	if known != nil && known.address == string(target) {
+		known.called.Store(true)
 		return known, nil
 	}
 	p, err := n.newRemote(string(id), string(target))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", target, err)
 	}
+	p.called.Store(true)
 	moved, n.peers[id] = known, p
 	return p, nil
 }

@@ -13,6 +13,9 @@
 // peer gets two connections: on one, heartbeats would queue behind a snapshot in the
 // socket buffer of a slow link.
 //
+// A voter keeps both open to each member: see [rafttransport.Preconnector]. Host names are dialed with
+// package resolve, which remembers their addresses.
+//
 // A peer reports how much of a snapshot or a large request has arrived. The sender keeps only
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind
 // it. An older release reports nothing, and gets one timeout for a whole request.

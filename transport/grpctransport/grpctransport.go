@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
 	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/standby"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 	"github.com/forkbikash/keyval/transport/resolve"
 )
@@ -60,7 +62,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		creds:    newCreds(conf, c.Peers),
 		warnings: throttle.New(log),
-		names:    resolve.Dialer{Logger: log},
+		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: standby.KeepAlive}, Logger: log},
 		requests: make(chan raft.RPC),
 		peers:    map[raft.ServerID]*remote{},
 	}
@@ -89,13 +91,14 @@ type network struct {
 
 	ctx      context.Context // done once Close has begun
 	stop     context.CancelCauseFunc
-	loops    sync.WaitGroup // the server, and a reader for each pipeline
+	loops    sync.WaitGroup // the server, a reader for each pipeline, and the upkeep of connections
 	close    sync.Once
 	closeErr error
 
-	mu     sync.Mutex
-	closed bool
-	peers  map[raft.ServerID]*remote
+	mu      sync.Mutex
+	closed  bool
+	peers   map[raft.ServerID]*remote
+	standby standby.Tasks
 }
 
 // Consumer implements raft.Transport.

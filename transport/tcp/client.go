@@ -39,13 +39,21 @@ func newLink(c *conn, path *flow.Path) link {
 	return link{c, newStream(c, w, responseBuffer, bufferSize), path, w}
 }
 
-func (n *network) dial(to peer) (link, error) {
-	c, err := n.layer.dial(to)
-	if err != nil {
-		return link{}, err
+// dial returns a connection that has not been used: one on standby, or a new one.
+func (n *network) dial(to peer) (_ link, err error) {
+	c, _ := n.takeStandby(to)
+	if c == nil {
+		if c, err = n.layer.dial(to); err != nil {
+			return link{}, err
+		}
 	}
-	path, _ := n.paths.LoadOrStore(to, n.uplink.NewPath())
-	return newLink(c, path.(*flow.Path)), nil
+	return n.linkOn(c), nil
+}
+
+func (n *network) linkOn(c *conn) link {
+	n.refill(c.to)
+	path, _ := n.paths.LoadOrStore(c.to, n.uplink.NewPath())
+	return newLink(c, path.(*flow.Path))
 }
 
 // exchange sends a request and reads its response, within timeout. See [stream.readResponse].

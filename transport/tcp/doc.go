@@ -16,6 +16,9 @@
 // retries. The same request can open a tunnel, which hands the connection to the programs at both
 // ends: see [rafttransport.Tunneler].
 //
+// A voter keeps four unused connections to each member: see [rafttransport.Preconnector]. Host names are
+// dialed with package resolve, which remembers their addresses.
+//
 // [OpenOn] runs the transport on a listener and a dialer of the program, for a port that Raft
 // shares with other protocols.
 //

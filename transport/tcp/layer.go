@@ -314,6 +314,7 @@ type conn struct {
 
 	// retired means that no new request may start on this dialed connection.
 	retired atomic.Bool
+	unused  atomic.Bool // it is on standby
 
 	notices    bool // the peer accepts notices
 	reports    bool // the peer reports its progress

@@ -65,6 +65,12 @@ func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddr
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
 	to := peer{id, target}
+	if c, kept := n.takeStandby(to); c != nil {
+		return n.pipelineOn(to, n.linkOn(c))
+	} else if kept {
+		// A dial may hang, and Raft sends no entries meanwhile. It asks again after its next request.
+		return nil, raft.ErrPipelineReplicationNotSupported
+	}
 	l, err := n.dial(to)
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
 	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
 var (
@@ -103,7 +104,7 @@ func newNetwork(c rafttransport.Config, addr string) (*network, error) {
 	return &network{
 		layer: newLayer(c, o, rafttransport.Encryption{TLS: conf}, log),
 		addr:  raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
-		pools: map[peer]*pool{}, pipelines: map[*pipeline]struct{}{},
+		pools: map[peer]*pool{}, reserves: map[peer]*reserve{}, pipelines: map[*pipeline]struct{}{},
 	}, nil
 }
 
@@ -133,7 +134,9 @@ type network struct {
 	closed    bool
 	pools     map[peer]*pool
 	pipelines map[*pipeline]struct{}
-	readers   sync.WaitGroup // of the pipelines
+	reserves  map[peer]*reserve
+	standby   standby.Tasks  // that maintain the reserves
+	readers   sync.WaitGroup // of the pipelines and reserves
 }
 
 // LocalAddr implements raft.Transport.

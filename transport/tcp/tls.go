@@ -65,7 +65,7 @@ func (n *network) SetEncryption(e rafttransport.Encryption) error {
 }
 
 // setEncryption switches to e. Of the connections that do not match it, it closes the accepted ones
-// and returns the dialed ones.
+// and returns the dialed ones that have been used.
 func (l *layer) setEncryption(e rafttransport.Encryption) (outdated []*conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,6 +75,8 @@ func (l *layer) setEncryption(e rafttransport.Encryption) (outdated []*conn) {
 		case !c.introduced || l.wants(c): // introduced rechecks those still in the handshake
 		case c.inbound:
 			c.raw.Close()
+		case c.unused.Load():
+			c.retired.Store(true)
 		case !c.retired.Load():
 			outdated = append(outdated, c)
 		}

@@ -33,6 +33,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
 	s.security.ConfigureAPI(&o)
 	h := httpapi.New(s.node, o)
+	h.Preconnect()
 	s.api.Store(h)
 	etcd := etcdapi.New(etcdapi.Config{
 		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,

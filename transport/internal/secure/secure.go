@@ -80,7 +80,8 @@ func (r *Recheck) Start(peers rafttransport.PeerChecker, leaf *x509.Certificate,
 	if peers == nil || leaf == nil || r.stopped {
 		return
 	}
-	r.timer = time.AfterFunc(recheckEvery, func() {
+	now := time.Now() // the checks of all connections share one wakeup
+	r.timer = time.AfterFunc(recheckEvery-now.Sub(now.Truncate(recheckEvery)), func() {
 		if err := peers.CheckPeer(leaf); err != nil {
 			end(err)
 			return

@@ -1,0 +1,128 @@
+package leaderlink
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
+)
+
+const (
+	// standbyEvery is how often missing standby streams are opened.
+	standbyEvery = time.Second
+
+	// pingEvery is well below the minute after which an unused stream closes.
+	pingEvery   = 20 * time.Second
+	pingTimeout = 10 * time.Second
+)
+
+// A standby is where a lane's next stream to a member would go.
+type standby struct {
+	to nodeTransport
+	in lane
+}
+
+// Preconnect makes l keep unused streams to the voters that cluster returns, and keeps those to the leader
+// from closing when they are idle. Forwarding to a new leader then needs no new connection, which DNS or a
+// firewall may prevent. Call it at most once. It lasts until l is closed.
+func (l *Link) Preconnect(cluster func() node.Cluster) {
+	go func() {
+		var tasks map[standby]context.CancelFunc
+		for running := true; running; running = tick.Wait(l.ctx, standbyEvery) {
+			tasks = l.syncStandbys(cluster().Members, tasks)
+		}
+	}()
+	go func() {
+		for tick.Wait(l.ctx, pingEvery) {
+			l.touchStreams()
+		}
+	}()
+}
+
+// syncStandbys starts and stops the tasks that keep standby streams, and returns those that now run.
+func (l *Link) syncStandbys(members []node.Member, before map[standby]context.CancelFunc) map[standby]context.CancelFunc {
+	now := make(map[standby]context.CancelFunc)
+	for _, m := range members {
+		to := l.transportTo(m.Peer)
+		if m.ID == l.node.ID() || m.Role == node.RoleNonvoter || to.addr == "" {
+			continue
+		}
+		for _, s := range []standby{{to, mainLane}, {to, bulkLane}} {
+			if now[s] = before[s]; now[s] == nil {
+				ctx, stop := context.WithCancel(l.ctx)
+				now[s] = stop
+				go l.keepStandby(ctx, m.Peer, s)
+			}
+		}
+	}
+	for s, stop := range before {
+		if now[s] == nil {
+			stop()
+		}
+	}
+	return now
+}
+
+// keepStandby keeps a stream in l.standbys until ctx is done.
+func (l *Link) keepStandby(ctx context.Context, member node.Peer, s standby) {
+	var conn *mux.Conn
+	var pinged time.Time
+	for running := true; running; running = tick.Wait(ctx, standbyEvery) {
+		if held, _ := l.standbys.Load(s); held != conn || conn.Ended() {
+			if opened, err := l.connect(ctx, member); err == nil {
+				conn, pinged = opened, time.Now()
+				l.standbys.Store(s, conn)
+			}
+		} else if time.Since(pinged) >= pingEvery {
+			_ = ping(ctx, conn, pingTimeout) // a stream without an answer ends
+			pinged = time.Now()
+		}
+	}
+	if l.standbys.CompareAndDelete(s, conn) {
+		conn.Abort()
+	}
+}
+
+// takeStandby returns the standby stream for s, or nil. It first checks that the member answers, because a
+// write on a dead stream would have an unknown outcome.
+func (l *Link) takeStandby(s *stream, in lane) *mux.Conn {
+	held, ok := l.standbys.LoadAndDelete(standby{l.transportTo(s.to), in})
+	if !ok {
+		return nil
+	}
+	conn := held.(*mux.Conn)
+	if ping(s.ctx, conn, dialTimeout) != nil {
+		conn.Abort()
+		return nil
+	}
+	return conn
+}
+
+// touchStreams sends an operation on each stream to the leader. It does not wait for the result, because a
+// timeout would end a stream that is only slow.
+func (l *Link) touchStreams() {
+	l.mu.Lock()
+	streams := l.newest
+	l.mu.Unlock()
+	done, cancel := context.WithCancel(l.ctx)
+	cancel()
+	for _, s := range streams {
+		select {
+		case <-s.opened: // nil if there is none
+			if s.conn != nil {
+				_ = ping(done, s.conn, pingTimeout)
+			}
+		default:
+		}
+	}
+}
+
+func ping(ctx context.Context, conn *mux.Conn, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err := conn.Do(ctx, &mux.Operation{Method: http.MethodGet, Target: "/healthz"}, time.Time{})
+	return err
+}
