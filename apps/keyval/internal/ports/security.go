@@ -104,6 +104,7 @@ func Open(cfg Config) (_ *Security, err error) {
 	s := &Security{member: m, base: plaintext{}, ca: ca, steps: &steps{clusterCA: ca}}
 	s.peerPort = &peerPort{s: s, accepted: newConnQueue(&net.TCPAddr{})}
 	cfg.Peers.HTTP, cfg.Peers.PeerPort = membership.NewHTTP(s.dialWithin(0)), s.peerPort
+	cfg.Peers.HTTP.Transport = checkedCalls{cfg.Peers.HTTP.Transport}
 	if cfg.Secured {
 		return s, ca.open()
 	}
@@ -153,6 +154,7 @@ func (s *Security) ConfigureServer(web *http.Server, l, unencrypted net.Listener
 		web.BaseContext = withUnencrypted
 		all = append(all, unencryptedListener{httpapi.Listener(unencrypted)})
 	}
+	web.Handler = checkCalls(web.Handler)
 	if s.cfg.Files.verifiesClients() {
 		web.Handler = requireClientCert(web.Handler)
 	}
