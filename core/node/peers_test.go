@@ -9,7 +9,7 @@ import (
 
 // A node that takes a member's id inherits nothing that the others knew about that member.
 func TestReplacedMemberIsForgotten(t *testing.T) {
-	bubble(t, func(t *testing.T, net *network) {
+	bubble(t, func(_ *testing.T, net *network) {
 		nodes := net.cluster(3)
 		time.Sleep(2 * reconcileInterval)
 		for _, n := range nodes[:2] {

@@ -36,12 +36,11 @@ func damagedInTransit(l *lab) error {
 			return
 		case *raft.InstallSnapshotRequest:
 			got, err := io.ReadAll(rpc.Reader)
-			if err == nil && int64(len(got)) == r.Size { // as in Raft
-				check(got)
-			} else {
+			if err != nil || int64(len(got)) != r.Size { // as in Raft
 				rpc.Respond(bareAnswer(r), errors.New("the snapshot is incomplete"))
 				return
 			}
+			check(got)
 		}
 		rpc.Respond(bareAnswer(rpc.Command), nil)
 	})
