@@ -67,7 +67,7 @@ func TestWritesWaitForTheSuccessor(t *testing.T) {
 					}
 				})
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
 			leader.HandOver()
 			now, known := leader.Leader()
 			if !known || now.ID == leader.ID() || net.nodes[now.RaftAddr].raft.State() != raft.Leader {
