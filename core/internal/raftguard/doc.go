@@ -56,6 +56,9 @@
 //     uses it only to trigger heartbeats.
 //   - NewRaft: a transport without pre-vote silently disables it. Every transport wrapper offers it
 //     if the wrapped transport does.
+//   - updateLastAppended: it reads a follower's id without the lock under which a change of address
+//     rewrites it. The id stays the same, so this is not fixed, but the race detector can report it
+//     when a member that responds gets a new address.
 //   - NotifyCh: a full channel blocks Raft. A node drains it immediately and works elsewhere.
 //   - runFSM: at shutdown it drops queued entries, and their callers wait forever. A closing node
 //     first waits for its results, with a timeout.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -70,7 +71,7 @@ func TestCheckContinues(t *testing.T) {
 		} {
 			*request = raft.AppendEntriesRequest{Term: term, Entries: entries(term, 1, large, "cut off")}
 			send()
-			time.Sleep(time.Millisecond) // until the peer has read it
+			synctest.Wait() // until the peer has read it
 			*request = raft.AppendEntriesRequest{Term: term, PrevLogEntry: 2, PrevLogTerm: term, Entries: entries(term, 3, "next")}
 			l.violates("ended at 1", send)
 		}
