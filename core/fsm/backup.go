@@ -156,12 +156,14 @@ func (s *State) readBackup(c *pb.Command) *State {
 func (s *State) restoreWith(read *State, at int, e Entry, results []Result) (next *State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	index, term := s.index, s.term
 	s.begin(e)
 	s.applyAll(e.Commands[:at], results)
 	next, err := s.restoreBackup(e.Commands[at], read)
 	results[at] = Result{Revision: next.revision, Err: err}
 	if next != s {
-		s.successor = next
+		// Readers still see s until the node has replaced it, so it must not claim to include e.
+		s.successor, s.index, s.term = next, index, term
 	} else if err == nil && s.since(version10) { // a retry, which other writes may have preceded
 		results[at].Revision = s.history.resumed
 	}

@@ -103,6 +103,10 @@ func TestRestoreBackupWithinAnEntry(t *testing.T) {
 	if next == nil {
 		t.Fatalf("it was not restored: %+v", results)
 	}
+	// A reader that waits for this entry must not take the old state for its result.
+	if old, _ := s.Index(); old >= 9 {
+		t.Errorf("the replaced state has index %d, want one before the restore", old)
+	}
 	page, _ := next.List(Query{})
 	index, _ := next.Index()
 	if len(page.Items) != 2 || page.Items[0].Key != "a" || page.Items[1].Key != "behind" || index != 9 || results[3].Revision != next.Revision() {
