@@ -77,8 +77,11 @@ func (p Peer) Behind() bool {
 	return c.snapshot.active || p.LastIndex < c.awaited || c.behind && p.LastIndex < c.goal
 }
 
-// CatchingUp reports whether the member is behind, and has been silent for less than [CatchUpGrace].
-func (p Peer) CatchingUp() bool { return p.catchUp.behind && p.asOf.Sub(p.Sent) < CatchUpGrace }
+// CatchingUp reports whether the member is behind, and has been silent for less than [CatchUpGrace]. A
+// new member's first acknowledgement can wait behind its snapshot, so that counts too.
+func (p Peer) CatchingUp() bool {
+	return p.catchUp.behind && (p.asOf.Sub(p.Sent) < CatchUpGrace || p.Sent.IsZero() && p.catchUp.snapshot.active)
+}
 
 // Position returns the entry after which the member needs the log.
 func (p Peer) Position() uint64 { return max(p.LastIndex, p.catchUp.snapshot.index) }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // A member is not blamed for writes that have ended.
@@ -88,5 +90,18 @@ func TestReportIsSteadyBetweenLargeRequests(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+// On a thin link, a new member's first acknowledgement can wait behind its snapshot.
+func TestMemberCatchesUpBeforeItsFirstAck(t *testing.T) {
+	tracker, now := New(time.Second), time.Now()
+	tracker.BeginSnapshot("new", &raft.InstallSnapshotRequest{Term: 1, LastLogIndex: 7}, now)
+	if !tracker.Get("new", now).CatchingUp() {
+		t.Error("a member that receives a snapshot is not catching up")
+	}
+	tracker.EndSnapshot("new", 1, raft.ErrTransportShutdown, now)
+	if tracker.Get("new", now).CatchingUp() {
+		t.Error("a member that has never responded is catching up after its snapshot failed")
 	}
 }
