@@ -3,9 +3,9 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
-	github.com/forkbikash/keyval/client v0.0.0-20270101155151-e0f25015aa1b
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/client v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101200632-1226df5b946a
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.27.1

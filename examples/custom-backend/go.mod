@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101162241-abfd358700a1
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
 	github.com/forkbikash/keyval/bench v0.0.0-20270101122648-cd9e578b6952
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/gofrs/flock v0.13.2
@@ -43,11 +43,11 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270101155151-e0f25015aa1b // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270101155151-e0f25015aa1b // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101115640-f2da1e561407 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270101155151-e0f25015aa1b // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270101122645-4e349750b65f // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270101200632-1226df5b946a // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20270101155151-e0f25015aa1b
-	github.com/forkbikash/keyval/transport v0.0.0-20270101122645-4e349750b65f
+	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/transport v0.0.0-20270101200632-1226df5b946a
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
