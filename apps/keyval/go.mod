@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101200632-1226df5b946a
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a
-	github.com/forkbikash/keyval/transport v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/transport v0.0.0-20270101200646-72a292e04326
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
