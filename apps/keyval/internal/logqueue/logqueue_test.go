@@ -159,7 +159,7 @@ func TestCloseWaitsOnlyForOutputsThatAreRead(t *testing.T) {
 		began := time.Now()
 		w.Close()
 		if took, want := time.Since(began), strings.Repeat("line\n", 5); read.String() != want || took > 5*closeIdle/2 {
-			t.Errorf("got %q after %v, want %q as soon as it is written", read, took, want)
+			t.Errorf("got %q after %v, want %q without further delay", read, took, want)
 		}
 	})
 }

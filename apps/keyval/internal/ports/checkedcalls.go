@@ -28,7 +28,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sumOf returns the checksum of a body, and of the path or status that it goes with.
+// sumOf returns the checksum of a request's path and body, or of a response's status and body.
 func sumOf(head string, body []byte) string {
 	return strconv.FormatUint(uint64(crc32.Update(crc32.Checksum([]byte(head), castagnoli), castagnoli, body)), 16)
 }
