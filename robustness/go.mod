@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/dustin/go-humanize v1.1.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 	github.com/forkbikash/keyval/client v0.0.0-20270101200632-1226df5b946a
 	github.com/forkbikash/keyval/core v0.0.0-20270101200632-1226df5b946a
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/apps/keyval-sqlite
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a

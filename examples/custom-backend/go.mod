@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 	github.com/forkbikash/keyval/bench v0.0.0-20270101122648-cd9e578b6952
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/gofrs/flock v0.13.2

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101200632-1226df5b946a
 	github.com/hashicorp/raft v1.7.3
 )

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101200632-1226df5b946a
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
 	github.com/forkbikash/keyval/robustness v0.0.0-20270101200632-1226df5b946a
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
