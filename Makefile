@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -246,6 +246,12 @@ bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in
 
 bench-millions: build ## measure the memory, disk and restart of two million keys, in eight minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
 	@$(call peers-bench,-millions 2000000)
+
+FAILOVER_FLAGS ?=
+
+bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in six minutes: FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'
+	@sh scripts/measured.sh docs/bench/failover.txt 'make $@$(if $(FAILOVER_FLAGS), FAILOVER_FLAGS="$(FAILOVER_FLAGS)")' \
+		sh -c 'cd bench/peers && exec $(GO) run ./failover -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(FAILOVER_FLAGS)'
 
 KUBERNETES_FLAGS ?=
 

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,7 +12,7 @@ import (
 
 // published holds the results that the pages show.
 type published struct {
-	files  map[string]*results // by file name
+	files  map[string]*results // by file name; nil if it was not measured
 	commit commitTable
 }
 
@@ -21,7 +23,7 @@ func load(dir string) (p published, err error) {
 	}
 	p.files = make(map[string]*results)
 	for _, name := range names {
-		if p.files[name], err = read(filepath.Join(dir, name)); err != nil {
+		if p.files[name], err = read(filepath.Join(dir, name)); err != nil && (name != "failover.txt" || !errors.Is(err, fs.ErrNotExist)) {
 			return p, err
 		}
 	}
@@ -37,6 +39,9 @@ func (p published) pages(root string) (map[string]string, error) {
 	}
 	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"]}}
 	for _, t := range tables {
+		if p.files[t.from] == nil {
+			continue
+		}
 		text, err := t.text(p.files[t.from])
 		if err != nil {
 			return nil, err
@@ -46,6 +51,9 @@ func (p published) pages(root string) (map[string]string, error) {
 			parts[page] = make(map[string]string)
 		}
 		parts[page][t.from], sources[page] = text, append(sources[page], p.files[t.from])
+	}
+	if f := p.files["failover.txt"]; f != nil {
+		parts["README.md"]["failover"] = failoverSummary(f)
 	}
 	for page, all := range sources {
 		parts[page]["measured"] = conditions(all)
@@ -83,6 +91,27 @@ func (p published) kubernetesSummary() string {
 	return fmt.Sprintf("With a real control plane on our machine, it used %s times etcd's CPU and %s times its memory. "+
 		"With a simulated API server, it kept up with the requests of %s nodes, and etcd with those of %s.\n",
 		ratios("CPU-s"), ratios("peak-MB"), largest("keyval"), largest("etcd"))
+}
+
+// failoverSummary returns the README's table of failovers, with the medians of the rounds.
+func failoverSummary(f *results) string {
+	text := "| time without writes, and failed calls | etcd | keyval |\n|---|---:|---:|\n"
+	for _, r := range []row{
+		{label: "the leader crashes", selection: failover("crash", 3, 0)},
+		{label: "the leader freezes", selection: failover("freeze", 3, 0)},
+		{label: "rolling restart", selection: failover("rolling-restart", 3, 0)},
+	} {
+		text += "| " + r.label + " |"
+		for _, c := range stores {
+			s := selection{r.what, r.parts + " " + c.parts}
+			if gaps := f.sample(s, "gap-ms"); len(gaps) > 0 {
+				text += fmt.Sprintf(" %s ms, %.0f failed", strings.TrimSuffix(number(gaps.median()), ".0"), f.sample(s, "failed-calls").median())
+			}
+			text += " |"
+		}
+		text += "\n"
+	}
+	return text
 }
 
 // fill returns the text of a file with each part between its <!-- NAME --> and <!-- end -->.

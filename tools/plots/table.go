@@ -36,6 +36,10 @@ func degraded(name string) selection { return selection{"Degraded", "case=" + na
 
 func millions(what string) selection { return selection{"Millions", "what=" + what} }
 
+func failover(fault string, nodes, gigabytes int) selection {
+	return selection{"Failover", fmt.Sprintf("fault=%s nodes=%d GB=%d", fault, nodes, gigabytes)}
+}
+
 var tables = []table{
 	{from: "log-stores.txt", page: performance, columns: []column{
 		{"append 1 KiB", "append entries=1"},
@@ -60,6 +64,19 @@ var tables = []table{
 		{"puts/s, 64 clients", selection{"Peers", "op=benchmark-put clients=64"}, "writes/s"},
 		{"linearizable reads/s, 64 clients", selection{"Peers", "op=benchmark-range-linearizable clients=64"}, "writes/s"},
 		{"watch latency, p50 in µs", selection{"Peers", "op=benchmark-watch-latency"}, "p50-µs"},
+	}},
+	{from: "failover.txt", page: performance, columns: stores, rows: []row{
+		{"the leader of three nodes crashes: gap, ms", failover("crash", 3, 0), "gap-ms"},
+		{"failed calls", failover("crash", 3, 0), "failed-calls"},
+		{"the leader of five nodes crashes: gap, ms", failover("crash", 5, 0), "gap-ms"},
+		{"failed calls", failover("crash", 5, 0), "failed-calls"},
+		{"the leader freezes for 2 s: gap, ms", failover("freeze", 3, 0), "gap-ms"},
+		{"failed calls", failover("freeze", 3, 0), "failed-calls"},
+		{"rolling restart of three nodes: gap, ms", failover("rolling-restart", 3, 0), "gap-ms"},
+		{"failed calls", failover("rolling-restart", 3, 0), "failed-calls"},
+	}, optional: []row{
+		{"a leader with 1 GB of data crashes: gap, ms", failover("crash", 3, 1), "gap-ms"},
+		{"a leader with 2 GB of data crashes: gap, ms", failover("crash", 3, 2), "gap-ms"},
 	}},
 	{from: "kubernetes.txt", page: performance, columns: []column{
 		{"etcd", "store=etcd tls=false"},

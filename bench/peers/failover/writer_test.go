@@ -1,0 +1,27 @@
+package main
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+	"time"
+)
+
+func TestEffectsOf(t *testing.T) {
+	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
+	ok := func(ms int64) call { return call{began: at(ms - 1), ended: at(ms)} }
+	got := effectsOf([]outage{{at(2000), at(2400)}, {at(5000), at(5200)}}, []call{
+		ok(100), ok(1995), ok(2295), ok(2400), // the gaps outside the outages are longer
+		ok(4990),
+		{began: at(4999), ended: at(5001), err: errors.New("reset")},
+		ok(5240),
+		{began: at(2010), ended: at(7010), err: errors.New("timeout")},
+	})
+	want := []effect{
+		{300 * time.Millisecond, map[string]int{"timeout": 1}},
+		{250 * time.Millisecond, map[string]int{"reset": 1}},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
