@@ -24,7 +24,11 @@ import (
 // A backup contains all keys, leases, settings and users, including password hashes. Protect
 // it as well as you protect the cluster.
 func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption) (revision uint64, err error) {
-	r := c.read("/backup", url.Values{}, options)
+	return c.download(ctx, c.read("/backup", url.Values{}, options), to)
+}
+
+// download writes the backup that r requests.
+func (c *Client) download(ctx context.Context, r *call, to io.Writer) (revision uint64, err error) {
 	r.accept = api.TypeBytes
 	end := time.Now().Add(c.timeout)
 	if r.query.Get(paramConsistency) != levelStale {

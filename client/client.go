@@ -74,6 +74,7 @@ type Client struct {
 	authorization string
 
 	turn    atomic.Uint64          // round-robin counter for reads
+	logTurn atomic.Uint64          // selects the endpoint that serves Log
 	leader  atomic.Pointer[leader] // nil while unknown
 	finding sync.Mutex             // held while looking for the leader
 

@@ -33,6 +33,8 @@ var (
 	ErrReplaced = errors.New("keyval: the cluster was replaced or restored")
 	// ErrSeveralClusters means that the client's endpoints belong to different clusters.
 	ErrSeveralClusters = errors.New("keyval: the endpoints belong to different clusters")
+	// ErrLogGone means that the members' logs do not have the entry after which [Client.Log] should read.
+	ErrLogGone = errors.New("keyval: the log does not have the entry")
 	// ErrLeaseNotFound means that the lease expired, was revoked or was never granted. Nothing
 	// was changed.
 	ErrLeaseNotFound = errors.New("keyval: the lease does not exist")
@@ -89,6 +91,8 @@ func (e *Error) Is(target error) bool {
 		return e.Code == "before_history"
 	case ErrCompacted:
 		return e.Code == "compacted"
+	case ErrLogGone:
+		return e.Code == "log_gone"
 	case ErrLeaseNotFound:
 		return e.Code == "lease_not_found"
 	case ErrUnauthorized:

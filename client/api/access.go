@@ -152,6 +152,9 @@ const (
 	RightSettings = "settings"
 	// RightBackup allows backing up and restoring all data.
 	RightBackup = "backup"
+	// RightArchive allows reading backups and the log, and reporting about archives, but no restore.
+	// RightBackup allows the same.
+	RightArchive = "archive"
 	// RightMetrics allows reading the status of nodes, but no keys.
 	RightMetrics = "metrics"
 )

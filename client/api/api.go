@@ -85,6 +85,8 @@ type Status struct {
 	Shadow *Shadow `json:"shadow,omitempty"`
 	// Usage is the node's resource usage.
 	Usage *Usage `json:"usage,omitempty"`
+	// Archives are the cluster's continuous backups, as of AppliedIndex.
+	Archives []ArchiveStatus `json:"archives,omitempty"`
 }
 
 // Usage is a node's resource usage and limits.

@@ -33,6 +33,12 @@ const (
 	WarningSilent    = "silent"    // the leader has not heard from Member for a long time
 	WarningBehind    = "behind"    // Member lacks log entries
 	WarningAnnounced = "announced" // a member was announced long ago, and has not joined
+
+	// These are in an [ArchiveStatus], which has their figures.
+	WarningArchiveBehind     = "archive_behind"     // the store has acknowledged nothing recent
+	WarningArchiveFailing    = "archive_failing"    // the archiver reports an error, but is not behind
+	WarningArchiveGap        = "archive_gap"        // a period within the last day cannot be restored
+	WarningArchiveUnverified = "archive_unverified" // the last verification failed, or is a week old
 )
 
 // String returns the whole sentence, as in [Usage.Warnings] and [Cluster.Warnings].

@@ -18,6 +18,7 @@ const (
 	NeedsSettings             // the right settings
 	NeedsRoot                 // the role root
 	NeedsNode                 // a node of the cluster
+	NeedsArchive              // the right archive or backup
 )
 
 // Check returns a [*DeniedError] if the user does not meet the requirement.
@@ -31,6 +32,11 @@ func (r Requirement) Check(u *User) error {
 		return u.CheckRight(pb.Right_RIGHT_METRICS)
 	case NeedsBackup:
 		return u.CheckRight(pb.Right_RIGHT_BACKUP)
+	case NeedsArchive:
+		if u.Has(pb.Right_RIGHT_BACKUP) {
+			return nil
+		}
+		return u.CheckRight(pb.Right_RIGHT_ARCHIVE)
 	case NeedsSettings:
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)
 	case NeedsRoot:
@@ -112,13 +118,17 @@ var permissions = []struct {
 		grpc:  map[string][]string{"etcdserverpb.Maintenance": {"Hash", "HashKV"}},
 	},
 	{
+		needs: NeedsArchive,
+		http:  []string{"GET /backup", "GET /log", "GET /log/base", "POST /archives"},
+	},
+	{
 		needs: NeedsBackup,
-		http:  []string{"GET /backup", "PUT /restore/{id}", "POST /restore/{id}", "DELETE /restore/{id}"},
+		http:  []string{"PUT /restore/{id}", "POST /restore/{id}", "DELETE /restore/{id}"},
 		grpc:  map[string][]string{"etcdserverpb.Maintenance": {"Snapshot"}},
 	},
 	{
 		needs: NeedsSettings,
-		http:  []string{"PATCH /settings", "POST /compact", "PUT /quotas", "DELETE /quotas"},
+		http:  []string{"PATCH /settings", "POST /compact", "PUT /quotas", "DELETE /quotas", "DELETE /archives"},
 		grpc: map[string][]string{
 			"etcdserverpb.KV":          {"Compact"},
 			"etcdserverpb.Maintenance": {"Defragment", "Downgrade"},

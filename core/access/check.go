@@ -27,7 +27,9 @@ func (r *Rules) Check(u *User, c *pb.Command) error {
 		return cmp.Or(u.checkWriteAll(op.Revert.GetFrom(), op.Revert.GetTo()), u.CheckReadAll(op.Revert.GetFrom(), op.Revert.GetTo()))
 	case *pb.Command_Purge: // it also compacts
 		return cmp.Or(u.checkWriteAll(op.Purge.GetFrom(), op.Purge.GetTo()), u.CheckRight(pb.Right_RIGHT_SETTINGS))
-	case *pb.Command_Configure, *pb.Command_SetQuota:
+	case *pb.Command_ReportArchive:
+		return NeedsArchive.Check(u)
+	case *pb.Command_Configure, *pb.Command_SetQuota, *pb.Command_ForgetArchive:
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)
 	case *pb.Command_Compact: // all users share the history
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)

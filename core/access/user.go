@@ -151,6 +151,7 @@ var rightNames = map[pb.Right]string{
 	pb.Right_RIGHT_SETTINGS: "settings",
 	pb.Right_RIGHT_BACKUP:   "backup",
 	pb.Right_RIGHT_METRICS:  "metrics",
+	pb.Right_RIGHT_ARCHIVE:  "archive",
 }
 
 // NameOf returns the user-facing name of a right.

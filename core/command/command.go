@@ -166,6 +166,16 @@ func Purge(from, to []byte) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Purge{Purge: &pb.Purge{From: from, To: to}}}
 }
 
+// ReportArchive records what an archive holds, or that it was verified.
+func ReportArchive(a *pb.Archive) *pb.Command {
+	return &pb.Command{Op: &pb.Command_ReportArchive{ReportArchive: a}}
+}
+
+// ForgetArchive deletes the record of an archive.
+func ForgetArchive(name string) *pb.Command {
+	return &pb.Command{Op: &pb.Command_ForgetArchive{ForgetArchive: &pb.ForgetArchive{Name: name}}}
+}
+
 // SetQuota limits the size and the number of the keys that begin with prefix. A limit of 0 is none,
 // and without any limit it removes the quota. It requires version 9.
 func SetQuota(prefix []byte, maxBytes, maxKeys uint64) *pb.Command {

@@ -53,6 +53,7 @@ func everyCommand() []*pb.Command {
 		Revert(&pb.Revert{From: []byte("a"), To: []byte("b"), Revision: 1, ExpectedRevision: 2, Partial: true}),
 		AnnounceMember(&pb.Announcement{EtcdId: 1, PeerUrls: []string{"http://a:1"}, Learner: true, TimeMs: 2}), WithdrawMember(1),
 		SetQuota([]byte("a"), 1, 2),
+		ReportArchive(&pb.Archive{Name: "a", ToMs: 1}), ForgetArchive("a"),
 		As(Write(Delete([]byte("key"))), 7),
 		AddUser(&pb.User{Name: "anna", Password: "hash", Roles: []string{"root", "app"}}), DeleteUser("anna"), SetPassword("anna", "hash"),
 		GrantRole("anna", "app"), RevokeRole("anna", "app"), DeleteRole("app"),
@@ -286,7 +287,11 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 			SetQuota(nil, 0, 0), Configure(&pb.Settings{ReservePercent: proto.Uint64(0)}),
 			SetMember(&pb.Member{PeerUrls: []string{"a"}}), SetMember(&pb.Member{ClientUrls: []string{"a"}}),
 		},
-		10: {Configure(&pb.Settings{HideCompacted: proto.Uint64(0)})},
+		10: {
+			Configure(&pb.Settings{HideCompacted: proto.Uint64(0)}), ReportArchive(&pb.Archive{}), ForgetArchive(""),
+			Grant(&pb.RolePermission{Right: pb.Right_RIGHT_ARCHIVE}), Revoke(&pb.RolePermission{Right: pb.Right_RIGHT_ARCHIVE}),
+			AddRole(&pb.Role{Rights: []pb.Right{pb.Right_RIGHT_ARCHIVE}}),
+		},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {

@@ -20,7 +20,8 @@ const firstVersion = 1
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
-	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact(), s != nil && s.HideCompacted != nil:
+	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact(), s != nil && s.HideCompacted != nil,
+		c.GetReportArchive() != nil, c.GetForgetArchive() != nil, namesRight(c.GetChangeAccess(), pb.Right_RIGHT_ARCHIVE):
 		return 10
 	case c.GetRevert().GetLastRevision() != 0, c.GetSetQuota() != nil, s != nil && s.ReservePercent != nil:
 		return 9
@@ -42,6 +43,10 @@ func since(c *pb.Command) byte {
 		return 3
 	}
 	return firstVersion
+}
+
+func namesRight(c *pb.ChangeAccess, r pb.Right) bool {
+	return c != nil && (c.GetGrant().GetRight() == r || c.GetRevoke().GetRight() == r || slices.Contains(c.GetAddRole().GetRights(), r))
 }
 
 // needsVersion4 reports whether a transaction uses a feature of version 4.

@@ -31,6 +31,7 @@ type cluster struct {
 
 	announced    []*pb.Announcement        // oldest first
 	predecessors []*snapshotpb.Predecessor // oldest first
+	archives     []*pb.Archive             // ascending by name
 
 	// Derived from the fields above.
 	hash   uint64
@@ -246,6 +247,9 @@ func (c *cluster) hashed() *cluster {
 	}
 	for _, p := range c.predecessors { // since version 10
 		b = appendString(appendFrame(b, 'P', p.GetIndex()), p.GetClusterId())
+	}
+	for _, a := range c.archives { // since version 10
+		b = appendArchive(b, a)
 	}
 	c.hash, c.limits = xxhash.Sum64(b), limitsOf(c)
 	return c

@@ -55,6 +55,12 @@ var (
 	// ErrNoQuota means that the prefix whose quota is to be removed has none.
 	ErrNoQuota = errors.New("no quota is set for that prefix")
 
+	// ErrNoArchive means that no archiver has reported the archive that is verified or to be forgotten.
+	ErrNoArchive = errors.New("no archiver has reported that archive")
+
+	// ErrTooManyArchives means that the cluster cannot monitor another archive.
+	ErrTooManyArchives = errors.New("the cluster monitors too many archives")
+
 	// ErrNoSession means that a session does not exist: it was closed, was evicted for a newer one
 	// or for too many unacknowledged answers, or was never opened. The request is not applied now,
 	// and whether it was applied earlier is unknown.

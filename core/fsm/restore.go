@@ -132,6 +132,7 @@ func (rs *restorer) header(raw []byte) error {
 	}
 	c.id, c.minVersion, c.removed = h.GetClusterId(), h.GetMinVersion(), h.GetRemovedIncarnations()
 	c.explicit, c.announced, c.predecessors = h.GetExplicitSettings(), h.GetAnnouncements(), h.GetPredecessors()
+	c.archives = h.GetArchives()
 	c.encryption = Encryption{h.GetEncryption(), h.GetEncryptionGoal(), h.GetEncryptionAuthority(), h.GetEncryptionChanges()}
 	for i, m := range h.GetMembers() {
 		if m.GetId() == "" || i > 0 && m.GetId() <= c.members[i-1].GetId() {

@@ -163,6 +163,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		Members:             sn.cluster.members,
 		Announcements:       sn.cluster.announced,
 		Predecessors:        sn.cluster.predecessors,
+		Archives:            sn.cluster.archives,
 		RemovedIncarnations: sn.cluster.removed,
 		Settings:            sn.cluster.settings,
 		ExplicitSettings:    sn.cluster.explicit,

@@ -246,6 +246,10 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 		r.Deleted, err = s.purge(op.Purge)
 	case *pb.Command_SetQuota:
 		err = s.setQuota(op.SetQuota)
+	case *pb.Command_ReportArchive:
+		err = s.reportArchive(op.ReportArchive)
+	case *pb.Command_ForgetArchive:
+		err = s.forgetArchive(op.ForgetArchive.GetName())
 	case *pb.Command_StageBackup:
 		err = s.stage(op.StageBackup)
 	default:

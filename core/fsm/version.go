@@ -36,6 +36,7 @@ const (
 	// Records how far clients have compacted, and adds the setting hide_compacted.
 	// Using a lease without an owner needs permission to write its keys.
 	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.
+	// Adds the reports about archives, and the right archive.
 	version10 = 10
 
 	newest = command.Version

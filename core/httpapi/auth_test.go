@@ -385,6 +385,10 @@ func TestWhoMayMakeEachCall(t *testing.T) {
 		{"root", "GET", "/metrics", ""},
 		{"root", "GET", "/diagnostics", ""},
 		{"root", "GET", "/backup", ""},
+		{"root", "GET", "/log", ""},
+		{"root", "GET", "/log/base", ""},
+		{"root", "POST", "/archives", `{"name":"a","keep_seconds":1}`},
+		{"anna", "DELETE", "/archives?name=none", ""},
 		{"root", "PUT", "/restore/1?offset=0", "part"},
 		{"root", "POST", "/restore/1", `{"size":4}`},
 		{"root", "DELETE", "/restore/1", ""},
@@ -457,7 +461,7 @@ func TestWhoMayMakeEachCall(t *testing.T) {
 				check("directly", resp.StatusCode, body)
 				resp, body = askAs(t, s.elsewhere, c.method, c.target, headers, c.body)
 				check("through a follower", resp.StatusCode, body)
-				alone := strings.HasPrefix(c.target, pathStream) || strings.HasPrefix(c.target, pathWatch) || c.target == pathBackup
+				alone := strings.HasPrefix(c.target, pathStream) || strings.HasPrefix(c.target, pathWatch) || c.target == pathBackup || c.target == pathLogBase
 				if alone || c.to == "nobody" { // it has no stream
 					continue
 				}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -27,7 +28,11 @@ func parseGetBackup(r *http.Request, arg string) (string, node.ReadOptions, erro
 // getBackup streams this node's whole state at one revision. The snapshot is pinned, so writes
 // continue meanwhile. If the backup fails midway, the connection is aborted.
 func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInfo) error {
-	snapshot := h.optional.snapshots.Snapshot()
+	return h.sendBackup(w, r, h.optional.snapshots.Snapshot(), info)
+}
+
+// sendBackup streams a snapshot, and releases it.
+func (h *Handler) sendBackup(w *response, r *http.Request, snapshot *fsm.Snapshot, info readInfo) error {
 	defer snapshot.Release()
 	revision := snapshot.Summary().Revision
 	header := w.Header()

@@ -47,6 +47,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),
 		Shadow:         h.opts.Shadow(),
 		Usage:          h.usage().Redacted(w.caller.MaySeePrefix),
+		Archives:       h.Archives(),
 
 		HeartbeatTimeoutMS: s.HeartbeatTimeout.Milliseconds(),
 	}

@@ -328,6 +328,10 @@ func refusedCommand(err error) *failure {
 		return badRequest(codeInvalidQuota, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrNoQuota):
 		return &failure{status: http.StatusNotFound, code: codeQuotaNotFound, detail: err.Error() + "; list the quotas to see their prefixes"}
+	case errors.Is(err, fsm.ErrNoArchive):
+		return &failure{status: http.StatusNotFound, code: codeArchiveNotFound, detail: err.Error() + "; keyval doctor lists the archives"}
+	case errors.Is(err, fsm.ErrTooManyArchives):
+		return badRequest(codeInvalidArchive, "%v; remove a retired one with keyval archive forget", err)
 	case errors.Is(err, fsm.ErrSetting):
 		return badRequest(codeInvalidSetting, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrReused):

@@ -242,6 +242,9 @@ func isAdminRequest(r *http.Request) bool {
 	if first == "restore" { // the parts of a backup change nothing yet
 		return r.Method == http.MethodPost
 	}
+	if first == pathArchives[1:] { // an archiver reports every minute
+		return r.Method == http.MethodDelete
+	}
 	return !dataPaths[first]
 }
 

@@ -41,6 +41,8 @@ type optional struct {
 	snapshots interface{ Snapshot() *fsm.Snapshot }
 	history   historian
 	usage     accountant
+	log       logSource
+	archives  archiveMonitor
 	times     interface {
 		SpanAt(t time.Time) (fsm.Span, error)
 	}
@@ -96,6 +98,8 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.history, n)
 	setIfImplemented(&o.times, n)
 	setIfImplemented(&o.usage, n)
+	setIfImplemented(&o.log, n)
+	setIfImplemented(&o.archives, n)
 	setIfImplemented(&o.queue, n)
 	setIfImplemented(&o.members, n)
 	setIfImplemented(&o.leadership, n)

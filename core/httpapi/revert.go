@@ -171,14 +171,14 @@ func pastFailure(err error) *failure {
 	return nil
 }
 
-// auditedTarget returns the path of a request and, for a revert or a purge, its range.
+// auditedTarget returns the path of a request and, if the query selects what it changes, that part of it.
 func auditedTarget(r *http.Request) string {
 	path := r.URL.EscapedPath()
-	if isRead(r) || path != pathRevert && path != pathHistory && path != "/quotas" {
+	if isRead(r) || path != pathRevert && path != pathHistory && path != "/quotas" && path != pathArchives {
 		return path
 	}
 	keys := url.Values{}
-	for _, name := range keyOrRangeParams {
+	for _, name := range append([]string{"name"}, keyOrRangeParams...) {
 		if given := r.URL.Query()[name]; given != nil {
 			keys.Set(name, given[0][:min(len(given[0]), maxDetails/16)])
 		}

@@ -275,14 +275,15 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 		"POST /stream": true, // which ends at once, or refuses each operation
 	}
 	// Requests that are well-formed enough to get as far as the node.
-	queries := map[string]string{"GET /watch": "?key=a", "DELETE /keys": "?prefix=a", "GET /diff": "?since_revision=0", "POST /revert": "?key=a", "DELETE /history": "?key=a", "PUT /restore/{id}": "?offset=0", "PUT /quotas": "?prefix=a", "DELETE /quotas": "?prefix=a"}
+	queries := map[string]string{"GET /watch": "?key=a", "DELETE /keys": "?prefix=a", "GET /diff": "?since_revision=0", "POST /revert": "?key=a", "DELETE /history": "?key=a", "PUT /restore/{id}": "?offset=0", "PUT /quotas": "?prefix=a", "DELETE /quotas": "?prefix=a", "DELETE /archives": "?name=a"}
 	bodies := map[string]string{
 		"POST /key": `{"a":"1"}`, "POST /login": `{"name":"anna","password":"pw"}`, "POST /leases": `{"ttl":60}`,
 		"POST /compact": `{"revision":1}`, "POST /join": `{"id":"n3","addr":"n3:1"}`, "PATCH /access": `{"enforced":false}`,
 		"POST /users": `{"name":"x"}`, "POST /roles": `{"name":"x"}`, "PUT /users/{name}/password": `{"password":"correct horse"}`,
 		"POST /roles/{name}/grant": `{"right":"backup"}`, "POST /roles/{name}/revoke": `{"right":"backup"}`,
 		"PATCH /cluster/{id}": `{"drained":true}`, "PATCH /settings": `{"max_requests_at_once":5}`, "POST /restore/{id}": `{"size":1}`,
-		"PUT /quotas": `{"max_keys":9}`, "PUT /restore/{id}": "x", "POST /revert": `{"to_revision":0}`, "POST /txn": `{"success":[{"op":"get","key":"a"}]}`,
+		"POST /archives": `{"name":"a","keep_seconds":60}`,
+		"PUT /quotas":    `{"max_keys":9}`, "PUT /restore/{id}": "x", "POST /revert": `{"to_revision":0}`, "POST /txn": `{"success":[{"op":"get","key":"a"}]}`,
 	}
 	// These are refused for another reason here: it has no login, key or way to change its encryption.
 	otherwise := map[string]bool{"DELETE /login": true, "GET /key": true, "DELETE /key": true, "PUT /encryption": true}

@@ -136,6 +136,11 @@ func (h *Handler) newRoutes() routes {
 				delete: ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, noBody, h.deleteQuota)),
 				allow:  "GET, HEAD, PUT, DELETE", params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
 			},
+			pathArchives: {
+				post:   ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, h.readJSON, h.postArchive)),
+				delete: ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, noBody, h.deleteArchive)),
+				allow:  "POST, DELETE", writeParams: []string{"name"}, headers: idempotent,
+			},
 			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: described},
 			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), allow: "GET, HEAD", params: historyParams},
 			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), allow: "POST", writeParams: keyOrRangeParams, headers: described},
@@ -170,6 +175,8 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 		"/leader":     {post: ifSupported(h.optional.leadership, "leadership transfer", change(h, h.readJSON, h.postLeader)), allow: "POST"},
 		"/encryption": {get: h.getEncryption, put: change(h, h.readJSON, h.putEncryption), allow: "GET, HEAD, PUT"},
 		pathBackup:    {get: ifSupported(h.optional.snapshots, "backups", read(h, parseGetBackup, h.getBackup)), allow: "GET, HEAD", params: readParams},
+		"/log":        {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLog)), allow: "GET, HEAD", params: []string{"after"}},
+		pathLogBase:   {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLogBase)), allow: "GET, HEAD"},
 
 		leaderlink.PathReadIndex: {get: h.getReadIndex, allow: "GET, HEAD"},
 		pathChecksums:            {get: h.getChecksums, allow: "GET, HEAD"},

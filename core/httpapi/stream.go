@@ -210,7 +210,7 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 	if err != nil {
 		return nil, badRequest(codeMalformedFrame, "operation %d has the path %s: want one such as /key/motd, escaped as in a URL", o.Number, quote(o.Target))
 	}
-	if path := target.EscapedPath(); path == pathStream || path == pathWatch || path == pathBackup {
+	if path := target.EscapedPath(); path == pathStream || path == pathWatch || path == pathBackup || path == pathLogBase {
 		return nil, badRequest(codeUnsupportedOperation, "%s is not supported on a stream: send it as a separate request", path)
 	}
 	r := &http.Request{

@@ -55,6 +55,7 @@ type Node struct {
 
 	startupLog startupLog
 	replays    replays
+	logRead    atomic.Pointer[logRead] // see Committed
 	catchUpTo  atomic.Uint64           // the index passed to MarkCatchUp, plus one
 	caughtUp   atomic.Bool             // never reverts to false
 	tail       atomic.Pointer[logTail] // see ReadAhead

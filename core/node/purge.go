@@ -125,6 +125,7 @@ func (n *Node) finishPurge(index uint64) error {
 	if err != nil {
 		return err
 	}
+	n.awaitLogReader(cut)
 	if err := n.purgeLog(index, cut); err != nil {
 		return err
 	}

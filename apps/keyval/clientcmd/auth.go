@@ -389,7 +389,7 @@ type grantFlags struct {
 }
 
 func (f *grantFlags) settings() []*cmdline.Setting {
-	rights := []string{api.RightMembers, api.RightSettings, api.RightBackup, api.RightMetrics}
+	rights := []string{api.RightMembers, api.RightSettings, api.RightBackup, api.RightMetrics, api.RightArchive}
 	return []*cmdline.Setting{
 		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
 		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},

@@ -24,7 +24,7 @@ const (
 
 // notMetCodes are the API error codes for users, roles, tokens and quotas that map to exitNotMet.
 var notMetCodes = []string{
-	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists", "quota_not_found",
+	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists", "quota_not_found", "archive_not_found",
 }
 
 // withoutOutcome removes what the client and the node each say about an unknown outcome.

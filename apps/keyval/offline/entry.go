@@ -250,6 +250,10 @@ func viewCommand(c *pb.Command) commandView {
 	case *pb.Command_SetQuota:
 		q := op.SetQuota
 		return commandView{Op: "set_quota", Detail: fmt.Sprintf("prefix=%q bytes=%d keys=%d", q.GetPrefix(), q.GetMaxBytes(), q.GetMaxKeys())}
+	case *pb.Command_ReportArchive:
+		return commandView{Op: "report_archive", Detail: strconv.Quote(op.ReportArchive.GetName())}
+	case *pb.Command_ForgetArchive:
+		return commandView{Op: "forget_archive", Detail: strconv.Quote(op.ForgetArchive.GetName())}
 	case *pb.Command_StageBackup:
 		return commandView{Op: "stage_backup", Detail: fmt.Sprintf("%d offset=%d bytes=%d", op.StageBackup.GetId(), op.StageBackup.GetOffset(), len(op.StageBackup.GetPart()))}
 	case *pb.Command_RestoreBackup:

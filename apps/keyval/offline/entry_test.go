@@ -39,6 +39,8 @@ func TestCommandsAreShown(t *testing.T) {
 		},
 		{command.Compact(5), "compact 5"},
 		{command.Revert(&pb.Revert{From: []byte("a"), Revision: 3}), `revert from="a" to="" revision=3 expected=0 partial=false`},
+		{command.ReportArchive(&pb.Archive{Name: "/a"}), `report_archive "/a"`},
+		{command.ForgetArchive("/a"), `forget_archive "/a"`},
 		{command.SetQuota([]byte("a/"), 100, 0), `set_quota prefix="a/" bytes=100 keys=0`},
 		{command.Purge([]byte("a"), []byte("b")), `purge from="a" to="b"`},
 		{command.RenewHistoryHold(), "hold_history renew"},

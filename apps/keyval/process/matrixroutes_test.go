@@ -43,6 +43,7 @@ var protectedRoutes = map[string]string{
 
 	"/cluster": "GET", "/cluster/{id}": "PATCH DELETE", "/leader": "POST", "/overview": "GET", "/timeline": "GET",
 	"/backup": "GET", "/restore/{id}": "PUT POST DELETE", "/metrics": "GET", "/diagnostics": "GET",
+	"/log": "GET", "/log/base": "GET", "/archives": "POST DELETE",
 
 	"/read-index": "GET", "/checksums": "GET", "/token-use": "POST", "/call": "POST",
 	"/certificate/key": "POST", "/certificate/prepare": "POST", "/certificate/take": "POST", "/certificate/rotate": "POST",
@@ -75,7 +76,7 @@ var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthSta
 // harmlessCommands never revoke access. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn revert purge configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token
-	announce_member withdraw_member set_quota`)
+	announce_member withdraw_member set_quota report_archive forget_archive`)
 
 // spelledOut formats each pair of a key and a word of its value.
 func spelledOut(format string, tables ...map[string]string) (all []string) {

@@ -34,7 +34,7 @@ const (
 
 // untraced lists the routes that are long-lived or polled by machines.
 var untraced = map[string]bool{
-	"/watch": true, "/stream": true, "/healthz": true, "/readyz": true, "/metrics": true,
+	"/watch": true, "/log": true, "/stream": true, "/healthz": true, "/readyz": true, "/metrics": true,
 }
 
 // methods lists the HTTP methods that routes use.

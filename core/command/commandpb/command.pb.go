@@ -98,6 +98,8 @@ const (
 	Right_RIGHT_BACKUP Right = 3
 	// Read the nodes' status and metrics, but no keys.
 	Right_RIGHT_METRICS Right = 4
+	// Read backups and the log, and report about archives. Since version 10.
+	Right_RIGHT_ARCHIVE Right = 5
 )
 
 // Enum value maps for Right.
@@ -108,6 +110,7 @@ var (
 		2: "RIGHT_SETTINGS",
 		3: "RIGHT_BACKUP",
 		4: "RIGHT_METRICS",
+		5: "RIGHT_ARCHIVE",
 	}
 	Right_value = map[string]int32{
 		"RIGHT_UNSPECIFIED": 0,
@@ -115,6 +118,7 @@ var (
 		"RIGHT_SETTINGS":    2,
 		"RIGHT_BACKUP":      3,
 		"RIGHT_METRICS":     4,
+		"RIGHT_ARCHIVE":     5,
 	}
 )
 
@@ -418,6 +422,8 @@ type Command struct {
 	//	*Command_AnnounceMember
 	//	*Command_WithdrawMember
 	//	*Command_SetQuota
+	//	*Command_ReportArchive
+	//	*Command_ForgetArchive
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -746,6 +752,24 @@ func (x *Command) GetSetQuota() *Quota {
 	return nil
 }
 
+func (x *Command) GetReportArchive() *Archive {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ReportArchive); ok {
+			return x.ReportArchive
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForgetArchive() *ForgetArchive {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ForgetArchive); ok {
+			return x.ForgetArchive
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -846,6 +870,14 @@ type Command_SetQuota struct {
 	SetQuota *Quota `protobuf:"bytes,39,opt,name=set_quota,json=setQuota,proto3,oneof"` // since version 9
 }
 
+type Command_ReportArchive struct {
+	ReportArchive *Archive `protobuf:"bytes,40,opt,name=report_archive,json=reportArchive,proto3,oneof"` // since version 10
+}
+
+type Command_ForgetArchive struct {
+	ForgetArchive *ForgetArchive `protobuf:"bytes,41,opt,name=forget_archive,json=forgetArchive,proto3,oneof"` // since version 10
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -893,6 +925,10 @@ func (*Command_AnnounceMember) isCommand_Op() {}
 func (*Command_WithdrawMember) isCommand_Op() {}
 
 func (*Command_SetQuota) isCommand_Op() {}
+
+func (*Command_ReportArchive) isCommand_Op() {}
+
+func (*Command_ForgetArchive) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -4379,6 +4415,171 @@ func (x *RestoreBackup) GetExact() bool {
 	return false
 }
 
+// Archive is what the cluster knows about a continuous backup. As a command, it updates the last two
+// fields if it has verified_ms, and the others if not. Times are in Unix milliseconds, and 0 keeps one.
+type Archive struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The time of the first report. The state machine fills it in.
+	StartedMs       int64  `protobuf:"varint,2,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
+	KeepSeconds     uint32 `protobuf:"varint,3,opt,name=keep_seconds,json=keepSeconds,proto3" json:"keep_seconds,omitempty"`
+	IntervalSeconds uint32 `protobuf:"varint,4,opt,name=interval_seconds,json=intervalSeconds,proto3" json:"interval_seconds,omitempty"`
+	// The oldest and the newest time that can be restored, and the end of the newest gap between them.
+	FromMs        int64  `protobuf:"varint,5,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	ToMs          int64  `protobuf:"varint,6,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	LastGapMs     int64  `protobuf:"varint,7,opt,name=last_gap_ms,json=lastGapMs,proto3" json:"last_gap_ms,omitempty"`
+	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	VerifiedMs    int64  `protobuf:"varint,9,opt,name=verified_ms,json=verifiedMs,proto3" json:"verified_ms,omitempty"`
+	VerifyError   string `protobuf:"bytes,10,opt,name=verify_error,json=verifyError,proto3" json:"verify_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Archive) Reset() {
+	*x = Archive{}
+	mi := &file_command_commandpb_command_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Archive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Archive) ProtoMessage() {}
+
+func (x *Archive) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Archive.ProtoReflect.Descriptor instead.
+func (*Archive) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *Archive) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Archive) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
+func (x *Archive) GetKeepSeconds() uint32 {
+	if x != nil {
+		return x.KeepSeconds
+	}
+	return 0
+}
+
+func (x *Archive) GetIntervalSeconds() uint32 {
+	if x != nil {
+		return x.IntervalSeconds
+	}
+	return 0
+}
+
+func (x *Archive) GetFromMs() int64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *Archive) GetToMs() int64 {
+	if x != nil {
+		return x.ToMs
+	}
+	return 0
+}
+
+func (x *Archive) GetLastGapMs() int64 {
+	if x != nil {
+		return x.LastGapMs
+	}
+	return 0
+}
+
+func (x *Archive) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Archive) GetVerifiedMs() int64 {
+	if x != nil {
+		return x.VerifiedMs
+	}
+	return 0
+}
+
+func (x *Archive) GetVerifyError() string {
+	if x != nil {
+		return x.VerifyError
+	}
+	return ""
+}
+
+// ForgetArchive deletes what the cluster knows about an archive.
+type ForgetArchive struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetArchive) Reset() {
+	*x = ForgetArchive{}
+	mi := &file_command_commandpb_command_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetArchive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetArchive) ProtoMessage() {}
+
+func (x *ForgetArchive) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetArchive.ProtoReflect.Descriptor instead.
+func (*ForgetArchive) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *ForgetArchive) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 var File_command_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_command_commandpb_command_proto_rawDesc = "" +
@@ -4386,7 +4587,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xe6\x0e\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xf6\x0f\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4427,7 +4628,9 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x05purge\x18$ \x01(\v2\x18.keyval.command.v1.PurgeH\x00R\x05purge\x12J\n" +
 	"\x0fannounce_member\x18% \x01(\v2\x1f.keyval.command.v1.AnnouncementH\x00R\x0eannounceMember\x12L\n" +
 	"\x0fwithdraw_member\x18& \x01(\v2!.keyval.command.v1.WithdrawMemberH\x00R\x0ewithdrawMember\x127\n" +
-	"\tset_quota\x18' \x01(\v2\x18.keyval.command.v1.QuotaH\x00R\bsetQuotaB\x04\n" +
+	"\tset_quota\x18' \x01(\v2\x18.keyval.command.v1.QuotaH\x00R\bsetQuota\x12C\n" +
+	"\x0ereport_archive\x18( \x01(\v2\x1a.keyval.command.v1.ArchiveH\x00R\rreportArchive\x12I\n" +
+	"\x0eforget_archive\x18) \x01(\v2 .keyval.command.v1.ForgetArchiveH\x00R\rforgetArchiveB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -4711,19 +4914,36 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
 	"\x06access\x18\x03 \x01(\bR\x06access\x12\x14\n" +
-	"\x05exact\x18\x04 \x01(\bR\x05exact*o\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\"\xb2\x02\n" +
+	"\aArchive\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x02 \x01(\x03R\tstartedMs\x12!\n" +
+	"\fkeep_seconds\x18\x03 \x01(\rR\vkeepSeconds\x12)\n" +
+	"\x10interval_seconds\x18\x04 \x01(\rR\x0fintervalSeconds\x12\x17\n" +
+	"\afrom_ms\x18\x05 \x01(\x03R\x06fromMs\x12\x13\n" +
+	"\x05to_ms\x18\x06 \x01(\x03R\x04toMs\x12\x1e\n" +
+	"\vlast_gap_ms\x18\a \x01(\x03R\tlastGapMs\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12\x1f\n" +
+	"\vverified_ms\x18\t \x01(\x03R\n" +
+	"verifiedMs\x12!\n" +
+	"\fverify_error\x18\n" +
+	" \x01(\tR\vverifyError\"#\n" +
+	"\rForgetArchive\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name*o\n" +
 	"\n" +
 	"Encryption\x12\x1a\n" +
 	"\x16ENCRYPTION_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13ENCRYPTION_ACCEPTED\x10\x01\x12\x13\n" +
 	"\x0fENCRYPTION_SENT\x10\x02\x12\x17\n" +
-	"\x13ENCRYPTION_REQUIRED\x10\x03*j\n" +
+	"\x13ENCRYPTION_REQUIRED\x10\x03*}\n" +
 	"\x05Right\x12\x15\n" +
 	"\x11RIGHT_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rRIGHT_MEMBERS\x10\x01\x12\x12\n" +
 	"\x0eRIGHT_SETTINGS\x10\x02\x12\x10\n" +
 	"\fRIGHT_BACKUP\x10\x03\x12\x11\n" +
-	"\rRIGHT_METRICS\x10\x04B5Z3github.com/forkbikash/keyval/core/command/commandpbb\x06proto3"
+	"\rRIGHT_METRICS\x10\x04\x12\x11\n" +
+	"\rRIGHT_ARCHIVE\x10\x05B5Z3github.com/forkbikash/keyval/core/command/commandpbb\x06proto3"
 
 var (
 	file_command_commandpb_command_proto_rawDescOnce sync.Once
@@ -4738,7 +4958,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -4792,6 +5012,8 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*Enforce)(nil),        // 49: keyval.command.v1.Enforce
 	(*StageBackup)(nil),    // 50: keyval.command.v1.StageBackup
 	(*RestoreBackup)(nil),  // 51: keyval.command.v1.RestoreBackup
+	(*Archive)(nil),        // 52: keyval.command.v1.Archive
+	(*ForgetArchive)(nil),  // 53: keyval.command.v1.ForgetArchive
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
@@ -4819,47 +5041,49 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	32, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
 	33, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
 	25, // 24: keyval.command.v1.Command.set_quota:type_name -> keyval.command.v1.Quota
-	9,  // 25: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 26: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 27: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 28: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 29: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 30: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 31: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 32: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 33: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 34: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 35: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 36: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 37: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 38: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	7,  // 39: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
-	29, // 40: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	34, // 41: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	31, // 42: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 43: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 44: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	41, // 45: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 46: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 47: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	39, // 48: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	44, // 49: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	45, // 50: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	45, // 51: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	40, // 52: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	46, // 53: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	46, // 54: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	42, // 55: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	47, // 56: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	48, // 57: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	49, // 58: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	41, // 59: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 60: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	52, // 25: keyval.command.v1.Command.report_archive:type_name -> keyval.command.v1.Archive
+	53, // 26: keyval.command.v1.Command.forget_archive:type_name -> keyval.command.v1.ForgetArchive
+	9,  // 27: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 28: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 29: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 30: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 31: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 32: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 33: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 34: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 35: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 36: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 37: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 38: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 39: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 40: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 41: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	29, // 42: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	34, // 43: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	31, // 44: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 45: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 46: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	41, // 47: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 48: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 49: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	39, // 50: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	44, // 51: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	45, // 52: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	45, // 53: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	40, // 54: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	46, // 55: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	46, // 56: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	42, // 57: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	47, // 58: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	48, // 59: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	49, // 60: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	41, // 61: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 62: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4892,6 +5116,8 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_AnnounceMember)(nil),
 		(*Command_WithdrawMember)(nil),
 		(*Command_SetQuota)(nil),
+		(*Command_ReportArchive)(nil),
+		(*Command_ForgetArchive)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -4943,7 +5169,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   47,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -83,7 +83,9 @@ type Header struct {
 	// The clusters from which this one was recovered, oldest first. Since version 10.
 	Predecessors []*Predecessor `protobuf:"bytes,31,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
 	// The highest revision to which a client has compacted the history. Since version 10.
-	Compacted     uint64 `protobuf:"varint,32,opt,name=compacted,proto3" json:"compacted,omitempty"`
+	Compacted uint64 `protobuf:"varint,32,opt,name=compacted,proto3" json:"compacted,omitempty"`
+	// Ascending by name. Since version 10.
+	Archives      []*commandpb.Archive `protobuf:"bytes,33,rep,name=archives,proto3" json:"archives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +328,13 @@ func (x *Header) GetCompacted() uint64 {
 		return x.Compacted
 	}
 	return 0
+}
+
+func (x *Header) GetArchives() []*commandpb.Archive {
+	if x != nil {
+		return x.Archives
+	}
+	return nil
 }
 
 // Predecessor is a cluster from which another was recovered, and the last log entry that they share.
@@ -1842,7 +1851,8 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xe8\t\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xa0\n" +
+	"\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1878,7 +1888,8 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x06quotas\x18\x1d \x03(\v2\x18.keyval.command.v1.QuotaR\x06quotas\x12:\n" +
 	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\x12C\n" +
 	"\fpredecessors\x18\x1f \x03(\v2\x1f.keyval.snapshot.v1.PredecessorR\fpredecessors\x12\x1c\n" +
-	"\tcompacted\x18  \x01(\x04R\tcompacted\"B\n" +
+	"\tcompacted\x18  \x01(\x04R\tcompacted\x126\n" +
+	"\barchives\x18! \x03(\v2\x1a.keyval.command.v1.ArchiveR\barchives\"B\n" +
 	"\vPredecessor\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -2039,9 +2050,10 @@ var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(commandpb.Encryption)(0),      // 24: keyval.command.v1.Encryption
 	(*commandpb.Announcement)(nil), // 25: keyval.command.v1.Announcement
 	(*commandpb.Quota)(nil),        // 26: keyval.command.v1.Quota
-	(*commandpb.Role)(nil),         // 27: keyval.command.v1.Role
-	(*commandpb.User)(nil),         // 28: keyval.command.v1.User
-	(*commandpb.Token)(nil),        // 29: keyval.command.v1.Token
+	(*commandpb.Archive)(nil),      // 27: keyval.command.v1.Archive
+	(*commandpb.Role)(nil),         // 28: keyval.command.v1.Role
+	(*commandpb.User)(nil),         // 29: keyval.command.v1.User
+	(*commandpb.Token)(nil),        // 30: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
 	22, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
@@ -2052,37 +2064,38 @@ var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
 	26, // 5: keyval.snapshot.v1.Header.quotas:type_name -> keyval.command.v1.Quota
 	2,  // 6: keyval.snapshot.v1.Header.baselines:type_name -> keyval.snapshot.v1.Baseline
 	1,  // 7: keyval.snapshot.v1.Header.predecessors:type_name -> keyval.snapshot.v1.Predecessor
-	4,  // 8: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
-	5,  // 9: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
-	7,  // 10: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
-	8,  // 11: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
-	9,  // 12: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	27, // 13: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	28, // 14: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	29, // 15: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
-	11, // 16: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
-	4,  // 17: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
-	12, // 18: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
-	12, // 19: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
-	11, // 20: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
-	4,  // 21: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	18, // 22: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	18, // 23: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	19, // 24: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
-	14, // 25: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
-	15, // 26: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
-	17, // 27: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
-	18, // 28: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
-	18, // 29: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
-	16, // 30: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
-	18, // 31: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	5,  // 32: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	5,  // 33: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	27, // 8: keyval.snapshot.v1.Header.archives:type_name -> keyval.command.v1.Archive
+	4,  // 9: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
+	5,  // 10: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
+	7,  // 11: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
+	8,  // 12: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
+	9,  // 13: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
+	28, // 14: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	29, // 15: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	30, // 16: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	11, // 17: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
+	4,  // 18: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
+	12, // 19: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
+	12, // 20: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
+	11, // 21: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
+	4,  // 22: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
+	18, // 23: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	18, // 24: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	19, // 25: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	14, // 26: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
+	15, // 27: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
+	17, // 28: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	18, // 29: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	18, // 30: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	16, // 31: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
+	18, // 32: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	5,  // 33: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	5,  // 34: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }

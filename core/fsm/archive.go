@@ -1,0 +1,78 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+// maxArchives bounds the archives that a cluster monitors.
+const maxArchives = 8
+
+// Archives returns copies of what has been reported about each archive, ordered by name. Like the
+// members, the reports belong to the running cluster, so a restore keeps them.
+func (s *State) Archives() (all []*pb.Archive) {
+	for _, a := range s.currentCluster().archives {
+		all = append(all, proto.CloneOf(a))
+	}
+	return all
+}
+
+func (c *cluster) findArchive(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(c.archives, name, func(a *pb.Archive, name string) int { return strings.Compare(a.GetName(), name) })
+}
+
+// reportArchive merges the report of an archiver or of a verification into the archive's record.
+func (s *State) reportArchive(r *pb.Archive) error {
+	all, verification := slices.Clone(s.cluster.archives), r.GetVerifiedMs() != 0
+	at, found := s.cluster.findArchive(r.GetName())
+	switch {
+	case !s.since(version10):
+		return fmt.Errorf("%w: monitoring an archive requires version %d", ErrMinVersion, version10)
+	case found:
+		all[at] = proto.CloneOf(all[at])
+	case verification:
+		return fmt.Errorf("%w: %q", ErrNoArchive, r.GetName())
+	case len(all) >= maxArchives:
+		return fmt.Errorf("%w: the limit is %d", ErrTooManyArchives, maxArchives)
+	default:
+		all = slices.Insert(all, at, &pb.Archive{Name: r.GetName(), StartedMs: s.clock.now})
+	}
+	// A time in the future would hide a dead archiver until then.
+	update := func(known *int64, reported int64) { *known = min(cmp.Or(reported, *known), s.clock.now) }
+	if a := all[at]; verification {
+		update(&a.VerifiedMs, r.GetVerifiedMs())
+		a.VerifyError = r.GetVerifyError()
+	} else {
+		update(&a.FromMs, r.GetFromMs())
+		update(&a.ToMs, r.GetToMs())
+		update(&a.LastGapMs, r.GetLastGapMs())
+		a.KeepSeconds, a.IntervalSeconds, a.Error = r.GetKeepSeconds(), r.GetIntervalSeconds(), r.GetError()
+	}
+	s.setCluster(s.cluster.changed(func(n *cluster) { n.archives = all }))
+	return nil
+}
+
+func (s *State) forgetArchive(name string) error {
+	at, found := s.cluster.findArchive(name)
+	if !found {
+		return fmt.Errorf("%w: %q", ErrNoArchive, name)
+	}
+	s.setCluster(s.cluster.changed(func(n *cluster) { n.archives = slices.Delete(slices.Clone(n.archives), at, at+1) }))
+	return nil
+}
+
+// appendArchive appends a to the input of the cluster's hash.
+func appendArchive(b []byte, a *pb.Archive) []byte {
+	b = appendStrings(b, 'R', []string{a.GetName(), a.GetError(), a.GetVerifyError()})
+	b = appendFrame(appendFrame(b, 'k', uint64(a.GetKeepSeconds())), 'i', uint64(a.GetIntervalSeconds()))
+	for _, ms := range []int64{a.GetStartedMs(), a.GetFromMs(), a.GetToMs(), a.GetLastGapMs(), a.GetVerifiedMs()} {
+		b = appendFrame(b, 't', uint64(ms)) //nolint:gosec // only hashed
+	}
+	return b
+}

@@ -1,0 +1,156 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+const (
+	codeInvalidArchive  = "invalid_archive"   // 400: the report about an archive is invalid, or the cluster monitors too many
+	codeArchiveNotFound = "archive_not_found" // 404: no archiver has reported that archive
+
+	pathArchives = "/archives"
+
+	// archiveVersion is the first command version with reports about archives.
+	archiveVersion = 10
+	// maxArchiveText limits the name and the errors in a report, in bytes.
+	maxArchiveText = 512
+
+	// maxArchiveLag is how far an archive may be behind, in addition to its interval.
+	maxArchiveLag = 5 * time.Minute
+	// recentGap is how long a gap causes a warning.
+	recentGap = 24 * time.Hour
+	// maxUnverified is how long an archive may go without a verification.
+	maxUnverified = 7 * 24 * time.Hour
+)
+
+// archiveMonitor is a node that keeps the reports about archives.
+type archiveMonitor interface {
+	Archives() []*commandpb.Archive
+	MinVersion() uint32
+}
+
+// parseArchiveName also checks the members' version, because an older leader does not know the path.
+func (h *Handler) parseArchiveName(r *http.Request, _ string) (string, error) {
+	if h.optional.archives.MinVersion() < archiveVersion {
+		return "", command.ErrTooNew
+	}
+	p := parseParameters(r.URL.RawQuery)
+	name := p.text("name")
+	if r.Method == http.MethodPost && p.has("name") {
+		p.fail("the name of the archive belongs in the body")
+	}
+	return name, p.err
+}
+
+func checkArchiveName(name string) error {
+	if name == "" || name != printable(name) {
+		return badRequest(codeInvalidArchive, "an archive needs a name of at most %d bytes of printable text: use its directory, or its URL without credentials", maxArchiveText)
+	}
+	return nil
+}
+
+// printable shortens text, and replaces what a terminal would interpret. Errors quote the store's responses.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(text[:min(len(text), maxArchiveText)], ""))
+}
+
+func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+	const example = `{"name":"s3://backups/prod","keep_seconds":604800,"to":"2027-01-01T17:42:00Z"}`
+	var a api.Archive
+	if err := decodeObject(body, &a, example); err != nil {
+		if f, ok := errors.AsType[*failure](err); ok && f.code == codeInvalidPermission { // a malformed time
+			f.code = codeInvalidArchive
+		}
+		return proposal{}, err
+	}
+	if err := checkArchiveName(a.Name); err != nil {
+		return proposal{}, err
+	}
+	fromArchiver := a.KeepSeconds > 0 && a.Verified.IsZero() && a.VerifyError == ""
+	fromVerification := toMillis(a.Verified) > 0 && a == api.Archive{Name: a.Name, Verified: a.Verified, VerifyError: a.VerifyError}
+	if !fromArchiver && !fromVerification {
+		return proposal{}, badRequest(codeInvalidArchive, "a report has either keep_seconds and the archiver's other fields, or verified and verify_error: send a JSON object such as %s", example)
+	}
+	return proposal{reply: h.sendWritten, command: command.ReportArchive(&commandpb.Archive{
+		Name: a.Name, KeepSeconds: a.KeepSeconds, IntervalSeconds: a.IntervalSeconds,
+		FromMs: toMillis(a.From), ToMs: toMillis(a.To), LastGapMs: toMillis(a.LastGap), Error: printable(a.Error),
+		VerifiedMs: toMillis(a.Verified), VerifyError: printable(a.VerifyError),
+	})}, nil
+}
+
+func (h *Handler) deleteArchive(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{command: command.ForgetArchive(name), reply: h.sendWritten}, checkArchiveName(name)
+}
+
+// toMillis returns Unix milliseconds, or 0 for the zero time.
+func toMillis(t time.Time) int64 {
+	return max(0, t.UnixMilli()) //nolint:forbidigo // a calendar time that is recorded, not a timeout
+}
+
+func fromMillis(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC() //nolint:forbidigo // a calendar time that is shown, not a timeout
+}
+
+// Archives returns what this node knows about the cluster's archives, as in GET /status.
+func (h *Handler) Archives() (all []api.ArchiveStatus) {
+	if h.optional.archives == nil {
+		return nil
+	}
+	for _, a := range h.optional.archives.Archives() {
+		s := api.ArchiveStatus{Started: fromMillis(a.GetStartedMs()), Archive: api.Archive{
+			Name: a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds(),
+			From: fromMillis(a.GetFromMs()), To: fromMillis(a.GetToMs()), LastGap: fromMillis(a.GetLastGapMs()), Error: a.GetError(),
+			Verified: fromMillis(a.GetVerifiedMs()), VerifyError: a.GetVerifyError(),
+		}}
+		s.Warnings = archiveWarnings(s, h.opts.Now())
+		all = append(all, s)
+	}
+	return all
+}
+
+// archiveWarnings is the one place that judges an archive, for keyval doctor, the alerts and the web page.
+func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
+	warn := func(code, format string, args ...any) {
+		all = append(all, api.Warning{Code: code, Message: "the archive " + a.Name + " " + fmt.Sprintf(format, args...)})
+	}
+	age := func(t time.Time) time.Duration { return now.Sub(cmp.Or(t, a.Started)).Round(time.Second) }
+	cause := ""
+	if a.Error != "" {
+		cause = "; its archiver last reported: " + a.Error
+	}
+	switch behind := age(a.To) > maxArchiveLag+time.Duration(a.IntervalSeconds)*time.Second; {
+	case behind && a.To.IsZero():
+		warn(api.WarningArchiveBehind, "has nothing to restore after %v%s", age(a.To), cause)
+	case behind:
+		warn(api.WarningArchiveBehind, "is %v behind%s", age(a.To), cause)
+	case a.Error != "":
+		warn(api.WarningArchiveFailing, "has an error: %s", a.Error)
+	}
+	if !a.LastGap.IsZero() && age(a.LastGap) < recentGap {
+		warn(api.WarningArchiveGap, "has a gap that ended %v ago", age(a.LastGap))
+	}
+	if a.VerifyError != "" {
+		warn(api.WarningArchiveUnverified, "failed its last verification: %s", a.VerifyError)
+	} else if age(a.Verified) > maxUnverified {
+		warn(api.WarningArchiveUnverified, "has not been verified for %d days", age(a.Verified)/(24*time.Hour))
+	}
+	return all
+}

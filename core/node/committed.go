@@ -1,0 +1,133 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
+)
+
+// ErrLogGone means that this node's log lacks a requested entry: it was deleted after a snapshot, or
+// the cluster has never committed it.
+var ErrLogGone = errors.New("this node's log does not have the entry")
+
+const (
+	// entryWait is how long a reader of the log waits for a new entry.
+	entryWait = time.Second
+	// readerGrace is how long a purge keeps entries for a reader of the log. Nothing else waits for one.
+	readerGrace = 3 * time.Second
+)
+
+// Committed is a part of the log that this node has applied.
+type Committed struct {
+	// Entries are consecutive, and begin with the requested one.
+	Entries []raft.Log
+	// More reports that the size limit has cut off further entries.
+	More bool
+	// Revision and Checksum are those of the state after the last entry, or 0 if they are unknown.
+	Revision, Checksum uint64
+}
+
+// logRead is the latest call of [Node.Committed].
+type logRead struct {
+	index uint64
+	at    time.Time
+}
+
+// Committed returns the entry at index and about maxBytes of the applied entries after it, for which it
+// waits up to a second. For index 0, it returns only the newest entry. The caller must have passed a
+// linearizable read barrier.
+func (n *Node) Committed(ctx context.Context, index uint64, maxBytes int) (Committed, error) {
+	n.logRead.Store(&logRead{index, time.Now()})
+	waiting, cancel := context.WithTimeout(ctx, entryWait)
+	defer cancel()
+	var sum fsm.Summary
+	_ = n.awaitState(waiting, func(*fsm.State) bool { // after a timeout, the last summary is served
+		whole := n.betweenEntries(func(s *fsm.State) { sum, _ = s.SummaryNow() })
+		if !whole {
+			sum.Checksum = 0
+		}
+		return whole && sum.Index != index
+	})
+	if index == 0 {
+		index = sum.Index
+	}
+	c, err := readCommitted(&fixedLog{n.raft.Log, ctx, position{sum.Index, sum.Term}}, index, maxBytes)
+	switch {
+	case ctx.Err() != nil:
+		return Committed{}, ctx.Err()
+	case errors.Is(err, raft.ErrLogNotFound):
+		return Committed{}, fmt.Errorf("%w %d, and has been applied up to %d", ErrLogGone, index, sum.Index)
+	case err == nil && !c.More:
+		c.Revision, c.Checksum = sum.Revision, sum.Checksum
+	}
+	return c, err
+}
+
+// readCommitted reads from index up to the last entry of log, which must be committed. While a snapshot
+// is installed, the store may still hold a deposed leader's entries. They are the committed ones only if
+// it has that last entry, both before and after they are read.
+func readCommitted(log *fixedLog, index uint64, maxBytes int) (c Committed, err error) {
+	if index > log.last.index || log.changed() {
+		return c, raft.ErrLogNotFound
+	}
+	for ; index <= log.last.index && maxBytes > 0; index++ {
+		var l raft.Log
+		if err := log.GetLog(index, &l); err != nil {
+			return Committed{}, err
+		}
+		if len(c.Entries) > 0 { // the reader has the first one, and must make progress
+			maxBytes -= entryOverhead + len(l.Data)
+		}
+		c.Entries = append(c.Entries, l)
+	}
+	if log.changed() {
+		return Committed{}, raft.ErrLogNotFound
+	}
+	c.More = index <= log.last.index
+	return c, nil
+}
+
+// betweenEntries calls read, and reports whether it certainly saw the result of whole entries. Readers
+// can see an entry with a restore half applied.
+func (n *Node) betweenEntries(read func(*fsm.State)) bool {
+	applied := n.applied()
+	state := n.state()
+	read(state)
+	index, _ := state.Index()
+	return index == applied.index && state.Successor() == nil
+}
+
+// LogBase pins a state to which the later entries of [Node.Committed] can be applied. Unlike
+// [Node.Snapshot], it includes the upload of a restore in progress. The caller must release it.
+func (n *Node) LogBase(ctx context.Context) (*fsm.Snapshot, error) {
+	var base *fsm.Snapshot
+	err := n.awaitState(ctx, func(*fsm.State) bool {
+		if !n.betweenEntries(func(s *fsm.State) { base = s.Snapshot() }) {
+			base.Release()
+			base = nil
+		}
+		return base != nil
+	})
+	return base, err
+}
+
+// awaitLogReader gives an active reader of the log some time to get past index, so that a purge leaves
+// no gap in an archive.
+func (n *Node) awaitLogReader(index uint64) {
+	for began := time.Now(); time.Since(began) < readerGrace; {
+		r := n.logRead.Load()
+		if r == nil || r.index > index || time.Since(r.at) > readerGrace || !await.Sleep(n.ctx, readerGrace/100) {
+			return
+		}
+	}
+}
+
+// Archives returns the reports about archives, as [fsm.State.Archives] does.
+func (n *Node) Archives() []*pb.Archive { return n.state().Archives() }
