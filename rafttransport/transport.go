@@ -203,3 +203,20 @@ type Preconnector interface {
 	// can still call them. It does not wait for the network.
 	Preconnect(members []raft.Server)
 }
+
+// A PeerWatcher is a [Transport] that helps to notice that a peer's process has died or frozen, so that a
+// leader is replaced without waiting for the heartbeat timeout. A wrong report can cause an election, but
+// no wrong result. It is optional: detect it with a type assertion. Without it, the timeout applies.
+type PeerWatcher interface {
+	Transport
+
+	// WatchPeers makes the transport call lost whenever the last connection from a peer has ended. lost
+	// does not block or call the transport.
+	WatchPeers(lost func(id raft.ServerID))
+
+	// Probe returns nil if the node id answers at target. It uses a new connection, because an old one may
+	// be broken although the peer is healthy. The answer must come from the peer's transport: a proxy, or
+	// the kernel of a frozen process, accepts connections too. It is not a Raft RPC, so it works even if
+	// Consumer is not being read, but it times out and ends with Close as those do.
+	Probe(id raft.ServerID, target raft.ServerAddress) error
+}

@@ -16,10 +16,10 @@ import (
 )
 
 var (
-	_ rafttransport.Opener    = new(Network).Open
-	_ rafttransport.Transport = (*endpoint)(nil)
-	_ raft.WithPreVote        = (*endpoint)(nil)
-	_ raft.WithClose          = (*endpoint)(nil)
+	_ rafttransport.Opener      = new(Network).Open
+	_ rafttransport.PeerWatcher = (*endpoint)(nil)
+	_ raft.WithPreVote          = (*endpoint)(nil)
+	_ raft.WithClose            = (*endpoint)(nil)
 )
 
 const defaultTimeout = 500 * time.Millisecond
@@ -82,6 +82,7 @@ type endpoint struct {
 	mu        sync.Mutex
 	closed    bool
 	heartbeat func(raft.RPC)
+	lost      func(raft.ServerID)
 	warned    map[string]bool // warnings already logged
 }
 
@@ -89,11 +90,45 @@ type endpoint struct {
 func (e *endpoint) Close() error {
 	e.network.remove(e)
 	e.mu.Lock()
+	wasOpen := !e.closed
 	e.closed = true
 	e.mu.Unlock()
+	if wasOpen {
+		e.hangUp()
+	}
 	e.cancel(raft.ErrTransportShutdown)
 	e.work.Wait()
 	return nil
+}
+
+// hangUp tells the nodes of the cluster that e has closed, unless their links from it are cut.
+func (e *endpoint) hangUp() {
+	for _, peer := range e.network.all() {
+		way := pair{e.name, peer.name}
+		if peer.cluster != e.cluster || e.network.isCut(way) {
+			continue
+		}
+		link, _ := e.network.between(way)
+		time.AfterFunc(max(link.Latency, MinLatency)+link.Jitter, func() {
+			peer.mu.Lock()
+			defer peer.mu.Unlock()
+			if peer.lost != nil && !peer.closed {
+				peer.lost(raft.ServerID(e.id))
+			}
+		})
+	}
+}
+
+// WatchPeers implements rafttransport.PeerWatcher. A peer is lost when its transport is closed.
+func (e *endpoint) WatchPeers(lost func(raft.ServerID)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lost = lost
+}
+
+// Probe implements rafttransport.PeerWatcher.
+func (e *endpoint) Probe(id raft.ServerID, target raft.ServerAddress) error {
+	return ask(e, id, target, nil, new(struct{}))
 }
 
 // begin registers work that Close must wait for. It returns false if e is closed.

@@ -22,7 +22,7 @@ type Message struct {
 	From, To string
 
 	// Request points to a hashicorp/raft request, in responses too. It is nil when a
-	// pipeline connects.
+	// pipeline connects, and in a probe.
 	Request any
 
 	// Answer is true for a response.

@@ -135,6 +135,17 @@ func (n *Network) at(address string) *endpoint {
 	return n.endpoints[address]
 }
 
+func (n *Network) all() (open []*endpoint) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for address, e := range n.endpoints {
+		if address == e.addresses[0] {
+			open = append(open, e)
+		}
+	}
+	return open
+}
+
 func (n *Network) nextCall() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -38,7 +38,7 @@ type pipeline struct {
 
 // AppendEntriesPipeline implements raft.Transport.
 func (e *endpoint) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	if err := ask(e, id, target, nil, new(struct{})); err != nil {
+	if err := e.Probe(id, target); err != nil {
 		return nil, err
 	}
 	if !e.begin() {

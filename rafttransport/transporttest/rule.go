@@ -68,7 +68,7 @@ func (r Rule) broken(err error) string {
 func Rules() []Rule {
 	rules := slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
+		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(), untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
 	for i, r := range rules {
 		rules[i].Says, rules[i].Relies = r.Description, r.Source
 	}

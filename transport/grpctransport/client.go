@@ -254,6 +254,26 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	return nil
 }
 
+// Probe implements rafttransport.PeerWatcher, with a call that has no requests.
+func (n *network) Probe(id raft.ServerID, target raft.ServerAddress) error {
+	p, err := n.newRemote(string(id), string(target))
+	if err != nil {
+		return fmt.Errorf("%s: %w", target, err)
+	}
+	defer p.close()
+	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
+	defer cancel()
+	stream, err := p.urgent.AppendEntries(ctx)
+	if err != nil {
+		return p.explain(err)
+	}
+	_ = stream.CloseSend() // it never fails
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		return p.explain(err)
+	}
+	return nil
+}
+
 // inParts reports whether r should be sent in parts.
 func (rm *remote) inParts(r *raft.AppendEntriesRequest) bool {
 	return rm.reports.Load() && rm.path.Metered(flow.SizeOf(r))

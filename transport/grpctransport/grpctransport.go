@@ -25,9 +25,10 @@ import (
 )
 
 var (
-	_ rafttransport.Opener = Open
-	_ raft.WithPreVote     = (*network)(nil)
-	_ raft.WithClose       = (*network)(nil)
+	_ rafttransport.PeerWatcher = (*network)(nil)
+	_ rafttransport.Opener      = Open
+	_ raft.WithPreVote          = (*network)(nil)
+	_ raft.WithClose            = (*network)(nil)
 )
 
 // closeLimit bounds how long Close waits for the heartbeat handler. The handler runs in
@@ -115,6 +116,9 @@ func (n *network) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAd
 
 // SetHeartbeatHandler implements raft.Transport.
 func (n *network) SetHeartbeatHandler(handle func(raft.RPC)) { n.heartbeat.Store(&handle) }
+
+// WatchPeers implements rafttransport.PeerWatcher.
+func (n *network) WatchPeers(lost func(raft.ServerID)) { n.listener.present.Watch(lost) }
 
 // Close implements io.Closer.
 func (n *network) Close() error {

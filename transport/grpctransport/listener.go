@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/presence"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 	"github.com/forkbikash/keyval/transport/internal/untrusted"
@@ -30,6 +31,7 @@ type listener struct {
 	net.Listener
 	creds
 	warnings *throttle.Warnings
+	present  presence.Peers
 
 	mu      sync.Mutex
 	closed  bool
@@ -164,6 +166,9 @@ type inbound struct {
 	peerCert *x509.Certificate // the peer's certificate; nil if none
 	evicted  bool              // guarded by listener.mu
 	recheck  secure.Recheck
+
+	first sync.Once // the first admitted call, or Close
+	ended func()    // set by that call
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -178,9 +183,19 @@ func (in *inbound) settle() {
 	}
 }
 
+// admitted is called with the caller of each call that is admitted.
+func (in *inbound) admitted(caller string) {
+	in.first.Do(func() {
+		in.settle()
+		in.ended = sync.OnceFunc(in.listener.present.Add(caller))
+	})
+}
+
 // Close implements net.Conn.
 func (in *inbound) Close() error {
-	in.settle()
+	if in.first.Do(in.settle); in.ended != nil {
+		in.ended()
+	}
 	in.recheck.Stop()
 	return in.Conn.Close()
 }

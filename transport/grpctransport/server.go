@@ -76,7 +76,7 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 		err = caller.Proven(from.AuthInfo.(*inbound).peerCert)
 	}
 	if err == nil {
-		from.AuthInfo.(*inbound).settle()
+		from.AuthInfo.(*inbound).admitted(caller.ID)
 		return ctx, nil
 	}
 	n.listener.refused(from.Addr, caller, err)

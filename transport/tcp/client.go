@@ -147,6 +147,15 @@ func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *
 	return n.call(peer{id, target}, timeoutNow, args, resp)
 }
 
+// Probe implements rafttransport.PeerWatcher. The handshake is the peer's answer.
+func (n *network) Probe(id raft.ServerID, target raft.ServerAddress) error {
+	c, err := n.layer.dial(peer{id, target})
+	if err == nil {
+		_ = c.Close() // it is unused
+	}
+	return err
+}
+
 // InstallSnapshot implements raft.Transport. It sends exactly args.Size bytes of data. The
 // connection is not reused, because the peer may respond without having read them all.
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {

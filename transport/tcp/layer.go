@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/presence"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 	"github.com/forkbikash/keyval/transport/resolve"
@@ -79,6 +80,7 @@ type layer struct {
 	dialer   dialFunc
 	names    resolve.Dialer // the default dialer; Go sets TCP_NODELAY, as it does on accepted connections
 	warnings *throttle.Warnings
+	present  presence.Peers
 
 	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
 	claims  rafttransport.ClaimObserver // may be nil
@@ -170,6 +172,7 @@ func (l *layer) admit(c *conn) {
 		err = untrustedf("was evicted: %d newer connections were waiting to introduce themselves", maxWaiting)
 	}
 	if err == nil {
+		c.ended = l.present.Add(peer.ID)
 		go l.serve(c) // drain waits for it
 		return
 	}
@@ -242,6 +245,9 @@ func (l *layer) settle(c *conn) bool {
 }
 
 func (l *layer) forget(c *conn) {
+	if c.ended != nil {
+		c.ended()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, c)
@@ -308,7 +314,8 @@ type conn struct {
 	raw     net.Conn
 	owner   *layer
 	inbound bool
-	to      peer // of a dialed connection
+	to      peer   // of a dialed connection
+	ended   func() // of a connection that is served
 	forget  sync.Once
 	recheck secure.Recheck
 

@@ -19,6 +19,9 @@ func (n *network) Consumer() <-chan raft.RPC { return n.requests }
 // SetHeartbeatHandler implements raft.Transport.
 func (n *network) SetHeartbeatHandler(handle func(raft.RPC)) { n.heartbeats.Store(&handle) }
 
+// WatchPeers implements rafttransport.PeerWatcher.
+func (n *network) WatchPeers(lost func(raft.ServerID)) { n.layer.present.Watch(lost) }
+
 // errNoticeRefused ends a connection. That is how the sender of a notice learns of a refusal.
 var errNoticeRefused = errors.New("a notice was refused")
 

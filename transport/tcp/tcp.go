@@ -24,10 +24,11 @@ import (
 )
 
 var (
-	_ rafttransport.Opener = Open
-	_ rafttransport.Opener = OpenTLS
-	_ raft.WithPreVote     = (*network)(nil)
-	_ raft.WithClose       = (*network)(nil)
+	_ rafttransport.PeerWatcher = (*network)(nil)
+	_ rafttransport.Opener      = Open
+	_ rafttransport.Opener      = OpenTLS
+	_ raft.WithPreVote          = (*network)(nil)
+	_ raft.WithClose            = (*network)(nil)
 )
 
 // closeLimit bounds how long Close waits for request handlers. They run in Raft and may
