@@ -61,6 +61,11 @@ type Config struct {
 	// slower than those of a majority.
 	KeepSlowLeader bool
 
+	// NoEarlyElections makes the node wait for the heartbeat timeout before it helps to replace a leader
+	// that has crashed or frozen. While it leads, the others wait too. The same applies if Transport is
+	// not a rafttransport.PeerWatcher.
+	NoEarlyElections bool
+
 	// Raft's timings and limits; zero means the default. See [Timing].
 	Timing Timing
 

@@ -87,7 +87,7 @@ func (w *witness) checkLeader() {
 		if e.At.IsZero() {
 			e.At = time.Now()
 		}
-		if time.Since(e.At) >= n.cfg.Timing.lease() {
+		if time.Since(e.At) >= n.cfg.Timing.lease() || n.raft.Doubted(w.leader) {
 			e.Kind = LeaderLost
 			n.peers.NoteSilence(w.leader, e.At)
 		}

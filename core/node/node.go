@@ -38,6 +38,7 @@ type Node struct {
 	elections elections
 	witness   witness
 	links     linkTester
+	lease     leaderLease
 
 	confirmRounds *rounds // leadership confirmations, on the leader
 	askRounds     *rounds // read index requests to the leader, on a follower
@@ -106,7 +107,10 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
-	n.witness.node = n
+	n.witness.node, n.lease.node = n, n
+	if !cfg.NoEarlyElections {
+		n.lease.watcher, _ = cfg.Transport.(peerWatcher)
+	}
 	n.links.node, n.links.asked = n, make(chan raft.ServerID, 1)
 	n.close = sync.OnceValue(n.shutdown)
 
@@ -127,6 +131,9 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.elections.observe(n.raft.Raft)
 	n.witness.start()
+	if w := n.lease.watcher; w != nil {
+		w.WatchPeers(n.raft.NoteDisconnect)
+	}
 	n.batcher = newBatcher(n.apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
 	n.batcher.correction = n.clockCorrection
@@ -155,6 +162,10 @@ func Open(cfg Config) (*Node, error) {
 
 func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 	cfg := &n.cfg
+	var probe func(raft.ServerID, raft.ServerAddress) error
+	if w := n.lease.watcher; w != nil {
+		probe = w.Probe
+	}
 	return raftguard.New(raftguard.Config{
 		Raft:      cfg.raftConfig(leadership),
 		Address:   raft.ServerAddress(cfg.RaftAddr),
@@ -164,7 +175,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender, LedUntil: n.ledUntil,
+		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender, LedUntil: n.lease.ledUntil, Probe: probe,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +24,8 @@ const (
 	ReadStale Consistency = iota
 	// ReadLeader reads the leader's state while its leader lease holds. No other leader can have
 	// been elected, provided that the nodes' clocks run at the same rate and their heartbeat
-	// timeouts are equal. It sends no messages.
+	// timeouts are equal. It sends no messages, except that a leader which has served no such read for
+	// two heartbeat timeouts first needs a round trip to a quorum.
 	ReadLeader
 	// ReadLinearizable sees every write acknowledged before the read began, and everything an
 	// earlier linearizable read has seen. Any node can serve it. It costs one round trip between
@@ -93,7 +93,7 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	case ReadStale:
 		return n.readStale(ctx, o)
 	case ReadLeader:
-		if n.hasLeaderLease() { // a follower may already have served a committed entry
+		if n.lease.use() { // a follower may already have served a committed entry
 			return 0, n.awaitApplied(ctx, n.readIndex())
 		}
 		err = n.readLinearizable(ctx, nil)
@@ -119,9 +119,15 @@ func (n *Node) readStale(ctx context.Context, o ReadOptions) (time.Duration, err
 	age, known := n.age()
 	maxStale := o.MaxStale
 	if maxStale > 0 && (!known || age > maxStale) {
-		// A leader can find out at once.
+		// A leader can find out at once, and a follower that may lack only the proof can ask it.
 		if _, err := n.ReadIndex(ctx); err == nil {
 			age, known = n.age()
+		} else if limit := n.cfg.Timing.lease(); known && age-maxStale < limit && n.lease.lagsByHeartbeat() {
+			soon, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
+			if n.readLinearizable(soon, o.AskLeader) == nil {
+				age = 0
+			}
 		}
 		switch {
 		case !known:
@@ -204,11 +210,8 @@ func (n *Node) ReadIndexFor(ctx context.Context, follower string, term uint64) (
 	if _, err := n.awaitOwnCommand(ctx); err != nil {
 		return 0, err
 	}
-	index, servers := n.readIndex(), n.servers()
-	voter := slices.ContainsFunc(servers, func(s raft.Server) bool {
-		return string(s.ID) == follower && s.Suffrage == raft.Voter && s.ID != n.raftID()
-	})
-	if voter && peers.OthersNeeded(n.raftID(), servers) == 1 && n.raft.State() == raft.Leader && n.Term() == term {
+	index := n.readIndex()
+	if formQuorum(n.raftID(), raft.ServerID(follower), n.servers()) && n.raft.State() == raft.Leader && n.Term() == term {
 		return index, nil
 	}
 	return n.ReadIndex(ctx)
@@ -278,31 +281,6 @@ func (n *Node) awaitSignal(ctx context.Context, changed <-chan struct{}) error {
 		return ctx.Err()
 	}
 	return nil
-}
-
-// hasLeaderLease reports whether this node holds the leader lease: a quorum acknowledged it so
-// recently that none of those voters can have helped elect another leader.
-func (n *Node) hasLeaderLease() bool {
-	term, f := n.Term(), n.peers.Quorum()
-	return f.Term == term && n.raft.State() == raft.Leader && time.Since(f.At) < n.cfg.Timing.lease() &&
-		n.handedOver.Load() != term
-}
-
-// ledUntil returns the latest time, up to now, by which no term after the given one can have had a leader,
-// or zero if there is none. A voter helps to elect another only a heartbeat timeout after its last
-// acknowledgement, unless this node asks for that.
-func (n *Node) ledUntil(term uint64) time.Time {
-	now, q := time.Now(), n.peers.Quorum()
-	if n.handedOver.Load() != term {
-		q.At = q.At.Add(n.cfg.Timing.HeartbeatTimeout)
-	}
-	switch {
-	case q.Term == term && now.Before(q.At), n.Term() == term && n.leadsAlone():
-		return now
-	case q.Term == term:
-		return q.At
-	}
-	return time.Time{}
 }
 
 func (n *Node) leadsAlone() bool {

@@ -497,7 +497,7 @@ func TestReadsWaitForASlowApply(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				writes.Go(func() { net.put(leader, "k", "v") })
 				net.awaitKey(follower, "k", "v")
-				if leader.Get([]byte("k")).Found || !leader.hasLeaderLease() {
+				if leader.Get([]byte("k")).Found || !leader.lease.use() {
 					t.Fatal("the leader has already applied the write, or has lost its lease")
 				}
 				_, err := leader.read(t, time.Minute, ReadOptions{Consistency: level})

@@ -57,6 +57,11 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 	target = t.node.addressOf(id, target)
 	t.node.raft.Stamp(id, args)
 	t.node.peers.NoteRequest(id, args, bytes)
+	asksLease := heartbeat && !raftguard.AsksForLinkTest(args)
+	if asksLease && t.node.lease.onDemand() {
+		lease := t.node.lease.wanted()
+		args, asksLease = raftguard.PermitEarlyElection(args, lease, t.node.peerState(id).Traffic.RoundTrip), lease > 0
+	}
 	err := t.Transport.AppendEntries(id, target, args, resp)
 	err = checkResponder(id, resp.RPCHeader, err)
 	if err == nil && heartbeat {
@@ -64,8 +69,8 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 	}
 	t.node.noteReachability(id, target, err)
 	if err == nil && resp.Success {
-		now := time.Now()
-		t.node.peers.NoteAck(id, peers.Ack{Term: args.Term, Sent: sent, SentTo: target, Heartbeat: heartbeat, Bytes: bytes, LastIndex: resp.LastLog}, now)
+		now, leased := time.Now(), asksLease && raftguard.GrantsLease(resp.RPCHeader)
+		t.node.peers.NoteAck(id, peers.Ack{Term: args.Term, Sent: sent, SentTo: target, Heartbeat: heartbeat, Lease: leased, Bytes: bytes, LastIndex: resp.LastLog}, now)
 		if onRoundTrip := t.node.cfg.OnRoundTrip; heartbeat && onRoundTrip != nil {
 			onRoundTrip(string(id), now.Sub(sent))
 		}

@@ -133,8 +133,9 @@ type Config struct {
 	// SlowAfter is how long such a call may take before the node reports that it is not ready; 0
 	// means half of StallTimeout.
 	SlowAfter time.Duration
-	// KeepSlowLeader is as in [node.Config].
-	KeepSlowLeader bool
+	// KeepSlowLeader and NoEarlyElections are as in [node.Config].
+	KeepSlowLeader   bool
+	NoEarlyElections bool
 
 	Forward     httpapi.Forward
 	Consistency node.Consistency // default for reads that specify none

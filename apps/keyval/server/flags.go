@@ -280,6 +280,11 @@ func (f *Flags) logSettings() []*cmdline.Setting {
 			Usage: "do not transfer leadership when this node's disk hangs or is much slower than the others'",
 			Parse: cmdline.Bool(&f.cfg.KeepSlowLeader),
 		},
+		{
+			Name:  "no-early-elections",
+			Usage: "wait for -heartbeat-timeout even if the leader has crashed or frozen",
+			Parse: cmdline.Bool(&f.cfg.NoEarlyElections),
+		},
 	}
 }
 

@@ -360,7 +360,8 @@ func (s *server) nodeConfig() node.Config {
 		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
 		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
-		KeepSlowLeader: s.cfg.KeepSlowLeader,
+		KeepSlowLeader:   s.cfg.KeepSlowLeader,
+		NoEarlyElections: s.cfg.NoEarlyElections,
 
 		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 

@@ -16,6 +16,7 @@ type Contact struct {
 	Matched   bool   // its log was once compared with the leader's, and agreed
 
 	sentTo raft.ServerAddress
+	leased time.Time // like Sent, for the newest request that was granted a leader lease
 }
 
 // HeardAt returns Sent if the request went to the given address, and otherwise the zero time.
@@ -36,6 +37,7 @@ type Ack struct {
 	Sent      time.Time
 	SentTo    raft.ServerAddress
 	Heartbeat bool   // which does not compare the logs
+	Lease     bool   // the member has granted a leader lease
 	Bytes     uint64 // of the request's entries
 	LastIndex uint64 // of the member's log
 }
@@ -50,6 +52,9 @@ func (t *Tracker) NoteAck(id raft.ServerID, a Ack, now time.Time) {
 		p.Traffic.RoundTrip = now.Sub(a.Sent)
 	} else {
 		p.Matched = true
+	}
+	if a.Lease && a.Sent.After(p.leased) {
+		p.leased = a.Sent
 	}
 	if !a.Sent.After(p.Sent) {
 		return
@@ -86,22 +91,36 @@ type Quorum struct {
 func (t *Tracker) Prove(term uint64, self raft.ServerID, servers []raft.Server) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	needed, sent := OthersNeeded(self, servers), make([]time.Time, 0, 8)
-	for _, s := range servers {
-		if p := t.records[s.ID]; p != nil && !p.Sent.IsZero() && s.Suffrage == raft.Voter && s.ID != self {
-			sent = append(sent, p.Sent)
-		}
-	}
-	if t.term != term || needed == 0 || len(sent) < needed {
-		return
-	}
-	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
-	at := sent[needed-1]
+	at := t.quorumTime(term, self, servers, func(p *Peer) time.Time { return p.Sent })
 	if known := t.Quorum(); term < known.Term || !at.After(known.At) {
 		return
 	}
 	t.quorum.Store(&Quorum{term, at})
 	t.proved.Send()
+}
+
+// Leased returns when the newest leader lease began that a quorum of servers has granted to self in term,
+// or the zero time. It is not cached, because a lease lasts only while its grantors are a quorum.
+func (t *Tracker) Leased(term uint64, self raft.ServerID, servers []raft.Server) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.quorumTime(term, self, servers, func(p *Peer) time.Time { return p.leased })
+}
+
+// quorumTime returns the latest time that enough other voters have reached for a quorum, or the zero time.
+// The caller holds the lock.
+func (t *Tracker) quorumTime(term uint64, self raft.ServerID, servers []raft.Server, timeOf func(*Peer) time.Time) time.Time {
+	needed, times := OthersNeeded(self, servers), make([]time.Time, 0, 8)
+	for _, s := range servers {
+		if p := t.records[s.ID]; p != nil && s.Suffrage == raft.Voter && s.ID != self {
+			times = append(times, timeOf(p))
+		}
+	}
+	if t.term != term || needed == 0 || len(times) < needed {
+		return time.Time{}
+	}
+	slices.SortFunc(times, func(a, b time.Time) int { return b.Compare(a) })
+	return times[needed-1]
 }
 
 // Quorum returns the latest proof that a quorum followed this node. It takes no lock.

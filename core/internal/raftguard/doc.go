@@ -23,6 +23,8 @@
 // Faults with elections:
 //
 //   - lateelection.go: a follower stands for election late
+//   - deadleader.go, earlyelection.go, grantedlease.go: a dead leader is replaced only after a timeout
+//     (tested in core/node)
 //   - splitvote.go: voters that campaign at once each vote for themselves
 //   - slowelection.go: on slow disks, every candidate gives up before its votes arrive
 //   - removedleader.go: a leader that removes itself keeps the others from electing one

@@ -103,7 +103,7 @@ func TestCheckVoteSaved(t *testing.T) {
 		}
 		answer := make(chan raft.RPCResponse, 1)
 		answer <- raft.RPCResponse{Response: &raft.RequestVoteResponse{Term: 2, Granted: true}}
-		l.violates("could not save", func() { r.report(answer, make(chan raft.RPCResponse, 1)) })
+		l.violates("could not save", func() { r.report(diverted{raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}, answer}) })
 		l.violates("could not save", func() { r.sending(&raft.AppendEntriesRequest{Term: 2}) })
 	})
 }

@@ -17,18 +17,10 @@ func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
 	if r.Transport.AppendEntries(s.ID, s.Address, request, &resp) != nil || !resp.Success {
 		return false
 	}
-	return len(resp.Addr) > reportBytes && resp.Addr[0] == 0 && resp.Addr[reportBytes] == 1
+	return flagsIn(resp.Addr)&linksPassed != 0
 }
 
 // AsksForLinkTest reports whether a request comes from [Raft.AskForLinkTest].
 func AsksForLinkTest(request *raft.AppendEntriesRequest) bool {
 	return string(request.Leader) == linkTestMark //nolint:staticcheck // deprecated, and still sent
-}
-
-// appendLinkTest adds the result of this node's test to its report.
-func (r *Raft) appendLinkTest(report []byte) []byte {
-	if r.config.LinksPassed != nil && r.config.LinksPassed() {
-		return append(report, 1)
-	}
-	return report
 }

@@ -42,8 +42,10 @@ type Config struct {
 	// at which the leader had no higher one. That time is zero if it is unknown.
 	OnLeaderCommit func(term, commit uint64, asOf time.Time)
 	// LedUntil returns the latest time, up to now, by which no term after the given one can have had a
-	// leader. It is zero if there is none. Only [Raft.Stamp] calls it.
-	LedUntil func(term uint64) time.Time
+	// leader, if follower is still in that term. It is zero if there is none. Only [Raft.Stamp] calls it.
+	LedUntil func(term uint64, follower raft.ServerID) time.Time
+	// Probe returns an error if a member's process does not answer. Nil turns early elections off.
+	Probe func(raft.ServerID, raft.ServerAddress) error
 	// Received is called with the requests that arrive, except perhaps heartbeats. It may be nil.
 	Received func(request any)
 	// CheckSender returns an error if Raft must not see a request. It may be nil.
@@ -95,6 +97,8 @@ type Raft struct {
 	size      logSize
 	last      lastCandidate
 	rivals    rivals
+	detector  detector
+	promises  promises
 	followers followers
 	votes     voteTimes
 	budgets   sync.Map              // bytes for the next request that catches up, by server id
@@ -135,6 +139,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.began = time.Now()
 	c := &r.config
+	r.detector.init(c.Raft.HeartbeatTimeout)
 	snaps, err := repairStoredState(c.Snapshots, c.Store, c.Logger)
 	if err != nil {
 		return err
@@ -164,6 +169,9 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.work.Go(func() { r.boundLog(stored) })
 	r.work.Go(r.noticeSilence)
 	r.work.Go(r.campaignIfRemoved)
+	if c.Probe != nil {
+		r.work.Go(r.watchLeader)
+	}
 	return nil
 }
 
@@ -229,9 +237,21 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		}
 		rpc.Reader = &receivedSnapshot{Reader: rpc.Reader, verify: r.config.Verify}
 	case *raft.RequestVoteRequest:
-		go r.report(divert(rpc))
-		return r.deliverAfter(*rpc, r.untilVote(request), func() {})
+		vote, done := r.voteEarly(request)
+		rpc.Command = vote
+		d := divert(rpc)
+		go func() {
+			defer done()
+			r.report(d)
+		}()
+		return r.deliverAfter(*rpc, r.untilVote(vote), func() {})
+	case *raft.TimeoutNowRequest:
+		r.noteInvitation()
 	case *raft.RequestPreVoteRequest:
+		if request.Term == 0 {
+			rpc.Respond(r.answerPoll(request), nil)
+			return false
+		}
 		if !r.mayVote() {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.Header(), Term: r.CurrentTerm()}, nil)
 			return false

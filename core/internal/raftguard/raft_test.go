@@ -12,7 +12,7 @@ import (
 func TestForgetDropsOneMember(t *testing.T) {
 	r := new(Raft)
 	for _, id := range []raft.ServerID{"gone", "kept"} {
-		r.NoteReport(id, time.Now(), raft.RPCHeader{Addr: r.newReport()})
+		r.NoteReport(id, time.Now(), raft.RPCHeader{Addr: r.newReport(0)})
 		r.budgets.Store(id, minRequestBytes)
 	}
 	r.Forget("gone")

@@ -104,45 +104,71 @@ func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 // Reporting wraps a handler of heartbeats, so that its responses carry this node's report.
 func (r *Raft) Reporting(handle func(raft.RPC)) func(raft.RPC) {
 	return func(rpc raft.RPC) {
-		answer, to := divert(&rpc)
+		d := divert(&rpc)
 		handle(rpc)
-		if len(answer) > 0 {
-			r.report(answer, to)
+		if len(d.answer) > 0 {
+			r.report(d)
 		} else { // it was queued
-			go r.report(answer, to)
+			go r.report(d)
 		}
 	}
 }
 
-// divert sends the response to rpc to a new channel. It returns that and the former one.
-func divert(rpc *raft.RPC) (answer chan raft.RPCResponse, to chan<- raft.RPCResponse) {
-	answer, to = make(chan raft.RPCResponse, 1), rpc.RespChan
-	rpc.RespChan = answer
-	return answer, to
+// diverted is a request whose response goes to answer first.
+type diverted struct {
+	raft.RPC
+	answer chan raft.RPCResponse
+}
+
+// divert sends the response to rpc to a new channel.
+func divert(rpc *raft.RPC) diverted {
+	d := diverted{*rpc, make(chan raft.RPCResponse, 1)}
+	rpc.RespChan = d.answer
+	return d
 }
 
 // report waits for the response to a heartbeat or a request for a vote, and passes it on with this node's report.
-func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse) {
+func (r *Raft) report(d diverted) {
 	select {
-	case a := <-answer:
+	case a := <-d.answer:
 		if resp, ok := a.Response.(*raft.AppendEntriesResponse); ok && resp != nil {
-			resp.Addr = r.newReport()
+			var flags byte
+			if heartbeat, ok := d.Command.(*raft.AppendEntriesRequest); ok && resp.Success && !r.grantLease(heartbeat) {
+				flags = leaseWithheld
+			}
+			resp.Addr = r.newReport(flags)
 		} else if resp, ok := a.Response.(*raft.RequestVoteResponse); ok && resp != nil {
 			if invariants.Enabled && resp.Granted {
 				r.checkVoteSaved(resp.Term)
 			}
-			resp.Addr = r.newReport()
+			resp.Addr = r.newReport(0)
 		}
-		to <- a
+		d.RespChan <- a
 	case <-r.stopped:
-		to <- raft.RPCResponse{Response: new(raft.AppendEntriesResponse), Error: raft.ErrRaftShutdown}
+		d.Respond(new(raft.AppendEntriesResponse), raft.ErrRaftShutdown)
 	}
 }
 
-func (r *Raft) newReport() []byte {
+// The flags in the byte that follows a report. Older releases send none.
+const (
+	linksPassed   = 1 << iota // see linktest.go
+	leaseWithheld             // see grantedlease.go
+)
+
+func (r *Raft) newReport(flags byte) []byte {
+	if r.config.LinksPassed != nil && r.config.LinksPassed() {
+		flags |= linksPassed
+	}
 	disk, _ := r.Disk()
-	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes)))
-	return r.appendLinkTest(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())))
+	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1)))
+	return append(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())), flags)
+}
+
+func flagsIn(report []byte) byte {
+	if len(report) <= reportBytes || report[0] != 0 {
+		return 0
+	}
+	return report[reportBytes]
 }
 
 // NoteReport records the report in id's response to a heartbeat or a request for a vote that was
@@ -162,7 +188,7 @@ func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
 	}
 	if p := r.followers.of(id); !p.older {
 		var sent reading
-		if asOf := r.config.LedUntil(request.Term); !asOf.IsZero() { // first: the index must be no older than the time
+		if asOf := r.config.LedUntil(request.Term, id); !asOf.IsZero() { // first: the index must be no older than the time
 			sent = p.clockAt(asOf)
 		}
 		attachStamp(request, r.VisibleCommit(), sent)

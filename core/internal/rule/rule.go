@@ -21,6 +21,10 @@ const (
 	AwaitReturn    = "await-return"    // a member that returns gets its entries at once
 	CopyHalts      = "copy-halts"      // a copy of a member halts when the leader has heard its original
 	Strangers      = "strangers"       // a node refuses the requests of a copy of a member
+	LeaderProbe    = "leader-probe"    // a follower suspects its leader only if a probe fails
+	EarlyMajority  = "early-majority"  // an early election begins only if a majority suspects the leader
+	OwnFault       = "own-fault"       // a follower that reaches no majority does not blame its leader
+	GrantedLease   = "granted-lease"   // an early election waits for the leader leases that were granted
 )
 
 // The rules of restores that can be switched off. The operator test checks them.

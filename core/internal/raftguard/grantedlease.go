@@ -1,0 +1,94 @@
+package raftguard
+
+import (
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/rule"
+)
+
+// A leader lease rests on the promise of a quorum not to help elect another leader for a while. In
+// hashicorp/raft, each acknowledgement implies that promise for a heartbeat timeout, which rules out an
+// early election. So a leader that permits those says in each heartbeat how long a promise it needs, usually
+// none, and a follower says in its report if it withholds it. A follower never votes early during a promise,
+// and makes none while it votes early.
+//
+// A heartbeat that says nothing, such as one of an older release, gets the promise that Raft implies.
+
+// offerBytes is the length of the Leader field (see toldcommit.go) with a lease and a round trip.
+const offerBytes = 1 + 8 + 8
+
+// PermitEarlyElection returns a copy of a heartbeat that lets its receiver replace the sender early, once
+// the given lease has expired. It also tells the round trip, which a follower cannot measure.
+func PermitEarlyElection(heartbeat *raft.AppendEntriesRequest, lease, roundTrip time.Duration) *raft.AppendEntriesRequest {
+	c := *heartbeat
+	b := binary.BigEndian.AppendUint64(make([]byte, 1, offerBytes), uint64(lease))
+	c.Leader = binary.BigEndian.AppendUint64(b, uint64(roundTrip)) //nolint:staticcheck // deprecated, and still sent
+	return &c
+}
+
+// GrantsLease reports whether the acknowledgement of a heartbeat grants the lease that it asked for.
+func GrantsLease(resp raft.RPCHeader) bool { return flagsIn(resp.Addr)&leaseWithheld == 0 }
+
+// promises is what a follower has promised to leaders and to early candidates.
+type promises struct {
+	mu         sync.Mutex
+	permitted  uint64    // the newest term whose leader permits an early election
+	leaseUntil time.Time // the end of all leases that were granted
+
+	agreedTerm  uint64    // whose leader this node has agreed to replace
+	agreedUntil time.Time // until when the candidate can count on that
+	voting      int       // early votes that Raft has yet to process, including those for this node
+
+	uninvitedTo uint64 // no leader has asked for this node's campaigns up to this term
+}
+
+// agreed reports whether this node has just agreed to replace the leader of term. The caller holds the lock.
+func (p *promises) agreed(term uint64) bool {
+	return p.agreedTerm == term && time.Now().Before(p.agreedUntil)
+}
+
+// grantLease is called between Raft's acknowledgement of a heartbeat and its sending. It reports whether
+// the leader may count it toward its lease.
+func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
+	if r.config.Probe == nil {
+		return true
+	}
+	p, lease := &r.promises, r.config.Raft.HeartbeatTimeout
+	offer := heartbeat.Leader //nolint:staticcheck // deprecated, and still sent
+	permits := len(offer) == offerBytes && offer[0] == 0
+	if permits {
+		lease = time.Duration(binary.BigEndian.Uint64(offer[1:]))
+		lease += lease / 10 // this node's clock may run faster
+		r.detector.noteDelay(time.Duration(binary.BigEndian.Uint64(offer[9:])))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.voting > 0 || p.agreed(heartbeat.Term) || r.State() != raft.Follower || r.CurrentTerm() != heartbeat.Term {
+		return false
+	}
+	if permits {
+		p.permitted = heartbeat.Term
+	}
+	p.leaseUntil = later(p.leaseUntil, time.Now().Add(lease))
+	return true
+}
+
+// mayReplace reports whether this node has no promise to keep to the leader of term, which is the current
+// one. The caller holds the lock of the promises.
+func (r *Raft) mayReplace(term uint64) bool {
+	p := &r.promises
+	forgotten := r.began.Add(r.config.Raft.LeaderLeaseTimeout * 3 / 2) // see forgottenleader.go
+	expired := !time.Now().Before(later(p.leaseUntil, forgotten)) || rule.Off(rule.GrantedLease)
+	return expired && p.permitted == term && r.CurrentTerm() == term
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
