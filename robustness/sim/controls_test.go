@@ -42,7 +42,11 @@ var controls = []struct {
 	{"snapshot-metadata", Config{BareSnapshots: true, Faults: []string{"mislabelled snapshot"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState}},
 	{"copy-halts", Config{Faults: []string{"copies"}}, nil},
 	{"strangers", Config{Faults: []string{"forked copies"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.TrueRead, check.WatchOrder}},
+	{"granted-lease", Config{Faults: []string{"reset leader"}}, []check.Rule{check.Linearizable, check.RealTime}},
 
+	{"leader-probe", Config{Slow: true, Faults: []string{"reset"}}, []check.Rule{FewElections}},
+	{"early-majority", Config{Slow: true, Faults: []string{"broken link"}}, []check.Rule{FewElections}},
+	{"own-fault", Config{Slow: true, Faults: []string{"proxy restart"}}, []check.Rule{FewElections}},
 	{"retained-log", Config{Slow: true, Faults: []string{"thin link"}}, []check.Rule{CatchesUp}},
 	{"slow-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"slow leader"}}, []check.Rule{TimelyWrites}},
 	{"hung-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"hung leader"}}, []check.Rule{TimelyWrites}},

@@ -20,6 +20,7 @@
 // transfers whose message arrives late; and members that are replaced, drained or temporarily
 // demoted. Purges make every member drop its log and older snapshots in the middle of all that.
 // Name lookups fail, and members restart at new, earlier or each other's addresses.
+// Connections are reset or stay half-open, and a leader that serves reads looks dead to the others.
 //
 // Copies of machines start only while no other fault is active, because a copy whose original is
 // unreachable looks like a move. They either reach the cluster and must halt, or first elect a leader
@@ -30,8 +31,8 @@
 // A run with [Config.Slow] consists of episodes in which up to three things are slow while a
 // majority is healthy: the leader's disk, a follower's or all disks; a follower's link, which
 // is thin or late; the distances between all nodes; applies; and large or many writes.
-// Meanwhile a follower may restart, and the leader may hand over or be killed. The run's clients
-// check that:
+// Meanwhile a follower may restart, and the leader may hand over or be killed. Connections may
+// be reset, one link may break, and a proxy may restart. The run's clients check that:
 //
 //   - writes through the healthy nodes succeed at their usual latency, within 15 s of the
 //     leader's disk becoming slow, 5 s of its hanging, and 2 s of the end of a pause of all disks;
@@ -57,6 +58,8 @@
 //     without that disk on too few followers, or announces the commit of an entry that it failed
 //     to store; a follower commits entries that the request does not prove to match; a former
 //     leader can trigger an election; a node applies something different from the others.
+//   - Early elections: a voter ignores a lease that it has granted, trusts a reset without a
+//     probe, campaigns without a majority, or blames the leader when it reaches no other node.
 //   - Copies: a copy runs on beside its original; a node follows the leader of copies.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.

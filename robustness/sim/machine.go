@@ -49,6 +49,9 @@ type machine struct {
 	applyDelay atomic.Int64 // how long a change of settings or members takes to apply
 	inbound    inbound
 
+	lost     atomic.Pointer[func(raft.ServerID)] // tells its process that the connections from a peer have ended
+	halfOpen atomic.Bool                         // its process does not notice that
+
 	place      atomic.Pointer[place] // where its next process runs
 	join       []string              // as in -join
 	withoutDNS atomic.Bool

@@ -21,12 +21,13 @@ import (
 type busy struct {
 	rafttransport.Transport
 	raft.WithPreVote
+	watcher
 	machine *machine
 	route   func(raft.ServerAddress) error
 }
 
 func (p *process) busy(t rafttransport.Transport) rafttransport.Transport {
-	return busy{t, t.(raft.WithPreVote), p.machine, p.route}
+	return busy{t, t.(raft.WithPreVote), watcher{t.(rafttransport.PeerWatcher), p}, p.machine, p.route}
 }
 
 // EncodePeer implements raft.Transport.

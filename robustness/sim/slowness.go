@@ -21,8 +21,9 @@ type episode struct {
 	running sync.WaitGroup  // what lasts until then
 	pending sync.WaitGroup  // what must finish before then
 
-	first   *machine   // the leader at the start
-	victims []*machine // a minority
+	first      *machine   // the leader at the start
+	victims    []*machine // a minority
+	conditions int        // that have begun
 
 	latency   time.Duration // that a write may take once the cluster has adapted
 	adapt     time.Duration // how long that may take
@@ -70,6 +71,9 @@ var conditions = []condition{
 	{"many writes", (*episode).writeMany},
 	{"transfer", (*episode).transferLater},
 	{"kill", (*episode).killLater},
+	{"broken link", (*episode).breakLink},
+	{"proxy restart", (*episode).restartProxy},
+	{"reset", (*episode).resetRepeatedly},
 }
 
 // episodeLength is the least time that an episode lasts.
@@ -96,6 +100,7 @@ func (c *cluster) injectSlowness(length time.Duration, p *probes) map[string]int
 		for _, i := range slices.Compact(picked) {
 			if what := chosen[i].begin(e); what != "" {
 				count[chosen[i].name]++
+				e.conditions++
 				c.trace("fault %s: %s", chosen[i].name, what)
 			}
 		}

@@ -24,12 +24,13 @@ type inbound struct {
 type thin struct {
 	rafttransport.Transport
 	raft.WithPreVote
+	watcher
 	process *process
 	trips   *sync.Map // the round trip of the last heartbeat, by server id
 }
 
 func (p *process) thin(t rafttransport.Transport) rafttransport.Transport {
-	return thin{t, t.(raft.WithPreVote), p, new(sync.Map)}
+	return thin{t, t.(raft.WithPreVote), watcher{t.(rafttransport.PeerWatcher), p}, p, new(sync.Map)}
 }
 
 // to returns a function that waits while bytes cross the link to id.
