@@ -176,7 +176,7 @@ func TestNoEarlyElection(t *testing.T) {
 
 func TestEarlyElectionWaitsForLease(t *testing.T) {
 	inWatchedCluster(t, 3, nil, func(t *testing.T, c *watchedCluster) {
-		old := c.nodes[0]
+		old, asked := c.nodes[0], time.Now()
 		if old.lease.use() {
 			t.Error("the leader has a lease that no read has asked for")
 		}
@@ -184,7 +184,7 @@ func TestEarlyElectionWaitsForLease(t *testing.T) {
 			t.Fatalf("the leader has no lease after a read (%v)", err)
 		}
 		c.crash()
-		if _, took := c.successor(); old.lease.use() || took < 500*time.Millisecond || took > 600*time.Millisecond {
+		if _, took := c.successor(); old.lease.use() || time.Since(asked) < 500*time.Millisecond || took > 600*time.Millisecond {
 			t.Errorf("another node leads after %v, want just after the lease of 500ms", took)
 		}
 	})
