@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -55,6 +56,40 @@ func (n *Node) haltCopy() {
 func (n *Node) copyError() error {
 	return fmt.Errorf("this node is a copy of member %s, which was running at another address: delete the copy or, if the original is gone for good, "+
 		"stop this node and run keyval rejoin DIR; if the whole cluster is gone, run keyval recover DIR", n.cfg.ID)
+}
+
+// twinCheck recognizes a copy that advertises its original's address, such as a host name. The others cannot
+// tell its requests from the original's, but theirs never reach it. So a node that nothing has reached, while
+// another is in contact with its member, does not campaign. The first request that arrives ends that, so a
+// node at its recorded address is never silenced.
+type twinCheck struct {
+	node    *Node
+	reached atomic.Bool // a request has arrived since the node was opened
+	found   atomic.Bool // another process acts as this member
+}
+
+// mayAsk reports whether this node may ask a voter for its pre-vote. A node campaigns a heartbeat timeout
+// after its start at the earliest, so its previous run does not count as another process.
+func (c *twinCheck) mayAsk(id raft.ServerID, at raft.ServerAddress) bool {
+	n := c.node
+	genuine := func() bool { return c.reached.Load() || !n.raft.LastContact().IsZero() } // it may have led
+	if !genuine() && !c.found.Load() {
+		if answer, err := n.probeAt(id, at); err == nil && answer.Success && !genuine() && !c.found.Swap(true) {
+			n.log.Error("this node does not campaign, because another process acts as its member and gets its requests: if this node is a copy, delete it",
+				"member", n.cfg.ID, "raft_addr", n.cfg.RaftAddr, "reported_by", string(id))
+		}
+	}
+	return genuine() || !c.found.Load()
+}
+
+// hears reports whether this node has just exchanged a request with a member, as its leader or its follower.
+func (c *twinCheck) hears(id raft.ServerID) bool {
+	n := c.node
+	last := n.peerState(id).Sent
+	if _, leader := n.raft.LeaderWithID(); leader == id {
+		last = n.raft.LastContact()
+	}
+	return time.Since(last) < n.cfg.Timing.lease()
 }
 
 // A stranger sends requests with a member's id from an address that this node has not recorded. It is

@@ -90,6 +90,9 @@ func TestCopyHaltsAndRemembers(t *testing.T) {
 			if checks := n.Ready(); checks[0].OK || !strings.Contains(checks[0].Reason, "copy of member "+n.ID()) {
 				t.Errorf("after a restart, the copy reports %v", checks)
 			}
+			if _, err := n.ReadBarrier(t.Context(), ReadOptions{}); err == nil || !strings.Contains(err.Error(), "copy of member") {
+				t.Errorf("a read on the copy returns %v, want the reason", err)
+			}
 			net.kill(n)
 			recovered := n.cfg
 			recovered.ClusterID = "recovered"
@@ -188,4 +191,35 @@ func TestLeaderOfCopiesIsRefused(t *testing.T) {
 		watch("both originals are down")
 		net.awaitKey(nodes[2], "k", "before")
 	})
+}
+
+// A copy may advertise its original's host name, which still leads to the original.
+func TestCopyUnderSameAddressDoesNotLead(t *testing.T) {
+	for i, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				nodes := net.upToDate(3)
+				original, cfg := nodes[i], copyOf(t, nodes[i])
+				_, link := raft.NewInmemTransport(original.trans.LocalAddr())
+				for _, other := range slices.Delete(slices.Clone(nodes), i, i+1) {
+					link.Connect(other.trans.LocalAddr(), other.trans)
+				}
+				cfg.RaftAddr, cfg.Transport = original.cfg.RaftAddr, link
+				n, err := Open(cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer func() { _ = n.Close() }()
+				term := n.Term()
+				time.Sleep(5 * time.Second)
+				link.Disconnect(nodes[1-i].trans.LocalAddr())
+				net.isolate(nodes[2]) // only the copy can win now
+				net.kill(original)
+				time.Sleep(20 * time.Second)
+				if n.Term() != term {
+					t.Errorf("the copy has campaigned, and is a %v", n.raft.State())
+				}
+			})
+		})
+	}
 }

@@ -75,6 +75,7 @@ type Node struct {
 	unadmitted atomic.Bool // see mayVote
 	copied     atomic.Bool // see HaltIfCopy
 	strangers  strangers
+	twin       twinCheck
 }
 
 // Open starts a node from the contents of its store and snapshots. It returns before a leader is
@@ -107,7 +108,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
-	n.witness.node, n.lease.node = n, n
+	n.witness.node, n.lease.node, n.twin.node = n, n, n
 	if !cfg.NoEarlyElections {
 		n.lease.watcher, _ = cfg.Transport.(peerWatcher)
 	}
@@ -175,7 +176,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Transport: n.memberTransport(cfg.Transport),
 		Logger:    cfg.Logger,
 
-		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender, LedUntil: n.lease.ledUntil, Probe: probe,
+		Verify: fsm.Verify, Received: n.noteReceived, CheckSender: n.checkSender, LedUntil: n.lease.ledUntil, Probe: probe, Hears: n.twin.hears,
 		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()

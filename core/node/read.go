@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,7 +115,7 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 
 func (n *Node) readStale(ctx context.Context, o ReadOptions) (time.Duration, error) {
 	if !n.CaughtUp() {
-		return 0, ErrNotCaughtUp
+		return 0, cmp.Or(n.checkHalted(), ErrNotCaughtUp)
 	}
 	age, known := n.age()
 	maxStale := o.MaxStale

@@ -173,6 +173,9 @@ func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 // RequestPreVote implements raft.WithPreVote.
 func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	target = t.node.addressOf(id, target)
+	if !t.node.twin.mayAsk(id, target) {
+		return nil // not granted
+	}
 	return t.node.raft.AskPreVote(id, resp, func() error {
 		err := t.votes.RequestPreVote(id, target, args, resp)
 		err = checkResponder(id, resp.RPCHeader, err)
@@ -207,6 +210,7 @@ func (n *Node) probeVoters() {
 // noteReceived is called for each request from another node.
 func (n *Node) noteReceived(request any) {
 	n.heard.note(request)
+	n.twin.reached.Store(true)
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && r.Term == 0 {
 		n.peers.NoteProbe(raft.ServerID(r.ID))
 	} else if ok && raftguard.AsksForLinkTest(r) {
@@ -229,13 +233,13 @@ func (n *Node) Reach(id string) error {
 	return fmt.Errorf("no member has the id %s", id)
 }
 
-// probeAt returns the header with which a member answers at addr. The member discards the entries.
-func (n *Node) probeAt(id raft.ServerID, addr raft.ServerAddress, entries ...*raft.Log) (raft.RPCHeader, error) {
+// probeAt returns the response of a member at addr. The member discards the entries.
+func (n *Node) probeAt(id raft.ServerID, addr raft.ServerAddress, entries ...*raft.Log) (*raft.AppendEntriesResponse, error) {
 	header, resp := n.raft.Header(), new(raft.AppendEntriesResponse)
 	err := n.cfg.Transport.AppendEntries(id, addr, &raft.AppendEntriesRequest{
 		RPCHeader: header, Leader: header.Addr, Entries: entries, //nolint:staticcheck // deprecated, and still sent
 	}, resp)
-	return resp.RPCHeader, checkResponder(id, resp.RPCHeader, err)
+	return resp, checkResponder(id, resp.RPCHeader, err)
 }
 
 // payloadBytes returns the size of the entries or the snapshot in a request.

@@ -50,6 +50,9 @@ type Config struct {
 	Received func(request any)
 	// CheckSender returns an error if Raft must not see a request. It may be nil.
 	CheckSender func(request any) error
+	// Hears reports whether this node is in contact with a member. That is the Success of the response
+	// to the member's reachability probe. It may be nil.
+	Hears func(raft.ServerID) bool
 	// Committed is called when Raft considers the entries to apply committed, although this node
 	// may not have stored them yet. It may be nil.
 	Committed func()
@@ -211,7 +214,8 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if request.Term == 0 { // no leader has term 0: this is a reachability probe
-			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex()}, nil)
+			heard := r.config.Hears != nil && r.config.Hears(raft.ServerID(request.ID))
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex(), Success: heard}, nil)
 			return false
 		}
 		if slices.ContainsFunc(request.Entries, isPlaceholder) {
