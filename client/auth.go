@@ -51,7 +51,9 @@ func (o Options) authorization() (string, *tls.Config, error) {
 
 func newEndpoint(at string) *endpoint {
 	u, err := url.Parse(at)
-	return &endpoint{url: at, cleartext: err != nil || u.Scheme != "https" && !isLoopback(u.Hostname())}
+	e := &endpoint{url: at, cleartext: err != nil || u.Scheme != "https" && !isLoopback(u.Hostname())}
+	e.inUse.Store(newScope())
+	return e
 }
 
 // isLoopback reports whether host is certainly this machine. It does not resolve names other

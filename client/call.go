@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,7 +45,8 @@ type call struct {
 	query url.Values
 	fresh bool // it waits for the newest revision that the client has seen
 
-	refusals refusals // of its attempts so far
+	refusals refusals        // of its attempts so far
+	inUse    context.Context // ends the current attempt if its node is abandoned; nil if it must stay there
 }
 
 func (c *call) reads() bool { return c.method == http.MethodGet || c.dryRun }
@@ -192,9 +194,17 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (respon
 	} else {
 		e = c.forWrites(ctx, within/2)
 	}
+	if r.inUse = nil; r.repeatable() {
+		r.inUse = e.inUse.Load().ctx
+		c.join(e, &e.callers, callSilence)
+		defer e.callers.leave()
+	}
 	began := time.Now()
 	a, err := c.send(ctx, e, r, began.Add(within))
 	if err != nil {
+		if r.inUse != nil && r.inUse.Err() != nil && errors.Is(err, context.Canceled) {
+			return response{}, fmt.Errorf("%s: %w", e.url, errAbandoned)
+		}
 		r.refusals.record(e, err)
 		switch {
 		case kindOf(err) == permanent:
@@ -205,6 +215,7 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (respon
 		}
 		return response{}, err
 	}
+	e.noteLatency(time.Since(began))
 	if !r.reads() {
 		c.servedBy(e, a.node)
 	}
@@ -215,9 +226,9 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (respon
 const initialBackoff = 20 * time.Millisecond
 
 // backoff returns an exponential delay with full jitter, so that clients do not all retry at
-// once.
+// once. It doubles only with every fifth attempt, so that it adds little to the time already waited.
 func backoff(tries int) time.Duration {
-	return rand.N(min(initialBackoff<<min(tries, 10), time.Second))
+	return rand.N(min(initialBackoff<<min(tries/5, 10), time.Second))
 }
 
 // sleep waits for d, or until ctx ends.
@@ -236,13 +247,16 @@ func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time
 		return response{}, cleartextError(e)
 	}
 	defer e.calls.Add(-1)
-	if s := c.streamTo(ctx, e, e.calls.Add(1) >= streamThreshold); s != nil {
+	if s := c.streamTo(ctx, e, r, e.calls.Add(1) >= streamThreshold); s != nil {
 		if a, err := c.sendOn(ctx, s, e, r, until); !errors.Is(err, mux.ErrNotStarted) {
 			return a, err
 		}
 	}
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
+	if r.inUse != nil {
+		defer context.AfterFunc(r.inUse, cancel)()
+	}
 	resp, err := c.open(ctx, e, r)
 	if err != nil {
 		return response{}, err
@@ -364,13 +378,10 @@ func (c *Client) requestedDelay(r *call, failure error) time.Duration {
 }
 
 // hasAvailable reports whether any endpoint is not being skipped.
-func (c *Client) hasAvailable() bool {
-	for _, e := range c.endpoints {
-		if !e.silent.Load() && c.clock() >= e.skipUntil.Load() {
-			return true
-		}
-	}
-	return false
+func (c *Client) hasAvailable() bool { return slices.ContainsFunc(c.endpoints, c.available) }
+
+func (c *Client) available(e *endpoint) bool {
+	return !e.silent.Load() && c.clock() >= e.skipUntil.Load()
 }
 
 // retryAfter parses the Retry-After header in either form of RFC 9110, section 10.2.3. It

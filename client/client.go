@@ -78,7 +78,7 @@ type Client struct {
 	leader  atomic.Pointer[leader] // nil while unknown
 	finding sync.Mutex             // held while looking for the leader
 
-	probes    atomic.Pointer[probeScope]
+	probes    atomic.Pointer[scope] // of the background probes; Close ends it
 	state     atomic.Pointer[clusterState]
 	comparing sync.Mutex // held while finding out which cluster the endpoints belong to
 }
@@ -115,7 +115,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 		c.watchTimeout = math.MaxInt64
 	}
 	c.state.Store(newClusterState(0))
-	c.probes.Store(newProbeScope())
+	c.probes.Store(newScope())
 	if c.transport == nil {
 		c.transport = newTransport(o.TLS)
 	}
@@ -125,7 +125,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 
 // Close closes idle connections. The client remains usable.
 func (c *Client) Close() {
-	c.probes.Swap(newProbeScope()).cancel()
+	c.probes.Swap(newScope()).cancel()
 	all := c.endpoints
 	if l := c.leader.Load(); l != nil {
 		all = append(slices.Clone(all), l.at)

@@ -28,6 +28,9 @@ func (c *Client) status(ctx context.Context, e *endpoint, within time.Duration) 
 	if err == nil {
 		err = unmarshal(a.body, &s)
 	}
+	if err == nil && !c.state.Load().isOther(s.ClusterID) {
+		e.id.Store(s.Node.ID)
+	}
 	return s, err
 }
 

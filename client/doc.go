@@ -7,6 +7,9 @@
 // by the time of a retry, it does not apply the write again, and the call returns
 // [ErrUnknownOutcome].
 //
+// A client with several endpoints does not wait for a timeout when a node freezes. It pings a node
+// that is silent, and moves its calls and watches as soon as another node leads.
+//
 // Concurrent calls are multiplexed over one connection per node. For throughput, share one
 // client among goroutines and let them read and write concurrently.
 //

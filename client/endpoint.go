@@ -23,12 +23,24 @@ type endpoint struct {
 	silent     atomic.Bool  // a call timed out; it is skipped until it responds
 	probing    atomic.Bool  // it is being probed in the background
 
+	id               atomic.Value          // see nodeID
+	answers          atomic.Uint64         // counts its responses and events
+	fastest          atomic.Int64          // the duration of its fastest call; 0 if unknown
+	inUse            atomic.Pointer[scope] // ends when the endpoint is abandoned
+	callers, watches waiters
+
 	calls    atomic.Int32 // in flight
 	stream   atomic.Pointer[mux.Conn]
 	noStream atomic.Int64 // no stream is opened until this time on Client.clock
 
 	mu      sync.Mutex
 	opening <-chan struct{} // see Client.opening; nil if no stream is being opened
+}
+
+// nodeID returns the id in the endpoint's last status, or "".
+func (e *endpoint) nodeID() string {
+	id, _ := e.id.Load().(string)
+	return id
 }
 
 const (
@@ -99,21 +111,30 @@ func (c *Client) forWrites(ctx context.Context, within time.Duration) *endpoint 
 const findTimeout = time.Second
 
 // findLeader asks every endpoint whether it is the leader. The addresses that nodes report for
-// each other may not be reachable from the client.
+// each other may not be reachable from the client. While it waits for one that may be a frozen leader,
+// it keeps asking the others.
 func (c *Client) findLeader(ctx context.Context, within time.Duration) *leader {
 	ctx, cancel := context.WithCancel(ctx)
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	defer cancel()
-	found := make(chan *leader, len(c.endpoints))
+	found := make(chan *leader, 2*len(c.endpoints))
 	for _, e := range c.endpoints {
 		asked.Go(func() {
-			s, err := c.status(ctx, e, within)
-			if err != nil || s.Node.State != "leader" || c.state.Load().isOther(s.ClusterID) {
-				found <- nil
-				return
+			for first := true; first || ctx.Err() == nil; first = false {
+				s, err := c.status(ctx, e, within)
+				if err == nil && s.Node.State == "leader" && !c.state.Load().isOther(s.ClusterID) {
+					found <- &leader{e, s.Node.ID}
+					return
+				}
+				if first {
+					found <- nil
+				}
+				if err != nil {
+					return
+				}
+				sleep(ctx, 2*leaderPoll)
 			}
-			found <- &leader{e, s.Node.ID}
 		})
 	}
 	for range c.endpoints {
@@ -130,7 +151,10 @@ func (c *Client) servedBy(e *endpoint, id string) {
 	l := c.leader.Load()
 	switch {
 	case l == nil || l.at != e:
-	case l.id == "":
+	case l.id == "": // e may have been chosen during an election
+		if i := slices.IndexFunc(c.endpoints, func(at *endpoint) bool { return at.nodeID() == id && c.available(at) }); i >= 0 {
+			e = c.endpoints[i]
+		}
 		c.leader.CompareAndSwap(l, &leader{e, id})
 	case l.id != id:
 		c.leader.CompareAndSwap(l, nil)
@@ -207,19 +231,19 @@ func (c *Client) hasOther(e *endpoint) bool {
 	return slices.ContainsFunc(c.endpoints, func(other *endpoint) bool { return other != e && !other.silent.Load() })
 }
 
-// probeScope is the lifetime of the background probes. Closing the client ends it.
-type probeScope struct {
+// scope is the lifetime of a group of requests.
+type scope struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func newProbeScope() *probeScope {
-	a := &probeScope{}
+func newScope() *scope {
+	a := &scope{}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
 
-func (c *Client) awaitAnswer(a *probeScope, e *endpoint, unused int, turn uint64) {
+func (c *Client) awaitAnswer(a *scope, e *endpoint, unused int, turn uint64) {
 	if c.probe(a.ctx, e); e.silent.Load() {
 		c.redirectWrites(e, nil)
 	}
@@ -249,6 +273,7 @@ func (c *Client) probe(ctx context.Context, e *endpoint) {
 
 // answered records that e has responded.
 func (e *endpoint) answered() {
+	e.answers.Add(1)
 	if !e.responsive.Load() {
 		e.responsive.Store(true)
 	}

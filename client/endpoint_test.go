@@ -67,10 +67,10 @@ func TestSilentLeaderIsAbandoned(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.set("a", hangs)
-		n.set("b", member("leader", write))
 		if err := put(); !errors.Is(err, client.ErrUnknownOutcome) {
 			t.Errorf("the leader is silent: %v", err)
 		}
+		n.set("b", member("leader", write))
 		time.Sleep(3 * time.Second)
 		if err := put(); err != nil {
 			t.Errorf("there has been another leader for a while: %v", err)

@@ -116,7 +116,7 @@ func hangs(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 // member is a node that reports whether it is the leader, and passes other requests to serve.
 func member(state string, serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/status" || r.URL.Path == "/readyz" {
+		if r.URL.Path == "/status" || r.URL.Path == "/readyz" || r.URL.Path == "/healthz" {
 			says("1", api.Status{Node: api.Node{ID: r.URL.Host, State: state}})(w, r)
 			return
 		}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,7 +31,7 @@ const (
 )
 
 // streamTo returns the stream to e, or nil. If there is none and worth is true, it opens one.
-func (c *Client) streamTo(ctx context.Context, e *endpoint, worth bool) *mux.Conn {
+func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, worth bool) *mux.Conn {
 	if s := e.stream.Load(); s != nil && !s.Ended() {
 		return s
 	}
@@ -39,6 +40,7 @@ func (c *Client) streamTo(ctx context.Context, e *endpoint, worth bool) *mux.Con
 	}
 	select {
 	case <-c.opening(e):
+	case <-cmp.Or(r.inUse, ctx).Done():
 	case <-ctx.Done():
 	}
 	return e.stream.Load()

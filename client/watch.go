@@ -150,10 +150,15 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	defer cancel()
 	silence := time.AfterFunc(longestSilence, cancel)
 	defer silence.Stop()
+	defer context.AfterFunc(e.inUse.Load().ctx, cancel)()
+	w.client.join(e, &e.callers, callSilence)
 	resp, err := w.client.open(ctx, e, r)
+	e.callers.leave()
 	if err != nil {
 		return err
 	}
+	w.client.join(e, &e.watches, watchSilence)
+	defer e.watches.leave()
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	messages := newMessages(resp.Body)
 	defer func() {
@@ -168,6 +173,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		if err != nil {
 			return err
 		}
+		e.answers.Add(1)
 		if m.event != api.EventError {
 			w.served, w.failures, w.refusals = true, 0, nil
 			w.reportInterruption(nil)

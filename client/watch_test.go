@@ -32,6 +32,9 @@ func TestWatchResumes(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{}}
 		for _, host := range []string{"a", "b"} { // c is down
 			n.set(host, func(w http.ResponseWriter, r *http.Request) {
+				if r.Method == http.MethodHead { // a ping
+					return
+				}
 				s := streams[0]
 				if got := r.URL.Query().Get("since"); got != s.since || r.URL.Query().Get("prefix") != "p" {
 					t.Errorf("asked for %s, want to go on after %q", r.URL, s.since)
