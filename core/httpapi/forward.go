@@ -76,6 +76,18 @@ func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 	return f
 }
 
+// referEarly is [service.Caller.ReferEarly], except that a client's request waits for an election.
+func (h *Handler) referEarly(w *response, r *http.Request) error {
+	try := func() (again bool, err error) {
+		err = w.caller.ReferEarly(func(leader node.Peer) error { return h.refer(w, r, leader) })
+		return errors.Is(err, node.ErrNoLeader), err
+	}
+	if again, err := try(); !again || forwarded(r) {
+		return err
+	}
+	return h.retrier.Do(r.Context(), try)
+}
+
 func wirePeer(p node.Peer) *api.Node {
 	return &api.Node{ID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr}
 }
@@ -104,6 +116,12 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	if err != nil {
 		return err
 	}
+	if c.referable && result.Status == http.StatusServiceUnavailable {
+		switch problemCode(result) {
+		case codeNotLeader, codeNoLeader, codeShuttingDown:
+			return &formerLeaderError{leader, result}
+		}
+	}
 	if isRead(r) { // a slow client holds the response here, as it would at the leader
 		if err := h.memory.reserve(w, r, len(result.Body)); err != nil {
 			return err
@@ -117,6 +135,33 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	}
 	h.relayResponse(w, leader, result)
 	return nil
+}
+
+// formerLeaderError is the response of a node that refused a forwarded request, because it no longer
+// leads. The client gets that response unless another leader is found.
+type formerLeaderError struct {
+	leader node.Peer
+	result *mux.Result
+}
+
+func (e *formerLeaderError) Error() string { return e.leader.ID + " is no longer the leader" }
+
+// foundNoLeader reports whether a request had no effect, and a new leader could serve it.
+func foundNoLeader(err error) bool {
+	if err == nil || errors.Is(err, node.ErrUnknownOutcome) {
+		return false
+	}
+	if e, is := errors.AsType[*leaderlink.NotServedError](err); is {
+		return e.Reason != leaderlink.TooLong && e.Reason != leaderlink.NotKeyval
+	}
+	return errors.Is(err, node.ErrNoLeader) || errors.As(err, new(*formerLeaderError))
+}
+
+// problemCode returns the code of an error response, or "" if it has none.
+func problemCode(result *mux.Result) string {
+	var problem api.Problem
+	_ = json.Unmarshal(result.Body, &problem) // on error the code stays empty
+	return problem.Code
 }
 
 // forward sends o to the leader on behalf of a caller.
@@ -144,9 +189,7 @@ func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Resul
 	}
 	h.setCommon(header)
 	if result.Status >= http.StatusBadRequest {
-		var problem api.Problem
-		_ = json.Unmarshal(result.Body, &problem) // on error the code stays empty
-		w.code = problem.Code
+		w.code = problemCode(result)
 	}
 	w.WriteHeader(result.Status)
 	_, _ = w.Write(result.Body) // fails only if the client is gone

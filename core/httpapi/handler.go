@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
@@ -217,6 +218,7 @@ type Handler struct {
 	start    time.Time
 	service  *service.Service
 	leader   *leaderlink.Link
+	retrier  failover.Retrier // of the requests that need the leader
 	streams  *opstream.Server
 	watches  *watch.Hub
 	chunks   *watch.Chunks // as Server-Sent Events
@@ -248,6 +250,7 @@ func New(n Node, o Options) *Handler {
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.leader.UsePeerPort(h.opts.PeerPort)
+	h.retrier.Node = h.optional.elections
 	h.start = h.opts.Now()
 	h.service = h.newService()
 	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})

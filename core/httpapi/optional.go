@@ -10,6 +10,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
 )
@@ -54,6 +55,8 @@ type optional struct {
 		MoveLeadership(ctx context.Context, id string) (leader string, err error)
 	}
 
+	// Without it, requests fail during an election instead of waiting.
+	elections failover.Node
 	// Without it, a transaction that only reads goes through the log.
 	evaluator interface {
 		Look(c *commandpb.Command) fsm.Result
@@ -108,6 +111,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.revisions, n)
 	setIfImplemented(&o.silence, n)
 	setIfImplemented(&o.leases, n)
+	setIfImplemented(&o.elections, n)
 	return o
 }
 

@@ -130,7 +130,7 @@ func write[A any](h *Handler, parse func(r *http.Request, arg string) (A, error)
 		if err != nil {
 			return err
 		}
-		if err := w.caller.ReferEarly(func(leader node.Peer) error { return h.refer(w, r, leader) }); err != nil {
+		if err := h.referEarly(w, r); err != nil {
 			return err
 		}
 		body, err := readBody(w, r)
@@ -291,14 +291,38 @@ type leaderCall struct {
 }
 
 // onLeader calls here if this node is the leader. Otherwise it proxies the request to the leader, or
-// refers the client there.
+// refers the client there. A request that no leader has accepted waits for an election.
 func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func(ctx context.Context) error) error {
 	ctx, cancel := w.withTimeout(r, c.timeout)
 	defer cancel()
-	return w.caller.OnLeader(ctx, c.referable, here, func(leader node.Peer, refer bool) error {
+	elsewhere := func(leader node.Peer, refer bool) error {
 		if refer {
 			return h.refer(w, r, leader)
 		}
 		return h.relay(ctx, w, r, leader, c)
+	}
+	if forwarded(r) { // its follower waits
+		return w.caller.OnLeader(ctx, c.referable, here, elsewhere)
+	}
+	var unknown error // of a renewal, which is safe to repeat
+	err := h.retrier.Do(ctx, func() (again bool, err error) {
+		begun := false
+		err = w.caller.OnLeader(ctx, c.referable, func(ctx context.Context) error {
+			begun = !c.referable // it may have several steps, as a leadership transfer has
+			return here(ctx)
+		}, elsewhere)
+		if c.command.GetKeepLease() != nil && errors.Is(err, node.ErrUnknownOutcome) {
+			unknown = err
+			return true, err
+		}
+		return !begun && foundNoLeader(err), err
 	})
+	if unknown != nil && foundNoLeader(err) {
+		return unknown
+	}
+	if refused, is := errors.AsType[*formerLeaderError](err); is {
+		h.relayResponse(w, refused.leader, refused.result)
+		return nil
+	}
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
+	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -28,7 +29,8 @@ const (
 // status 422 instead.
 const HeaderCallError = "Keyval-Call-Error"
 
-// Node is what a link needs from its node.
+// Node is what a link needs from its node. If it also has [node.Node.LeaderChange], reads wait for an
+// election, and operations at a lost leader end as soon as another is elected.
 type Node interface {
 	ID() string
 	Term() uint64
@@ -64,6 +66,9 @@ type Link struct {
 
 	standbys sync.Map // a *mux.Conn for each standby; see Preconnect
 
+	changes failover.Node // nil if the node does not report them
+	reads   failover.Retrier
+
 	loads groupLoads
 	bulk  bulkQueue
 
@@ -81,6 +86,8 @@ func New(n Node, clusterID string, dial Dial) *Link {
 		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}, HeaderCallError: {"true"}},
 		newest: [2]*stream{{}, {}},
 	}
+	l.changes, _ = n.(failover.Node)
+	l.reads.Node = l.changes
 	l.transport.Store(&http.Transport{
 		Proxy: nil, // peers are reached directly, whatever the environment says
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -363,5 +364,33 @@ func TestBulkQueueSheds(t *testing.T) {
 	q = bulkQueue{}
 	if !q.admit(1<<30, now, true) || !q.admit(1<<30, now.Add(maxBulkWait/2), true) {
 		t.Error("a burst was refused")
+	}
+}
+
+// lastChange reports a change of the leader that no other follows.
+type lastChange node.LeaderChange
+
+func (c lastChange) LeaderChange() node.LeaderChange { return node.LeaderChange(c) }
+
+func TestStreamToLostLeaderEndsAtOnce(t *testing.T) {
+	for change, want := range map[lastChange]bool{
+		{Leader: "n3", Lost: "n1"}: true,
+		{Leader: "n3"}:             false, // it has handed over
+		{Lost: "n1"}:               false, // it may still lead
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := New(struct {
+				*fakeNode
+				failover.Node
+			}{&fakeNode{peer: node.Peer{ID: change.Leader}}, change}, "c1", func(context.Context, string, string) (net.Conn, error) {
+				<-t.Context().Done()
+				return nil, net.ErrClosed
+			})
+			defer l.Close()
+			s := l.streamTo(node.Peer{ID: "n1", HTTPAddr: "n1:1"}, mainLane)
+			if synctest.Wait(); s.ended() != want {
+				t.Errorf("%+v: got ended %v, want %v", change, s.ended(), want)
+			}
+		})
 	}
 }

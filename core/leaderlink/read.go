@@ -37,7 +37,7 @@ const (
 func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
 	o.AskLeader = l.readIndex
 	if o.MinRevision <= l.node.Revision() {
-		return l.node.ReadBarrier(ctx, o)
+		return l.barrier(ctx, o)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var verifying sync.WaitGroup
@@ -48,11 +48,24 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 			cancel(err)
 		}
 	})
-	age, err = l.node.ReadBarrier(ctx, o)
+	age, err = l.barrier(ctx, o)
 	var restored *RestoredError
 	if err != nil && errors.As(context.Cause(ctx), &restored) {
 		return 0, restored
 	}
+	return age, err
+}
+
+// barrier is the node's ReadBarrier, except that a linearizable read waits for an election.
+func (l *Link) barrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
+	if o.Consistency != node.ReadLinearizable {
+		return l.node.ReadBarrier(ctx, o)
+	}
+	err = l.reads.Do(ctx, func() (again bool, err error) {
+		age, err = l.node.ReadBarrier(ctx, o)
+		_, notServed := errors.AsType[*NotServedError](err)
+		return notServed || errors.Is(err, node.ErrNoLeader), err
+	})
 	return age, err
 }
 

@@ -43,6 +43,9 @@ func (l *Link) streamTo(leader node.Peer, in lane) *stream {
 	s.ctx, s.cancel = context.WithCancel(l.ctx)
 	l.newest[in] = s
 	go l.open(s, in)
+	if l.changes != nil {
+		go l.endIfLost(s)
+	}
 	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, false) })
 	return s
 }
@@ -78,14 +81,35 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 	time.AfterFunc(next, func() { l.checkLeader(s, otherLeads) })
 }
 
+// endIfLost ends a stream as soon as its leader is replaced because it failed. Such a leader is unlikely
+// to answer its pending requests.
+func (l *Link) endIfLost(s *stream) {
+	for {
+		c := l.changes.LeaderChange()
+		if c.Lost == s.to.ID && c.Leader != "" && c.Leader != s.to.ID {
+			// A node with a slow disk follows a leader before it reports the change.
+			if now, _ := l.node.Leader(); now.ID != s.to.ID {
+				s.cancel()
+			}
+		}
+		select {
+		case <-c.Next:
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
 func (l *Link) open(s *stream, in lane) {
 	defer close(s.opened)
 	if s.conn = l.takeStandby(s, in); s.conn == nil {
 		s.conn, s.err = l.connect(s.ctx, s.to)
 	}
-	if s.err == nil {
-		context.AfterFunc(s.ctx, s.conn.Abort)
+	if s.err != nil {
+		s.cancel()
+		return
 	}
+	context.AfterFunc(s.ctx, s.conn.Abort)
 }
 
 // connect opens a stream to a member. The error is a [*NotServedError].

@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,19 +46,43 @@ const (
 	LeaderYielded
 )
 
+// LeaderChange is the latest change of the leader that a node has seen.
+type LeaderChange struct {
+	Leader string          // empty while none is known
+	Lost   string          // the previous leader, if this node lost contact with it
+	At     time.Time       // zero until the node has known a leader
+	Next   <-chan struct{} // closed by the next change
+}
+
+// LeaderChange returns the latest change of the leader. It is cheap enough for every request.
+func (n *Node) LeaderChange() LeaderChange { return *n.witness.change.Load() }
+
 // witness derives events from Raft's observations and from the outcomes of requests. Its lock keeps them
 // in order.
 type witness struct {
-	node *Node
+	node   *Node
+	change atomic.Pointer[LeaderChange]
 
 	mu     sync.Mutex
 	leader raft.ServerID
-	term   uint64 // in which leader leads
+	term   uint64        // in which leader leads
+	next   chan struct{} // of change
+}
+
+// publish makes c the latest change. The caller holds the lock, once Raft reports to w.
+func (w *witness) publish(c LeaderChange) {
+	if w.next != nil {
+		defer close(w.next)
+	}
+	w.next = make(chan struct{})
+	c.Next = w.next
+	w.change.Store(&c)
 }
 
 // start starts to call Config.OnEvent. Raft must be running.
 func (w *witness) start() {
 	n := w.node
+	w.publish(LeaderChange{})
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, is := o.Data.(raft.LeaderObservation); is {
 			w.checkLeader()
@@ -80,6 +105,10 @@ func (w *witness) checkLeader() {
 	if leader == w.leader || n.ctx.Err() != nil {
 		return
 	}
+	change := LeaderChange{Leader: string(leader), At: time.Now()}
+	if w.leader == "" {
+		change.Lost = n.LeaderChange().Lost
+	}
 	if w.leader == n.raftID() {
 		w.steppedDown()
 	} else if w.leader != "" {
@@ -88,11 +117,12 @@ func (w *witness) checkLeader() {
 			e.At = time.Now()
 		}
 		if time.Since(e.At) >= n.cfg.Timing.lease() || n.raft.Doubted(w.leader) {
-			e.Kind = LeaderLost
+			e.Kind, change.Lost = LeaderLost, e.Member
 			n.peers.NoteSilence(w.leader, e.At)
 		}
 		n.cfg.OnEvent(e)
 	}
+	w.publish(change)
 	if w.leader = leader; leader == "" {
 		return
 	}

@@ -105,12 +105,18 @@ func (s *Server) checkSize(ctx context.Context, request proto.Message) error {
 	return nil
 }
 
-// needsLeader refuses a client that requires a leader while this node knows of none.
+// needsLeader refuses a client that requires a leader while this node knows of none. It first waits
+// for an election that has just begun, as a linearizable read does.
 func (s *Server) needsLeader(ctx context.Context) error {
 	if !requiresLeader(ctx) {
 		return nil
 	}
-	if _, known := s.node.Leader(); !known {
+	if _, known := s.node.Leader(); known {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	if s.barrier(ctx, false) != nil {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return nil

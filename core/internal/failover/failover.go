@@ -1,0 +1,78 @@
+// Package failover lets requests that found no leader wait for the next one, so that clients do not
+// notice a quick election.
+package failover
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+const (
+	// maxWait is how long a request waits for a leader.
+	maxWait = 500 * time.Millisecond
+	// maxUnreachable is how long requests wait for a known leader to be replaced, from the first that
+	// failed. By then the node would have timed out, so the leader is probably alive.
+	maxUnreachable = 2 * maxWait
+	// retryInterval is for failures that end without an election, such as a reset connection.
+	retryInterval = 50 * time.Millisecond
+)
+
+// Node reports the changes of the leader.
+type Node interface {
+	LeaderChange() node.LeaderChange
+}
+
+// A Retrier repeats requests during an election. In a longer outage it fails them at once: their clients
+// can then try another node, and one whose deadline passes still knows that nothing was changed.
+// It is safe for concurrent use.
+type Retrier struct {
+	Node Node // nil means that nothing is repeated
+
+	failing atomic.Pointer[time.Time] // since when; nil if the last request reached a leader
+}
+
+// Do calls try, and calls it again while it asks for that and a leader may soon serve it. It returns the
+// last error, also if ctx ends.
+func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) error {
+	if r.Node == nil {
+		_, err := try()
+		return err
+	}
+	for began := time.Now(); ; {
+		before := r.Node.LeaderChange()
+		again, err := try()
+		if !again {
+			if r.failing.Load() != nil {
+				r.failing.Store(nil)
+			}
+			return err
+		}
+		if now := r.Node.LeaderChange(); now.Next == before.Next || now.Leader == "" {
+			left := min(maxWait-time.Since(began), r.patience(now))
+			if left <= 0 {
+				return err
+			}
+			await.SleepOrWake(ctx, min(left, retryInterval), now.Next)
+		}
+		if ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// patience records a failure, and returns how much longer the outage counts as an election.
+func (r *Retrier) patience(c node.LeaderChange) time.Duration {
+	if c.Leader == "" {
+		return maxWait - time.Since(c.At)
+	}
+	since := r.failing.Load()
+	if since == nil || since.Before(c.At) {
+		since = new(time.Now())
+		r.failing.Store(since)
+	}
+	return maxUnreachable - time.Since(*since)
+}
