@@ -124,6 +124,15 @@ func TestEarlyElection(t *testing.T) {
 		{"crash of two", 5, nil, func(c *watchedCluster) { c.cut(0, "n0", "n1"); c.reset() }, 0, 40 * ms},
 		{"freeze", 3, nil, func(c *watchedCluster) { c.cut(time.Minute, "n0") }, 150 * ms, 350 * ms},
 		{"freeze of two", 5, nil, func(c *watchedCluster) { c.cut(time.Minute, "n0", "n1") }, 150 * ms, 380 * ms},
+		{"freeze after a follower's pause", 3, nil, func(c *watchedCluster) {
+			c.setFault(func(_, to string, _ uint64) (time.Duration, error) {
+				return map[string]time.Duration{"n1": time.Minute}[to], nil
+			})
+			time.Sleep(700 * ms)
+			c.setFault(nil)
+			time.Sleep(time.Second)
+			c.cut(time.Minute, "n0")
+		}, 150 * ms, 350 * ms},
 		{"after leader reads", 3, nil, func(c *watchedCluster) { c.nodes[0].lease.use(); time.Sleep(3 * time.Second); c.crash() }, 0, 40 * ms},
 		{"off on the leader", 3, off("n0"), (*watchedCluster).crash, 800 * ms, time.Minute},
 		{"off on a follower", 3, off("n2"), (*watchedCluster).crash, 800 * ms, time.Minute},

@@ -65,8 +65,12 @@ func (r *Raft) current() doubt {
 const delayMemory = 5 * time.Second
 
 // noteDelay records a round trip to the leader, or how late this node woke up. Distance and starved
-// processors show in these.
+// processors show in these. A very long one means that this node was frozen, which says nothing about the next
+// failure of a leader.
 func (d *detector) noteDelay(delay time.Duration) {
+	if delay > 2*d.silence {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if delay >= d.delay || time.Since(d.delayAt) > delayMemory {
@@ -170,7 +174,7 @@ var errAnswered = errors.New("the leader has answered a probe")
 // examine probes a leader, and seeks to replace it while that fails. It reports whether the leader has
 // answered. It ends at the latest when Raft's own timeout applies.
 func (r *Raft) examine(about doubt, disconnected bool) (answered bool) {
-	d, began := &r.detector, time.Now()
+	d := &r.detector
 	timed, stop := context.WithDeadline(r.ctx, about.contact.Add(r.config.Raft.HeartbeatTimeout))
 	defer stop()
 	ctx, cancel := context.WithCancelCause(timed)
@@ -188,8 +192,9 @@ func (r *Raft) examine(about doubt, disconnected bool) (answered bool) {
 		}
 	}()
 	holds := func() bool { return ctx.Err() == nil && r.current() == about }
-	for holds() && !isClosed(refused) && time.Since(began) < d.probeTimeout() {
-		d.sleep(ctx, d.grace/2, refused)
+	// Counting steps leaves out the pauses of this node, during which the answer may have arrived.
+	for waited, step := time.Duration(0), d.grace/2; holds() && !isClosed(refused) && waited < d.probeTimeout(); waited += step {
+		d.sleep(ctx, step, refused)
 	}
 	if holds() && r.guard.Settle() && holds() { // the leader's last entries are stored
 		d.set(about, true)
