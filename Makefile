@@ -421,6 +421,13 @@ KUBERNETES := 1.34.3
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
+SEAWEEDFS := 4.18
+
+.PHONY: tools-seaweedfs
+tools-seaweedfs: ## install an S3 server from conda-forge, for the archive's tests: needs micromamba
+	@ls bin/tools/seaweedfs/conda-meta/seaweedfs-$(SEAWEEDFS)-*.json >/dev/null 2>&1 || \
+		micromamba create -q -y -p $(CURDIR)/bin/tools/seaweedfs --override-channels -c conda-forge 'seaweedfs==$(SEAWEEDFS)'
+
 .PHONY: tools-lint tools-buf tools-test tools-etcd tools-etcd35 tools-etcd36 tools-etcdctl tools-kwok tools-promises tools-vuln tools-generate
 tools-lint:     $(LINT_TOOLS)
 tools-buf:      $(BUF_TOOLS)

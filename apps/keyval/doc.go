@@ -47,6 +47,8 @@
 //
 //   - clientcmd: commands that connect to a cluster, such as get and put
 //   - offline: commands for a stopped node's data directory: log and recover
+//   - archive: the continuous backup, and its replay
+//   - internal/objectstore: directories and S3 buckets, for archives
 //   - demo: the interactive Raft demo
 //   - childprocess: runs a command while a lock is held
 //   - interchange: file formats for import and export

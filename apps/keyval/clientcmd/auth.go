@@ -81,7 +81,12 @@ func (s *session) confirm(ctx context.Context, warning string, yes bool) error {
 	if yes || !s.questions.OnTerminal() {
 		return nil
 	}
-	answer, err := s.questions.Text(ctx, "Continue with "+s.describeCluster(s.anyStatus(ctx).ClusterID)+" (yes/no)")
+	return s.askYes(ctx, "Continue with "+s.describeCluster(s.anyStatus(ctx).ClusterID))
+}
+
+// askYes returns an error unless the user agrees.
+func (s *session) askYes(ctx context.Context, question string) error {
+	answer, err := s.questions.Text(ctx, question+" (yes/no)")
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,50 +29,71 @@ standard error, and keeps its permissions. Restore it with keyval restore FILE.
 
 A backup includes the hashes of passwords and tokens. Use -passphrase-file or -recipient to
 encrypt it in the age format.
+
+With -archive, it writes the newest state in an archive, or the one given by -at, and needs no cluster.
+-identity then also encrypts FILE, unless you pass -passphrase-file or -recipient.
 `
 
 // fileTime is the layout of a time in a file's name.
 const fileTime = "20060102-150405"
 
-// backupCommands are keyval backup, backup verify and backup prune.
-func backupCommands() []*command {
-	var to ageOptions
+// backupCommand is keyval backup.
+func backupCommand() *command {
+	var to, keys ageOptions
+	var from archiveSource
 	var stale bool
 	var level, user, passwordFile string
 	levels := []string{node.ReadLinearizable.String(), node.ReadStale.String()}
+	cmd := &command{
+		name: "backup", args: "[FILE]", summary: "write a backup of the cluster to a file",
+		about: backupAbout, offline: from.given,
+		settings: slices.Concat([]*cmdline.Setting{
+			{
+				Name: "consistency", Arg: "LEVEL", NoEnv: true, Default: levels[0], Words: levels,
+				Usage: "linearizable, or stale to back up a node's local state; " + staleLimit,
+				Parse: cmdline.OneOf(&level, levels...),
+			},
+			{Name: "stale", NoEnv: true, Usage: "same as -consistency stale", Parse: cmdline.Bool(&stale)},
+			{
+				Name: "user", Arg: "NAME", NoEnv: true, Usage: "authenticate with this user's password instead of a login, which needs a leader",
+				Parse: cmdline.Text(&user, cmdline.AnyText),
+			},
+			passwordFileSetting(&passwordFile),
+		}, to.encryptSettings(), from.settingsWithAt(), []*cmdline.Setting{keys.identitySetting("archive")}),
+	}
+	cmd.run = func(ctx context.Context, s *session) error {
+		file := "keyval-" + time.Now().Format(fileTime) + ".backup"
+		if len(s.args) > 0 {
+			file = s.args[0]
+		}
+		var options []client.ReadOption
+		if stale || level == node.ReadStale.String() {
+			options = append(options, client.Stale(0))
+		}
+		asUser := user != "" || passwordFile != ""
+		fromCluster := func() error {
+			return s.makeBackup(ctx, file, func(w io.Writer) (fsm.Description, error) { return s.encryptedBackup(ctx, w, &to, options) })
+		}
+		switch err := from.check(cmd, "-at", "-identity"); {
+		case err != nil:
+			return err
+		case from.given() && (asUser || options != nil):
+			return cmdline.Usagef("-archive reads no cluster, so it cannot be combined with -stale, -consistency or -user")
+		case from.given():
+			return from.save(ctx, s, file, &keys, &to)
+		case asUser:
+			return s.asUser(ctx, user, passwordFile, fromCluster)
+		}
+		return fromCluster()
+	}
+	return cmd
+}
+
+// backupCommands are keyval backup, backup verify and backup prune.
+func backupCommands() []*command {
 	var from ageOptions
 	return []*command{
-		{
-			name: "backup", args: "[FILE]", summary: "write a backup of the cluster to a file",
-			about: backupAbout,
-			settings: append([]*cmdline.Setting{
-				{
-					Name: "consistency", Arg: "LEVEL", NoEnv: true, Default: levels[0], Words: levels,
-					Usage: "linearizable, or stale to back up a node's local state; " + staleLimit,
-					Parse: cmdline.OneOf(&level, levels...),
-				},
-				{Name: "stale", NoEnv: true, Usage: "same as -consistency stale", Parse: cmdline.Bool(&stale)},
-				{
-					Name: "user", Arg: "NAME", NoEnv: true, Usage: "authenticate with this user's password instead of a login, which needs a leader",
-					Parse: cmdline.Text(&user, cmdline.AnyText),
-				},
-				passwordFileSetting(&passwordFile),
-			}, to.encryptSettings()...),
-			run: func(ctx context.Context, s *session) error {
-				file := "keyval-" + time.Now().Format(fileTime) + ".backup"
-				if len(s.args) > 0 {
-					file = s.args[0]
-				}
-				var options []client.ReadOption
-				if stale || level == node.ReadStale.String() {
-					options = append(options, client.Stale(0))
-				}
-				if user != "" || passwordFile != "" {
-					return s.asUser(ctx, user, passwordFile, func() error { return s.makeBackup(ctx, file, &to, options) })
-				}
-				return s.makeBackup(ctx, file, &to, options)
-			},
-		},
+		backupCommand(),
 		{
 			name: "backup verify", args: "FILE", summary: "verify a backup and print a summary",
 			about: "Does not need a cluster. The exit code is 1 if the file is corrupt or truncated.\n", allowMixedClusters: true, skipLogin: true,
@@ -96,10 +118,10 @@ func backupCommands() []*command {
 	}
 }
 
-func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, options []client.ReadOption) error {
+func (s *session) makeBackup(ctx context.Context, file string, backup func(io.Writer) (fsm.Description, error)) error {
 	var d fsm.Description
 	write := func(w io.Writer) (err error) {
-		d, err = s.encryptedBackup(ctx, w, to, options)
+		d, err = backup(w)
 		return err
 	}
 	if s.namesStdout(file) {
@@ -235,10 +257,14 @@ func (o *ageOptions) encryptSettings() []*cmdline.Setting {
 func (o *ageOptions) decryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		o.passphraseSetting("decrypt the backup with the passphrase in this file"),
-		{
-			Name: "identity", Arg: "FILE", NoEnv: true, Usage: "decrypt the backup with the private key in this file",
-			Parse: cmdline.Text(&o.identity, cmdline.CheckFile),
-		},
+		o.identitySetting("backup"),
+	}
+}
+
+func (o *ageOptions) identitySetting(what string) *cmdline.Setting {
+	return &cmdline.Setting{
+		Name: "identity", Arg: "FILE", NoEnv: true, Usage: "decrypt the " + what + " with the private key in this file",
+		Parse: cmdline.Text(&o.identity, cmdline.CheckFile),
 	}
 }
 

@@ -38,6 +38,7 @@ type command struct {
 	checksMembers      bool              // a successful run also retries the members that the login lacks
 	allowMixedClusters bool              // the endpoints may belong to different clusters
 	skipLogin          bool              // the command does not use a saved login
+	offline            func() bool       // reports whether its flags make the command work without a cluster; may be nil
 	run                func(ctx context.Context, s *session) error
 	// runsCommand reports whether these arguments make keyval run another program. If so, keyval
 	// starts a front process where it can: see childprocess.Relay.
@@ -60,7 +61,8 @@ type session struct {
 	*client.Client
 	plugs        plugs.Table // this program's backends
 	version      string      // likewise
-	endpoints    []string    // distinct URLs
+	getenv       func(string) string
+	endpoints    []string // distinct URLs
 	tls          cmdline.TLS
 	tlsConfig    *tls.Config // built from tls; nil for the defaults
 	timeout      time.Duration
@@ -95,7 +97,7 @@ const (
 func (p program) command(cmd *command) *cli.Command {
 	s := &session{
 		plugs: p.plugs, stdout: bufio.NewWriter(p.Stdout), stderr: p.Stderr, onTerminal: cmdline.IsTerminal(p.Stdout),
-		childStdin: p.Stdin, childStdout: p.Stdout, version: p.Version,
+		childStdin: p.Stdin, childStdout: p.Stdout, version: p.Version, getenv: p.Getenv,
 	}
 	if cmd.formats == nil {
 		cmd.formats = []format{formatTable, formatJSON}
@@ -197,7 +199,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	defer s.Close()
 	s.stdin = interruptible(ctx, p.Stdin)
 	s.questions = p.Ask(s.stdin)
-	if !cmd.allowMixedClusters {
+	if !cmd.allowMixedClusters && (cmd.offline == nil || !cmd.offline()) {
 		err = s.checkEndpoints(ctx)
 	}
 	if err == nil {
@@ -410,8 +412,8 @@ func groups() []group {
 		}},
 		{name: "History", commands: []*command{historyCommand(), diffCommand(), revertCommand(), purgeCommand()}},
 		{name: "Coordination", commands: append(leaseCommands(), lockCommand(), electCommand())},
-		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member", "quota": "limit the size of a prefix"}, commands: slices.Concat(
-			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), usageCommand()}, quotaCommands(), []*command{secureCommand(), benchCommand(), eventsCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},
+		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member", "quota": "limit the size of a prefix", "archive": "back up continuously, to a directory or S3"}, commands: slices.Concat(
+			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), usageCommand()}, quotaCommands(), []*command{secureCommand(), benchCommand(), eventsCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()}, archiveCommands())},
 		{name: "Access", brief: map[string]string{
 			"user": "manage users, their passwords and their roles", "role": "manage roles and their permissions",
 			"token": "manage tokens for programs and joining nodes", "access": "enable or disable authentication",

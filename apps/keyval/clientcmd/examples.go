@@ -83,6 +83,9 @@ var examples = map[string]string{
 
   # Preview a revert of config/ to its state of 15 minutes ago.
   keyval revert -prefix config/ -to 15m -dry-run
+
+  # Preview the return of a deleted Kubernetes namespace.
+  keyval revert -archive s3://backups/prod -namespace shop -to 3d -dry-run
 `,
 	"purge": `
   # Replace a leaked password, and then remove its earlier versions.
@@ -206,6 +209,27 @@ var examples = map[string]string{
   # See what would change, and then restore.
   keyval restore shop.backup -dry-run
   keyval restore shop.backup
+
+  # Restore a point in time from an archive.
+  keyval restore -archive s3://backups/prod -at 'yesterday 17:42'
+`,
+	"archive run": `
+  keyval archive run /mnt/backups/prod -keep 30d
+
+  # Encrypt the archive, and store it in S3.
+  keyval archive run s3://backups/prod -recipient age1...
+`,
+	"archive list": `
+  keyval archive list s3://backups/prod
+`,
+	"archive verify": `
+  keyval archive verify s3://backups/prod -identity archive.key
+`,
+	"archive prune": `
+  keyval archive prune s3://backups/prod -before 3d -dry-run
+`,
+	"archive forget": `
+  keyval archive forget s3://backups/prod
 `,
 	"login": `
   keyval login -user alice https://node0:11000

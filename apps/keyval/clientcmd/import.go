@@ -319,13 +319,18 @@ func (b *batch) store(ctx context.Context) error {
 
 // incomplete returns the error for an import that err has ended, with the number of keys it stored.
 func (b *batch) incomplete(ctx context.Context, err error) error {
+	return partlyDone(ctx, err, keyCount(b.stored)+" stored")
+}
+
+// partlyDone returns the error for a command that writes in batches, and can be repeated.
+func partlyDone(ctx context.Context, err error, done string) error {
 	err = failure(ctx, err)
 	if exit, ok := errors.AsType[cmdline.ExitError](err); ok {
 		// The cluster's assurance holds only for the last batch.
 		exit.Err = errors.New(strings.Replace(err.Error(), "; nothing was changed", "", 1))
 		err = exit
 	}
-	return fmt.Errorf("%w; %s stored so far: once that is solved, run the command again to finish", err, keyCount(b.stored))
+	return fmt.Errorf("%w; %s so far: once that is solved, run the command again to finish", err, done)
 }
 
 func (b *batch) commit(ctx context.Context, puts []api.Operation) (err error) {

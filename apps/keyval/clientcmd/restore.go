@@ -28,6 +28,9 @@ redirected, it does neither, but takes -save. A passphrase or -identity also enc
 Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
 above any that the old one can have reached. Watchers are told that they have missed events, and
 sessions expire.
+
+With -archive instead of FILE, it restores the newest state in an archive, or the one given by -at.
+It builds that state in this machine's memory.
 `
 
 // restorer is one run of keyval restore.
@@ -35,6 +38,7 @@ type restorer struct {
 	gate
 	replacement
 	dryRun bool
+	from   archiveSource
 
 	file   *unchangedFile
 	limits clusterLimits // before the restore
@@ -44,13 +48,13 @@ type restorer struct {
 func restoreCommand() *command {
 	r := &restorer{}
 	r.cmd = &command{
-		name: "restore", args: "FILE", summary: "restore a backup",
+		name: "restore", args: "[FILE]", summary: "restore a backup, or a state from an archive",
 		about: restoreAbout,
 		settings: slices.Concat([]*cmdline.Setting{
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; check that the cluster would accept the backup, and count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&r.dryRun)},
 			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&r.options.Access)},
 			{Name: "exact", NoEnv: true, Usage: "keep none of the cluster's settings and quotas, even if the backup lacks them; undoes a restore or an import", Parse: cmdline.Bool(&r.options.Exact)},
-		}, r.settings(), r.age.decryptSettings()),
+		}, r.settings(), r.from.settingsWithAt(), r.age.decryptSettings()),
 		run: r.run,
 	}
 	return r.cmd
@@ -60,7 +64,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if err := r.open(s, r.dryRun); err != nil {
 		return err
 	}
-	f, err := s.openTwice(s.args[0])
+	f, name, err := r.openSource(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,7 +72,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	r.file = &unchangedFile{file: f, hash: sha256.New()}
 	// Reject a corrupt backup before sending anything.
 	if r.backup, err = s.describe(ctx, r.file, &r.age); err != nil {
-		return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
+		return fmt.Errorf("%s: %w; nothing was changed", name, err)
 	}
 	if r.limits, err = r.readLimits(ctx); err != nil {
 		return err
@@ -89,6 +93,24 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		return err
 	}
 	return r.restore(ctx)
+}
+
+// openSource opens the backup, which is a file or a state from an archive.
+func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name string, err error) {
+	switch err := r.from.check(r.cmd, "-at"); {
+	case err != nil:
+		return nil, "", err
+	case r.from.given() == (len(r.args) > 0):
+		return nil, "", cmdline.Usagef("restore needs FILE or -archive URL, but not both")
+	case !r.from.given():
+		f, err = r.openTwice(r.args[0])
+		return f, r.args[0], err
+	}
+	if _, err := r.Settings(ctx); err != nil { // fail before a long replay if the cluster is unreachable
+		return nil, "", err
+	}
+	f, err = r.from.open(ctx, r.session, &r.age)
+	return f, "the archive", err
 }
 
 // evaluate is the dry run. It fails if the restore would.

@@ -44,43 +44,56 @@ are recreated, and keys that were created since are deleted. Keys with a lease a
 -dry-run shows a diff, and prints a command that applies exactly that diff. If a key has changed
 in the meantime, that command changes nothing, lists the keys and exits with 3.
 
+With -archive, the earlier values come from an archive, and -namespace selects a Kubernetes namespace.
+Such a revert is atomic up to max_operations keys and 4MiB, and warns if it is larger.
+
 ` + momentAbout
+
+var errNoRevertTarget = cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123")
 
 // revertCommand is keyval revert.
 func revertCommand() *command {
 	var f targetFlags
-	to := momentFlag{strict: true}
-	var o client.RevertOptions
+	var archived archiveReverter
+	to, o := &archived.from.at, &archived.RevertOptions
+	to.strict = true
 	cmd := &command{
 		name: "revert", args: "[KEY]", summary: "revert keys to an earlier time or revision",
 		about:   revertAbout,
 		formats: []format{formatTable, formatJSON},
-		settings: append(f.settings(), []*cmdline.Setting{
+		settings: slices.Concat(f.settings(), []*cmdline.Setting{
 			to.setting("to", "the time or revision to revert to; required"),
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
 			{
 				Name: "expect", Arg: "REV", NoEnv: true,
 				Usage: "only if none of the keys has changed after this revision",
-				Parse: revisionNumber(&o.ExpectedRevision),
+				Parse: archived.parseExpected,
 			},
-			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer available, instead of failing", Parse: cmdline.Bool(&o.Partial)},
-		}...),
+			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer available, or with -archive that have changed, instead of failing", Parse: cmdline.Bool(&o.Partial)},
+		}, archived.settings()),
 	}
+	archived.cmd = cmd
 	cmd.run = func(ctx context.Context, s *session) error {
+		if archived.from.given() {
+			return archived.run(ctx, s, &f)
+		}
+		if err := archived.from.check(cmd, "-namespace", "-identity"); err != nil {
+			return err
+		}
 		keys, err := f.target(s, cmd.name)
 		if err != nil {
 			return err
 		}
 		if !to.given() {
-			return cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123")
+			return errNoRevertTarget
 		}
-		if err := s.requireHistory(ctx, &to); err != nil {
+		if err := s.requireHistory(ctx, to); err != nil {
 			return err
 		}
 		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
 			s.note("%s is %s", shellWord(to.String()), zonedTime(to.time))
 		}
-		done, err := s.Revert(ctx, keys, to.Moment, o)
+		done, err := s.Revert(ctx, keys, to.Moment, *o)
 		switch differing := done.Written + done.Deleted + done.Skipped; {
 		case err != nil:
 		case differing == 0 && !done.Incomplete && s.meantFolder(ctx):
@@ -112,7 +125,7 @@ func revertCommand() *command {
 // describeRevert describes what a revert does to a key.
 func describeRevert(d *api.Difference) string {
 	switch {
-	case d.Before != nil && d.Before.Lease != "", d.After != nil && d.After.Lease != "":
+	case isLeased(*d):
 		return "skipping " + cell(d.Key, len(d.Key)) + ": it has or had a lease\n"
 	case d.Unknown:
 		return "skipping " + cell(d.Key, len(d.Key)) + ": its earlier value is no longer known\n"
@@ -150,7 +163,7 @@ func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error 
 // applyCommand returns the command line that carries out a dry run.
 func (s *session) applyCommand(cmd *command, target string, done api.Reverted) string {
 	except := []string{"to", "dry-run", "expect"}
-	if done.Skipped == 0 && !done.Incomplete { // it must not skip what the history forgets meanwhile
+	if done.Skipped == 0 && !done.Incomplete && !cmd.flag("-archive").Given() { // it must not skip what the history forgets meanwhile
 		except = append(except, "partial")
 	}
 	words := append([]string{"keyval", cmd.name}, cmd.givenFlags(except...)...)

@@ -268,11 +268,17 @@ func (n *node) remove(member *node, query string) {
 // command starts a client command with all nodes as its endpoints.
 func (c *cluster) command(args ...string) *process {
 	c.t.Helper()
+	return c.commandWith(nil, args...)
+}
+
+// commandWith is like command, with more environment variables.
+func (c *cluster) commandWith(env []string, args ...string) *process {
+	c.t.Helper()
 	var endpoints []string
 	for _, n := range c.nodes {
 		endpoints = append(endpoints, n.haddr)
 	}
-	p, err := launch(c.dir, []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + strings.Join(endpoints, ",")}, args...)
+	p, err := launch(c.dir, append(env, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+strings.Join(endpoints, ",")), args...)
 	if err != nil {
 		c.t.Fatal(err)
 	}

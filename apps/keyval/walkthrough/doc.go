@@ -6,7 +6,7 @@
 //
 //   - keyval and go run ./apps/keyval start a node, which then runs on as in a
 //     terminal of its own; a command of another kind is run as soon as all say that
-//     they serve;
+//     they serve. keyval archive run likewise runs on, and is ready with its first base;
 //   - keyval get and its other commands, curl and the rest run to their end; lines that
 //     begin with "# => " are what they print, "..." standing for anything. What
 //     they print at once counts: nothing is asked for again;

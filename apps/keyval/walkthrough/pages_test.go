@@ -19,6 +19,8 @@ func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md", install, node0) }
 
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
+func TestArchive(t *testing.T) { walk(t, "docs/archive.md", install, node0) }
+
 func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md", install, node0) }
 
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }

@@ -76,7 +76,7 @@ func (s *session) run(c command) error {
 		return s.runOnEach(c)
 	}
 	c.text = strings.TrimPrefix(strings.TrimPrefix(c.text, "sudo -u keyval "), "sudo ")
-	if isNode(c.text) && c.want == nil {
+	if (isNode(c.text) || strings.HasPrefix(c.text, "keyval archive run ")) && c.want == nil {
 		return s.start(c)
 	}
 	if err := s.settle(); err != nil {

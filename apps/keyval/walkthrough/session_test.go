@@ -288,7 +288,7 @@ func (s *session) awaitServing(p *process) error {
 		within = buildPatience
 	}
 	for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(pause) {
-		if strings.Contains(p.output(), " serves http") {
+		if strings.Contains(p.output(), " serves http") || strings.Contains(p.output(), "stored a base") {
 			return nil
 		}
 		if !p.running() {

@@ -1,0 +1,190 @@
+package app
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/forkbikash/keyval/apps/keyval/server"
+)
+
+// archived runs commands while the node is being archived, and returns the archive's quoted directory.
+func archived(t *testing.T, node server.Config, flags []string, lines ...string) string {
+	t.Helper()
+	play(t, node, step{"history", ""}) // waits until the new cluster has chosen its format
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	dir, exited := filepath.Join(t.TempDir(), "archive"), make(chan int, 1)
+	log, stderr := io.Pipe()
+	go func() {
+		exited <- Run(ctx, Builtin(), append([]string{"keyval", "archive", "run", "-endpoints", node.HTTPAddr, dir}, flags...), io.Discard, stderr)
+		_ = stderr.Close()
+	}()
+	for lines := bufio.NewScanner(log); lines.Scan() && !strings.Contains(lines.Text(), "stored a base"); {
+		t.Log(lines.Text())
+	}
+	playAll(t, node, lines...)
+	stop()
+	if rest, _ := io.ReadAll(log); <-exited != 0 {
+		t.Fatalf("the archiver failed: %s", rest)
+	}
+	return "'" + dir + "'"
+}
+
+func playAll(t *testing.T, node server.Config, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		play(t, node, step{line, ""})
+	}
+}
+
+func identityFile(t *testing.T) (flag string, key *age.X25519Identity) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "key")
+	key, err := age.GenerateX25519Identity()
+	if err == nil {
+		err = os.WriteFile(file, []byte(key.String()), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return " -identity '" + file + "' ", key
+}
+
+func TestArchiveCommands(t *testing.T) {
+	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"
+	identity, key := identityFile(t)
+	wrong, _ := identityFile(t)
+	dir := archived(t, node, []string{"-recipient", key.Recipient().String()}, "put a 1", "put a 2", "put b 3")
+	offline := " -endpoints " + freeAddr(t) + "," + freeAddr(t) + " "
+	play(t, node,
+		step{"archive list " + dir + offline, "CLUSTER1 .* r0 to r3\n$"},
+		step{"archive verify " + dir + identity, "^verified .* 2 keys at revision 3"},
+		step{"status -o json", `"verified":`},
+		step{"archive verify " + dir + identity + offline, "not recorded.*\nverified"},
+		step{"archive verify " + dir + wrong, "another key.*\nexit code 1"},
+		step{"status -o json", `"verify_error":`},
+		step{"backup -at r1 -archive " + dir + identity + offline + file, "1 key at revision 1"},
+		step{"backup verify " + file, "is encrypted.*\nexit code 1"},
+		step{"backup verify" + identity + file, "revision +1\n"},
+		step{"restore -archive " + dir, "pass its private key.*\nexit code 1"},
+		step{"restore -at 3d -archive " + dir + identity, "(?s)does not have.*r0 to r3.*exit code 1"},
+		step{"restore -dry-run -at r1 -archive " + dir + identity, "change 1, delete 1"},
+		step{"restore -at r1 -archive " + dir + identity, "restored 1 key from revision 1"},
+		step{"get a", "^1\n"},
+		step{"archive prune -before now " + dir + offline, "(?s)^deleted.*r0 to r3"},
+	)
+	play(t, serveInMemory(t), step{"restore -archive " + dir + identity, "(?s)ends at.*another cluster.*restored 2 keys"}, step{"get a", "^2\n"})
+
+	for line, want := range map[string]string{
+		"restore":                                           "needs FILE or -archive",
+		"restore -archive dir file":                         "not both",
+		"restore -at 1h file":                               "-at needs -archive",
+		"restore -archive dir -at 12":                       "ambiguous",
+		"backup -archive ''":                                "invalid archive URL",
+		"backup -archive dir -stale":                        "reads no cluster",
+		"revert -to 1h -namespace shop":                     "-namespace needs -archive",
+		"revert -archive dir -namespace a b":                "cannot be combined",
+		"revert -archive dir -to 1h":                        "needs a KEY",
+		"revert -archive dir -all":                          "needs -to",
+		"archive run dir -keep 7":                           "36h or 30d",
+		"archive run dir -recipient ''":                     "public keys",
+		"archive prune dir -before r1":                      "with a time",
+		"archive prune dir -before 2100-01-01":              "not in the future",
+		"archive prune -before now -cluster X " + dir:       "clusters: CLUSTER1",
+		"archive run dir -recipient " + key.String():        "^keyval: -recipient takes public keys",
+		"archive list s3://backups?endpoint=" + freeAddr(t): "AWS_ACCESS_KEY_ID",
+	} {
+		play(t, node, step{line, want + ".*\nexit code 2"})
+	}
+
+	// Only the cluster knows that the end is missing.
+	segments, _ := filepath.Glob(strings.Trim(dir, "'") + "/*/*/*.log")
+	if err := os.Remove(segments[len(segments)-1]); err != nil {
+		t.Fatal(err)
+	}
+	play(t, node,
+		step{"archive verify " + dir + identity, "missing from its listing\nexit code 1"},
+		step{"archive forget " + dir, "no longer monitors"},
+		step{"archive verify " + dir + identity, "no archiver has reported"},
+	)
+}
+
+// printedCommand runs a dry run, and returns the command that applies it.
+func printedCommand(t *testing.T, node server.Config, dryRun step) string {
+	t.Helper()
+	_, command, _ := strings.Cut(play(t, node, dryRun), "run:\n  keyval ")
+	return strings.TrimSpace(command)
+}
+
+func TestRevertFromArchive(t *testing.T) {
+	node := serveInMemory(t)
+	lease := regexp.MustCompile(`\d{6,}`).FindString(play(t, node, step{"lease grant 1000", ""}))
+	dir := archived(t, node, nil, "put app/a old", "put app/b old", "put app/c ''", "put -lease "+lease+" app/lock x", "put other old")
+	revert := "revert -to r5 -prefix app/ -archive " + dir
+	damage := func() { playAll(t, node, "del -prefix app/", "put app/a new", "put app/d new", "put other new") }
+
+	damage()
+	apply := printedCommand(t, node, step{revert + " -dry-run", `(?s)^--- app/a.*-new\n\+old.*skipping app/lock.*3 written, 1 deleted, 1 skipped`})
+	play(t, node, step{"put app/later kept", "revision 10"}, step{apply, "reverted 4 keys.*revision 11"}, step{apply, "reverted 0 keys"},
+		step{"get app/later", "kept"}, step{"get other", "new"}, step{"get app/b", "old"}, step{"get app/c", "^\n?$"}, step{"get app/d", "exit code 3"})
+
+	damage()
+	apply = printedCommand(t, node, step{revert + " -dry-run", ""})
+	playAll(t, node, "del app/a", "put app/b newer")
+	play(t, node, step{apply, "nothing was reverted.*app/a.*app/b.*\nexit code 3"}, step{"get app/d", "new"},
+		step{apply + " -partial", "reverted 2 keys"}, step{"get app/b", "newer"}, step{"get app/a", "exit code 3"})
+
+	// A client writes app/b just before the second of two transactions.
+	damage()
+	play(t, node, step{"settings max_operations=2", ""}, step{revert + " -dry-run", "not atomic: it takes 2 .*max_operations=4"})
+	var transactions atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/stream" { // so that each transaction is a request
+			http.NotFound(w, r)
+			return
+		}
+		if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
+			replay(t, node, "put app/b concurrent")
+		}
+		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.HTTPAddr}).ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	play(t, node, step{revert + " -endpoints " + proxy.URL, "(?s)reverted 3 keys.*app/b.*exit code 3"}, step{"get app/b", "concurrent"}, step{"get app/c", ""})
+
+	empty := serveInMemory(t)
+	play(t, empty, step{printedCommand(t, empty, step{revert + " -dry-run", "another cluster"}), "reverted 3 keys"})
+}
+
+func TestRevertNamespace(t *testing.T) {
+	node := serveInMemory(t)
+	var puts []string
+	returns := map[string]bool{
+		"namespaces/shop": true, "pods/shop/web": true, "services/specs/shop/web": true, "example.com/widgets/shop/w": true,
+		"namespaces/shop2": false, "pods/shop2/web": false, "pods/other/shop": false, "minions/shop": false, "example.com/shop/other/w": false,
+	}
+	for key := range returns {
+		puts = append(puts, "put /registry/"+key+" x")
+	}
+	revert := "revert -to r9 -archive " + archived(t, node, nil, puts...) + " -namespace "
+	play(t, node, step{"del -prefix /", ""}, step{revert + "shpo", "did not exist.*\nexit code 1"})
+	play(t, node, step{printedCommand(t, node, step{revert + "shop -dry-run", "deleted volumes"}), "reverted 4 keys"})
+	for key, want := range returns {
+		if got := replay(t, node, "get /registry/"+key) == "x\n"; got != want {
+			t.Errorf("%s has returned: %v, want %v", key, got, want)
+		}
+	}
+}

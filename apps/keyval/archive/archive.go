@@ -1,0 +1,197 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+)
+
+// A Store holds objects, whose names are paths with slashes. Its methods are called concurrently, and
+// must fail rather than hang.
+type Store interface {
+	// Put stores an object atomically and durably. A name is repeated only with the same contents.
+	Put(ctx context.Context, name string, r io.Reader, size int64) error
+	// Get opens an object.
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// List visits all objects, in any order. If an interrupted Put can leave data behind, it is listed
+	// as the object's name, a tilde, and any suffix.
+	List(ctx context.Context, visit func(name string)) error
+	// Delete removes an object, if it exists.
+	Delete(ctx context.Context, name string) error
+}
+
+// An Archive is the contents of a store at the time of [Open].
+type Archive struct {
+	store      Store
+	identities []age.Identity
+	folders    map[string]*folder // by cluster and id
+	unfinished map[string]*object // what interrupted uploads have left, by name
+	timelines  []*timeline
+	spans      []*span // of all timelines, in the order in which they end
+}
+
+// Open lists an archive. The identities are needed only to read encrypted objects.
+func Open(ctx context.Context, store Store, identities ...age.Identity) (*Archive, error) {
+	a := &Archive{store: store, identities: identities, folders: map[string]*folder{}, unfinished: map[string]*object{}}
+	if err := store.List(ctx, a.add); err != nil {
+		return nil, fmt.Errorf("cannot list the archive: %w", err)
+	}
+	a.findTimelines()
+	return a, nil
+}
+
+// add records an object, and ignores other names.
+func (a *Archive) add(name string) {
+	f := parseFolder(path.Dir(name))
+	if f == nil {
+		return
+	}
+	key := f.cluster + "/" + f.id
+	f = cmp.Or(a.folders[key], f)
+	file, _, unfinished := strings.Cut(path.Base(name), "~")
+	switch o := parseObject(f, file); {
+	case o == nil:
+	case unfinished:
+		a.unfinished[name] = o
+	default:
+		a.folders[key], f.objects = f, append(f.objects, o)
+	}
+}
+
+func (a *Archive) parent(f *folder) *folder { return a.folders[f.cluster+"/"+f.parent] }
+
+// A timeline is one history of a cluster: a run and its ancestors.
+type timeline struct {
+	cluster string
+	runs    []string  // ids, newest first
+	objects []*object // in the order of the log
+}
+
+func (t *timeline) id() string { return t.runs[0] }
+
+// inLogOrder puts a base after the segment that has its index, and before the empty ones there.
+func inLogOrder(a, b *object) int {
+	return cmp.Or(cmp.Compare(a.after, b.after), cmp.Compare(a.last, b.last), cmp.Compare(a.until, b.until))
+}
+
+// findTimelines makes a timeline of each run that no other continues from its end.
+func (a *Archive) findTimelines() {
+	continued := map[*folder]bool{}
+	for _, f := range a.folders {
+		if p := a.parent(f); p != nil && !slices.ContainsFunc(p.objects, func(o *object) bool { return o.last > f.fork }) {
+			continued[p] = true
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(a.folders)) {
+		if f := a.folders[key]; !continued[f] {
+			t := a.timelineOf(f)
+			a.timelines, a.spans = append(a.timelines, t), append(a.spans, t.split()...)
+		}
+	}
+	slices.SortStableFunc(a.spans, func(a, b *span) int { return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.last, b.last)) })
+}
+
+func (a *Archive) timelineOf(f *folder) *timeline {
+	t := &timeline{cluster: f.cluster}
+	for limit := ^uint64(0); f != nil && !slices.Contains(t.runs, f.id); f = a.parent(f) {
+		for _, o := range f.objects {
+			if o.last <= limit {
+				t.objects = append(t.objects, o)
+			}
+		}
+		t.runs, limit = append(t.runs, f.id), min(limit, f.fork)
+	}
+	slices.SortFunc(t.objects, inLogOrder)
+	return t
+}
+
+// A span is a part of a timeline in which no entry is missing. It can be restored from its first base on.
+type span struct {
+	timeline        *timeline
+	bases, segments []*object
+	after, last     uint64
+	revision, until int64 // at last
+}
+
+func (t *timeline) split() (spans []*span) {
+	var s *span
+	for _, o := range t.objects {
+		if s == nil || o.after > s.last {
+			s = &span{timeline: t, after: o.after}
+			spans = append(spans, s)
+		}
+		if o.base {
+			s.bases = append(s.bases, o)
+		} else {
+			s.segments = append(s.segments, o)
+		}
+		switch {
+		case o.last > s.last:
+			s.last, s.revision, s.until = o.last, o.revision, o.until
+		case o.last == s.last:
+			s.revision, s.until = max(s.revision, o.revision), max(s.until, o.until)
+		}
+	}
+	return spans
+}
+
+// A Range is a period in which every moment can be restored.
+type Range struct {
+	Cluster       string    `json:"cluster_id"`
+	Timeline      string    `json:"timeline"`
+	From          time.Time `json:"from"`
+	To            time.Time `json:"to"`
+	FirstIndex    uint64    `json:"first_index"`
+	LastIndex     uint64    `json:"last_index"`
+	FirstRevision uint64    `json:"first_revision"`
+	// LastRevision is the newest revision that is known without a replay.
+	LastRevision uint64 `json:"last_revision"`
+}
+
+// Ranges returns what can be restored, judging by the objects' names. The newest range comes last.
+func (a *Archive) Ranges() []Range { return rangesOf(a.spans) }
+
+func rangesOf(spans []*span) (all []Range) {
+	for _, s := range spans {
+		if len(s.bases) == 0 {
+			continue
+		}
+		base, revision := s.bases[0], s.bases[len(s.bases)-1].revision
+		for _, o := range s.segments {
+			revision = max(revision, o.revision)
+		}
+		all = append(all, Range{
+			Cluster: s.timeline.cluster, Timeline: s.timeline.id(), From: time.UnixMilli(base.until), To: time.UnixMilli(s.until),
+			FirstIndex: base.last, LastIndex: s.last, FirstRevision: uint64(base.revision), LastRevision: uint64(revision),
+		})
+	}
+	return all
+}
+
+// spansOf returns the spans of a cluster or a timeline, or all for an empty id. A timeline gets a new id
+// with each run, and keeps the earlier ones.
+func (a *Archive) spansOf(id string) []*span {
+	if exact := filter(a.spans, func(s *span) bool { return s.timeline.id() == id }); exact != nil {
+		return exact
+	}
+	return filter(a.spans, func(s *span) bool {
+		return id == "" || s.timeline.cluster == id || slices.Contains(s.timeline.runs, id)
+	})
+}
+
+func filter[T any](all []T, keep func(T) bool) (kept []T) {
+	for _, v := range all {
+		if keep(v) {
+			kept = append(kept, v)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,210 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// Cluster is what the archiver needs of a [client.Client].
+type Cluster interface {
+	Log(ctx context.Context, after uint64) (api.Log, error)
+	LogBase(ctx context.Context, to io.Writer) error
+	ReportArchive(ctx context.Context, report api.Archive) error
+}
+
+// Options configures [Run].
+type Options struct {
+	// Name is what the cluster calls the archive.
+	Name string
+	// Recipients are the age public keys to which all objects are encrypted. There may be none.
+	Recipients []string
+	// Interval is the time between uploads. The default is 10 seconds.
+	Interval time.Duration
+	// Keep is how far back the cluster can be restored. The default is 7 days.
+	Keep time.Duration
+	// Logger may be nil.
+	Logger *slog.Logger
+}
+
+const (
+	// A failed step is retried after minPause, which doubles up to maxPause.
+	minPause = 250 * time.Millisecond
+	maxPause = 5 * time.Second
+
+	// A graceful shutdown waits clusterGrace for each of the last entries and the last report, and
+	// storeGrace for the uploads.
+	clusterGrace = 2 * time.Second
+	storeGrace   = 10 * time.Second
+)
+
+// errDiscontinued ends a run, but not the archiver.
+var errDiscontinued = errors.New("the cluster's log does not continue the archive")
+
+type archiver struct {
+	Options
+	cluster    Cluster
+	store      Store
+	recipients recipients
+	compressor *zstd.Encoder
+	status     *status
+	storeWorks bool // it has stored an object
+}
+
+// Run archives a cluster until ctx ends, and then stores the remaining entries. It outlasts failures of the
+// cluster and of the store. It returns early if the cluster refuses its credentials, or if the store fails
+// before it has taken an object, because then the configuration is probably wrong.
+func Run(ctx context.Context, cluster Cluster, store Store, o Options) (err error) {
+	o.Interval, o.Keep = cmp.Or(o.Interval, 10*time.Second), cmp.Or(o.Keep, 7*24*time.Hour)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	a := &archiver{Options: o, cluster: cluster, store: store, status: newStatus(o)}
+	if a.recipients, err = parseRecipients(o.Recipients); err != nil {
+		return err
+	}
+	if a.compressor, err = newCompressor(); err != nil {
+		return err
+	}
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	reporting.Go(func() { a.status.reportTo(running, cluster) })
+	for {
+		r, err := a.begin(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err == nil {
+			err = r.archive(ctx)
+		}
+		if !errors.Is(err, errDiscontinued) {
+			a.status.exit(err)
+			return err
+		}
+		a.Logger.Warn("the timeline ends", "error", err)
+		sleep(ctx, time.Second)
+	}
+}
+
+// begin prepares a run. It continues the cluster's newest timeline if it can.
+func (a *archiver) begin(ctx context.Context) (*run, error) {
+	var listed *Archive
+	err := a.retry(ctx, taskSegments, a.misconfigured, func() (err error) {
+		listed, err = Open(ctx, a.store)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	head, err := a.readLog(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	f := &folder{cluster: head.ClusterID, id: time.Now().UTC().Format("20060102T150405") + "-" + rand.Text()[:6]}
+	if parseFolder(f.name()) == nil {
+		return nil, fmt.Errorf("the cluster's id %q cannot be the name of a folder", f.cluster)
+	}
+	a.status.begin(f.cluster)
+	if spans := filter(listed.spansOf(f.cluster), func(s *span) bool { return len(s.segments) > 0 }); len(spans) > 0 {
+		s := spans[len(spans)-1]
+		tip := *s.segments[len(s.segments)-1]
+		_, err := a.readAfter(ctx, f.cluster, tip.last, tip.hash)
+		if err == nil {
+			f.parent, f.fork, tip.folder = s.timeline.id(), tip.last, f
+			a.Logger.Info("continuing the archive", "cluster", f.cluster, "timeline", f.id, "index", tip.last)
+			return a.newRun(tip, a.nextBase(s)), nil
+		}
+		if !errors.Is(err, errDiscontinued) {
+			return nil, err
+		}
+		a.Logger.Warn("the archive has a gap until the next base", "since", time.UnixMilli(s.until), "error", err)
+	}
+	a.Logger.Info("beginning a timeline", "cluster", f.cluster, "timeline", f.id, "index", head.Previous.Index)
+	tip := object{folder: f, last: head.Previous.Index, hash: entryHash(head.Previous), revision: unknownRevision}
+	tip.complete(head)
+	return a.newRun(tip, time.Time{}), nil
+}
+
+// nextBase returns when a span needs its next base, or zero for now.
+func (a *archiver) nextBase(s *span) time.Time {
+	if len(s.bases) == 0 {
+		return time.Time{}
+	}
+	base := s.bases[len(s.bases)-1]
+	if base.hash != a.recipients.hash || slices.ContainsFunc(s.segments, func(o *object) bool { return o.purge && o.last >= base.last }) {
+		return time.Time{}
+	}
+	return time.Now().Add(baseEvery - max(0, time.Since(time.UnixMilli(base.until))))
+}
+
+func (a *archiver) misconfigured(error) bool { return !a.storeWorks }
+
+// readLog waits until a member answers.
+func (a *archiver) readLog(ctx context.Context, after uint64) (log api.Log, err error) {
+	final := func(err error) bool {
+		return errors.Is(err, client.ErrUnauthorized) || errors.Is(err, client.ErrForbidden) || after > 0 && errors.Is(err, client.ErrLogGone)
+	}
+	err = a.retry(ctx, taskLog, final, func() (err error) {
+		log, err = a.cluster.Log(ctx, after)
+		return err
+	})
+	return log, err
+}
+
+// readAfter returns the entries that follow the one with an index and a hash.
+func (a *archiver) readAfter(ctx context.Context, cluster string, index, hash uint64) (api.Log, error) {
+	log, err := a.readLog(ctx, index)
+	switch {
+	case errors.Is(err, client.ErrLogGone):
+		err = fmt.Errorf("%w: no member has entry %d", errDiscontinued, index)
+	case err != nil:
+	case log.ClusterID != cluster:
+		err = fmt.Errorf("%w: the cluster %s has replaced %s", errDiscontinued, log.ClusterID, cluster)
+	case entryHash(log.Previous) != hash:
+		err = fmt.Errorf("%w: entry %d differs, so the members' disks were rolled back or copied", errDiscontinued, index)
+	}
+	return log, err
+}
+
+// retry repeats a step until it succeeds, its error is final, or ctx ends.
+func (a *archiver) retry(ctx context.Context, t task, final func(error) bool, step func() error) error {
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		err := step()
+		if err != nil && (ctx.Err() != nil || final(err)) {
+			return err
+		}
+		if a.status.note(t, err); err == nil || !sleep(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// sleep reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// signal wakes the receiver of a channel with a buffer of one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

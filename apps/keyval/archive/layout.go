@@ -1,0 +1,87 @@
+package archive
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// A folder holds the objects of one run.
+type folder struct {
+	cluster, id string
+	parent      string // empty if the run began a timeline
+	fork        uint64 // the parent's last entry that belongs to this run's timeline
+
+	objects []*object
+}
+
+func (f *folder) name() string {
+	if f.parent == "" {
+		return f.cluster + "/" + f.id
+	}
+	return fmt.Sprintf("%s/%s.%s.%d", f.cluster, f.id, f.parent, f.fork)
+}
+
+var folderPattern = regexp.MustCompile(`^([\w-]+)/([\w-]+)(?:\.([\w-]+)\.(\d+))?$`)
+
+// parseFolder returns nil for a name that no archiver has written.
+func parseFolder(name string) *folder {
+	m := folderPattern.FindStringSubmatch(name)
+	if m == nil {
+		return nil
+	}
+	f := &folder{cluster: m[1], id: m[2], parent: m[3]}
+	f.fork, _ = strconv.ParseUint(m[4], 10, 64) // the comparison finds an error
+	if f.name() != name {
+		return nil
+	}
+	return f
+}
+
+// An object is a base or a segment, as its name describes it. Times are in Unix milliseconds. A base
+// counts as an empty segment at its index.
+type object struct {
+	folder      *folder
+	after, last uint64 // it has the entries in (after, last]
+	revision    int64  // after the last entry, or unknownRevision
+	// The times of the first and the last entry. An empty segment repeats the time before it.
+	firstTime, lastTime int64
+	until               int64  // the log up to last has all writes that were acknowledged before then
+	hash                uint64 // of a segment's entry at last, or of a base's recipients
+	base, purge         bool
+}
+
+const unknownRevision = -1
+
+func (o *object) name() string { return o.folder.name() + "/" + o.file() }
+
+func (o *object) file() string {
+	if o.base {
+		return fmt.Sprintf("%012d_%d_%d_%016x.base", o.last, o.revision, o.until, o.hash)
+	}
+	kind := "log"
+	if o.purge {
+		kind = "purge"
+	}
+	return fmt.Sprintf("%012d_%012d_%d_%d_%d_%d_%016x.%s", o.after, o.last, o.revision, o.firstTime, o.lastTime, o.until, o.hash, kind)
+}
+
+func (o *object) hasEntries() bool { return o.last > o.after }
+
+// parseObject returns nil for a name that no archiver has written.
+func parseObject(f *folder, file string) *object {
+	fields, kind, _ := strings.Cut(strings.ReplaceAll(file, "_", " "), ".")
+	o := &object{folder: f, base: kind == "base", purge: kind == "purge"}
+	var err error
+	if o.base {
+		_, err = fmt.Sscanf(fields, "%d %d %d %x", &o.last, &o.revision, &o.until, &o.hash)
+		o.after = o.last
+	} else {
+		_, err = fmt.Sscanf(fields, "%d %d %d %d %d %d %x", &o.after, &o.last, &o.revision, &o.firstTime, &o.lastTime, &o.until, &o.hash)
+	}
+	if err != nil || o.after > o.last || o.file() != file {
+		return nil
+	}
+	return o
+}

@@ -1,0 +1,324 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// Restored is the result of a replay. After an error it has only Cluster and Timeline, if they are known.
+type Restored struct {
+	State             *fsm.State
+	Cluster, Timeline string
+	// End is the newest time in the range that has the state.
+	End time.Time
+	// Entries counts the replayed entries, and Checksums those after which the state was compared with
+	// the members'.
+	Entries, Checksums int
+	// Warnings are for the user who restores the state.
+	Warnings []string
+}
+
+// Restore builds the state at a target in memory. If a base cannot be read, it starts from an earlier one.
+func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
+	s, err := a.choose(ctx, t)
+	if err != nil {
+		return Restored{}, err
+	}
+	var warnings []string
+	var first error
+	for _, base := range slices.Backward(filter(s.bases, t.follows)) {
+		r, err := a.replay(ctx, s, base, t)
+		if err == nil {
+			r.Warnings = slices.Concat(warnings, a.purgesAfter(r))
+			return r, nil
+		}
+		if first == nil {
+			first = err
+		}
+		if bad, ok := errors.AsType[*objectError](err); !ok || bad.object != base || ctx.Err() != nil {
+			break
+		}
+		warnings = append(warnings, fmt.Sprintf("%v; an earlier base was used instead", err))
+	}
+	return s.result(), a.explain(first)
+}
+
+// Verify replays the newest range of a timeline or a cluster from its second newest base, or with all
+// from its oldest. It also checks that each later base equals the replayed state.
+func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restored, error) {
+	if spans := a.spansOf(timeline); len(spans) > 0 {
+		timeline = spans[len(spans)-1].timeline.id()
+	}
+	s, err := a.choose(ctx, Target{Timeline: timeline})
+	if err != nil {
+		return Restored{}, err
+	}
+	if ranges := rangesOf(a.spansOf(timeline)); len(ranges) > 1 && (all || len(s.bases) == 1) {
+		err := fmt.Errorf("the entries %d to %d are missing from the store, or from its listing", ranges[len(ranges)-2].LastIndex+1, s.after)
+		return s.result(), withRanges(err, a.spans)
+	}
+	bases := s.bases
+	if !all {
+		bases = bases[max(0, len(bases)-2):]
+	}
+	r := &replayer{Restored: s.result()}
+	for i, base := range bases {
+		if r.target = (Target{}); i+1 < len(bases) {
+			r.target.Index = bases[i+1].last
+		}
+		if err := r.run(ctx, a, s, base); err != nil {
+			return s.result(), a.explain(err)
+		}
+	}
+	return r.Restored, nil
+}
+
+func (s *span) result() Restored {
+	return Restored{Cluster: s.timeline.cluster, Timeline: s.timeline.id(), End: time.UnixMilli(s.until)}
+}
+
+// purgesAfter warns if a state precedes a purge.
+func (a *Archive) purgesAfter(r Restored) []string {
+	index, _ := r.State.Index()
+	for _, s := range a.spansOf(r.Cluster) {
+		if i := slices.IndexFunc(s.segments, func(o *object) bool { return o.purge && o.last > index }); i >= 0 {
+			return []string{fmt.Sprintf("this state precedes a purge at %s, and may bring the purged values back", formatTime(time.UnixMilli(s.segments[i].lastTime)))}
+		}
+	}
+	return nil
+}
+
+// An objectError means that an object is unreadable or damaged.
+type objectError struct {
+	object *object
+	err    error
+}
+
+func (e *objectError) Error() string { return fmt.Sprintf("cannot use %s: %v", e.object.name(), e.err) }
+func (e *objectError) Unwrap() error { return e.err }
+
+// explain adds what can be restored without the object that caused an error.
+func (a *Archive) explain(err error) error {
+	bad, ok := errors.AsType[*objectError](err)
+	if !ok || errors.Is(err, errNoKey) || errors.Is(err, errWrongKey) {
+		return err
+	}
+	var spans []*span
+	for _, t := range a.timelines {
+		rest := *t
+		rest.objects = filter(t.objects, func(o *object) bool { return o != bad.object })
+		spans = append(spans, rest.split()...)
+	}
+	return withRanges(err, spans)
+}
+
+func (a *Archive) replay(ctx context.Context, s *span, base *object, t Target) (Restored, error) {
+	r := &replayer{Restored: s.result(), target: t}
+	if err := r.run(ctx, a, s, base); err != nil {
+		return Restored{}, err
+	}
+	switch {
+	case t.Revision == nil || r.State.Revision() == *t.Revision:
+		return r.Restored, nil
+	case r.State.Revision() < *t.Revision:
+		return Restored{}, fmt.Errorf("the archive does not have %s: the timeline %s ends at r%d", t.describe(), r.Timeline, r.State.Revision())
+	}
+	// The revision lies within the last entry, which cannot be undone.
+	i := slices.IndexFunc(r.results, func(c fsm.Result) bool { return c.Revision == *t.Revision && !c.Repeated })
+	if i < 0 {
+		return Restored{}, fmt.Errorf("%s never existed in the timeline %s: a restore skipped it, and continued at r%d", t.describe(), r.Timeline, r.State.Revision())
+	}
+	index, _ := r.State.Index()
+	return a.replay(ctx, s, base, Target{Index: index, commands: i + 1})
+}
+
+// A replayer applies entries up to a target.
+type replayer struct {
+	Restored
+	target  Target
+	decoder command.Decoder
+	results []fsm.Result // of the last entry
+}
+
+// run loads a base, and applies the entries after it.
+func (r *replayer) run(ctx context.Context, a *Archive, s *span, base *object) error {
+	if err := a.read(ctx, base, func(plain io.Reader) error { return r.load(base, plain) }); err != nil {
+		return &objectError{base, err}
+	}
+	if r.reached() {
+		return nil
+	}
+	for rec, err := range a.records(ctx, s.between(base, r.target)) {
+		done := false
+		switch {
+		case err != nil:
+		case rec.Index == base.last:
+			err = r.compare(rec.checksum)
+		case rec.Index > base.last:
+			done, err = r.apply(rec)
+		}
+		if err != nil {
+			return &objectError{rec.segment, err}
+		}
+		if done {
+			break
+		}
+	}
+	return nil
+}
+
+// between returns the segments that lead from a base to a target. A later one may be damaged.
+func (s *span) between(base *object, t Target) (segments []*object) {
+	for _, o := range s.segments {
+		if o.hasEntries() && o.last > base.last {
+			segments = append(segments, o)
+		}
+		if o.last >= base.last && t.endsBy(o) {
+			break
+		}
+	}
+	return segments
+}
+
+// load replaces the state with a base. An existing state must equal it.
+func (r *replayer) load(base *object, plain io.Reader) (err error) {
+	var replayed uint64
+	if r.State != nil {
+		replayed, r.State = r.State.Summary().Checksum, nil // only one state is in memory
+	}
+	if r.State, err = fsm.Restore(plain); err != nil {
+		return err
+	}
+	if index, _ := r.State.Index(); index != base.last || r.State.ClusterID() != r.Cluster {
+		return errors.New("its contents do not match its name")
+	}
+	return r.compare(replayed)
+}
+
+func (r *replayer) reached() bool {
+	index, _ := r.State.Index()
+	return index == r.target.Index || r.target.Revision != nil && r.State.Revision() >= *r.target.Revision
+}
+
+// apply applies an entry unless it is after the target, and reports whether the replay is done.
+func (r *replayer) apply(rec storedRecord) (done bool, err error) {
+	if raft.LogType(rec.Type) != raft.LogCommand {
+		r.State.Advance(rec.Index, rec.Term)
+		r.Entries++
+		return r.reached(), r.compare(rec.checksum)
+	}
+	commands, err := r.decoder.Decode(rec.Data)
+	if err != nil {
+		return false, fmt.Errorf("entry %d: %w", rec.Index, err)
+	}
+	switch t := r.target; {
+	case rec.Index == t.Index && t.commands > 0:
+		commands, rec.checksum = commands[:t.commands], 0 // no member had this state
+	case t.Time.IsZero():
+	case r.decoder.Time().After(t.Time):
+		return true, nil
+	case r.decoder.Time().IsZero() && rec.segment.until > t.Time.UnixMilli():
+		return false, errors.New("the cluster did not record times yet: give a revision")
+	}
+	r.results = r.State.ApplyEntry(fsm.Entry{Index: rec.Index, Term: rec.Term, Version: command.VersionOf(rec.Data), Time: r.decoder.Time(), Commands: commands}, r.results)
+	for r.State.Successor() != nil {
+		r.State = r.State.Successor()
+	}
+	for r.State.NeedsSweep() && r.State.Sweep() {
+	}
+	r.Entries++
+	return r.reached(), r.compare(rec.checksum)
+}
+
+// compare checks the state against a checksum, unless that is 0.
+func (r *replayer) compare(want uint64) error {
+	if want == 0 {
+		return nil
+	}
+	if got := r.State.Summary(); got.Checksum != want {
+		return fmt.Errorf("the state after entry %d has the checksum %016x instead of %016x", got.Index, got.Checksum, want)
+	}
+	r.Checksums++
+	return nil
+}
+
+// read calls use with the plain text of an object.
+func (a *Archive) read(ctx context.Context, o *object, use func(io.Reader) error) error {
+	r, err := a.store.Get(ctx, o.name())
+	if err != nil {
+		return err
+	}
+	defer r.Close() //nolint:errcheck // read-only
+	plain, err := decrypt(r, a.identities)
+	if err != nil {
+		return err
+	}
+	return use(plain)
+}
+
+type storedRecord struct {
+	record
+	segment *object
+}
+
+// readAhead is how many segments are downloaded at once. A day has thousands, and each takes a round trip.
+const readAhead = 16
+
+// records yields the records of segments. An error ends them, and comes with its segment.
+func (a *Archive) records(ctx context.Context, segments []*object) iter.Seq2[storedRecord, error] {
+	type download struct {
+		data []byte
+		err  error
+	}
+	return func(yield func(storedRecord, error) bool) {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var started []chan download
+		var decoder segmentDecoder
+		for i, o := range segments {
+			for _, next := range segments[len(started):min(i+readAhead, len(segments))] {
+				done := make(chan download, 1)
+				started = append(started, done)
+				running.Go(func() {
+					data, err := a.download(ctx, next)
+					done <- download{data, err}
+				})
+			}
+			d := <-started[i]
+			var records []record
+			if d.err == nil {
+				records, d.err = decoder.decode(o, d.data)
+			}
+			if d.err != nil {
+				yield(storedRecord{segment: o}, d.err)
+				return
+			}
+			for _, r := range records {
+				if !yield(storedRecord{r, o}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (a *Archive) download(ctx context.Context, segment *object) (data []byte, err error) {
+	err = a.read(ctx, segment, func(plain io.Reader) error {
+		data, err = io.ReadAll(io.LimitReader(plain, maxSegmentBytes))
+		return err
+	})
+	return data, err
+}

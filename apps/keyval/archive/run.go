@@ -1,0 +1,284 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+const (
+	// fetchPause lets entries accumulate, because each request costs the cluster a read index.
+	fetchPause = 100 * time.Millisecond
+	// idleEvery is how often an empty segment shows that nothing has happened.
+	idleEvery = time.Minute
+	// The queue of segments bridges an outage of the store. When it is full, the members' logs do.
+	queueBytes    = 16 << 20
+	queueSegments = 8192
+)
+
+// A run writes one folder. Its entries pass three goroutines, so that neither a dead cluster nor a slow
+// store delays the other: fetch, a cutter, and upload. A fourth takes the bases.
+type run struct {
+	*archiver
+	start   object    // the end of the log before the run
+	baseDue time.Time // belongs to maintain
+
+	batches chan api.Log
+	queue   chan segment
+	room    *semaphore.Weighted // bytes in the queue
+	cutAt   atomic.Uint64       // a base waits for the entries up to this index
+	cutSoon chan struct{}       // cutAt has changed
+
+	stored      atomic.Pointer[object] // the newest segment in the store
+	storedPurge atomic.Uint64          // index of the newest purge there
+	storedBytes atomic.Int64           // since the last base
+	progress    chan struct{}          // those have changed; closed when the uploads end
+}
+
+// A segment is an object with its final contents.
+type segment struct {
+	object
+	data []byte
+}
+
+func (s segment) weight() int64 { return min(int64(len(s.data)), queueBytes) }
+
+func (a *archiver) newRun(start object, baseDue time.Time) *run {
+	return &run{
+		archiver: a, start: start, baseDue: baseDue,
+		batches: make(chan api.Log), queue: make(chan segment, queueSegments), room: semaphore.NewWeighted(queueBytes),
+		cutSoon: make(chan struct{}, 1), progress: make(chan struct{}, 1),
+	}
+}
+
+// archive returns when ctx ends or the log cannot be followed, once all that was read is stored.
+func (r *run) archive(ctx context.Context) error {
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	grace, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	helpers.Go(func() {
+		select {
+		case <-ctx.Done():
+			sleep(grace, storeGrace)
+			giveUp()
+		case <-grace.Done():
+		}
+	})
+	helpers.Go(func() { r.maintain(ctx) })
+
+	// Only a failed upload cancels the other stages. They close their output, and the next one drains it.
+	var fetchErr, cutErr error
+	stages, uploading := errgroup.WithContext(grace)
+	cutting, stopFetch := context.WithCancel(uploading)
+	defer stopFetch()
+	stages.Go(func() error {
+		defer close(r.batches)
+		fetchErr = r.fetch(cutting, ctx)
+		return nil
+	})
+	stages.Go(func() error {
+		defer close(r.queue)
+		defer stopFetch()
+		cutErr = (&cutter{run: r}).cutAll(uploading)
+		return nil
+	})
+	stages.Go(func() error {
+		defer close(r.progress)
+		return r.upload(uploading)
+	})
+	uploadErr := stages.Wait()
+	return cmp.Or(uploadErr, cutErr, fetchErr)
+}
+
+// fetch reads the log until running ends, and then up to its newest entry.
+func (r *run) fetch(ctx, running context.Context) error {
+	index, hash := r.start.last, r.start.hash
+	next := func(reading context.Context) (more bool, err error) {
+		log, err := r.readAfter(reading, r.start.folder.cluster, index, hash)
+		if err != nil {
+			return false, err
+		}
+		if n := len(log.Entries); n > 0 {
+			index, hash = log.Entries[n-1].Index, entryHash(log.Entries[n-1])
+		}
+		select {
+		case r.batches <- log:
+			return log.More, nil
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(running, stop)()
+	for reading.Err() == nil {
+		more, err := next(reading)
+		if err != nil && reading.Err() == nil {
+			return err
+		}
+		if !more {
+			sleep(reading, fetchPause)
+		}
+	}
+	last, cancel := context.WithTimeout(ctx, clusterGrace)
+	defer cancel()
+	head, err := r.cluster.Log(last, 0)
+	for err == nil && index < head.Previous.Index {
+		_, err = next(last)
+	}
+	if err != nil && ctx.Err() == nil {
+		r.Logger.Warn("stopping without the newest entries", "index", index, "error", err)
+	}
+	return nil
+}
+
+// A cutter divides the log into segments.
+type cutter struct {
+	*run
+	open    object
+	records []byte
+	until   int64 // of the previous segment
+	decoder command.Decoder
+}
+
+func (c *cutter) cutAll(ctx context.Context) error {
+	c.openAfter(c.start)
+	err := c.cut(ctx) // an empty segment tests the store at once
+	ticker := time.NewTicker(c.Interval)
+	defer ticker.Stop()
+	for ended := false; err == nil && !ended; {
+		due := false
+		select {
+		case log, ok := <-c.batches:
+			if ok {
+				err = c.addAll(ctx, log)
+			}
+			ended = !ok || err != nil
+			due = ended && (c.open.hasEntries() || c.open.until > c.until)
+		case <-ticker.C:
+			due = c.open.hasEntries() || c.open.until-c.until >= idleEvery.Milliseconds()
+		case <-c.cutSoon:
+		}
+		if at := c.cutAt.Load(); due || c.open.after < at && at <= c.open.last {
+			err = cmp.Or(err, c.cut(ctx))
+		}
+	}
+	return err
+}
+
+func (c *cutter) openAfter(o object) {
+	o.after, o.firstTime, o.purge = o.last, o.lastTime, false
+	c.open, c.until, c.records = o, o.until, append(c.records[:0], segmentMagic...)
+}
+
+func (c *cutter) addAll(ctx context.Context, log api.Log) error {
+	for i, e := range log.Entries {
+		r := record{LogEntry: e}
+		if i == len(log.Entries)-1 {
+			r.checksum = log.Checksum
+		}
+		if err := c.add(ctx, r); err != nil {
+			return err
+		}
+	}
+	c.open.complete(log)
+	return nil
+}
+
+// complete records what a response says about the end of the log, which o has reached.
+func (o *object) complete(log api.Log) {
+	if !log.More {
+		// One clock that is ahead must not make the archive claim times that it lacks.
+		o.until = max(o.until, min(log.Time.UnixMilli(), time.Now().UnixMilli()))
+		o.revision = int64(log.Revision)
+	}
+}
+
+func (c *cutter) add(ctx context.Context, r record) error {
+	o := &c.open
+	at, purge := o.lastTime, false
+	if raft.LogType(r.Type) == raft.LogCommand {
+		commands, err := c.decoder.Decode(r.Data)
+		if err != nil {
+			return fmt.Errorf("cannot read entry %d; the archiver's release must be as new as the members': %w", r.Index, err)
+		}
+		purge = slices.ContainsFunc(commands, func(c *pb.Command) bool { return c.GetPurge() != nil })
+		if t := c.decoder.Time(); !t.IsZero() {
+			at = t.UnixMilli()
+		}
+	}
+	if wentBack(o.lastTime, at) {
+		if o.hasEntries() {
+			if err := c.cut(ctx); err != nil {
+				return err
+			}
+		}
+		o.lastTime, o.until = at, at
+	}
+	if !o.hasEntries() {
+		o.firstTime = at
+	}
+	o.last, o.hash, o.revision, o.purge = r.Index, entryHash(r.LogEntry), unknownRevision, purge
+	o.lastTime, o.until = max(o.lastTime, at), max(o.until, at)
+	// No segment may hold both a purged value and entries that are needed after the next base.
+	if c.records = r.appendTo(c.records); purge || len(c.records) >= segmentBytes {
+		return c.cut(ctx)
+	}
+	return nil
+}
+
+// cut queues the open segment, and opens the next.
+func (c *cutter) cut(ctx context.Context) error {
+	var data bytes.Buffer
+	err := c.recipients.encrypt(&data, func(w io.Writer) error {
+		_, err := w.Write(c.compressor.EncodeAll(c.records, nil))
+		return err
+	})
+	s := segment{c.open, bytes.Clone(data.Bytes())} // without the buffer's spare capacity
+	if err := cmp.Or(err, c.room.Acquire(ctx, s.weight())); err != nil {
+		return err
+	}
+	select {
+	case c.queue <- s:
+		c.openAfter(c.open)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *run) upload(ctx context.Context) error {
+	for s := range r.queue {
+		err := r.retry(ctx, taskSegments, r.misconfigured, func() error {
+			return r.store.Put(ctx, s.name(), bytes.NewReader(s.data), int64(len(s.data)))
+		})
+		if err != nil {
+			return fmt.Errorf("cannot store the entries after %d: %w", s.after, err)
+		}
+		r.storeWorks = true
+		r.room.Release(s.weight())
+		if s.purge {
+			r.storedPurge.Store(s.last)
+		}
+		r.storedBytes.Add(int64(len(s.data)))
+		r.stored.Store(new(s.object))
+		r.status.stored(time.UnixMilli(s.until))
+		signal(r.progress)
+	}
+	return nil
+}

@@ -1,0 +1,361 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/forkbikash/keyval/apps/keyval/archive"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
+	"github.com/forkbikash/keyval/apps/keyval/internal/objectstore"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const archiveURLAbout = `URL is a directory, or s3://BUCKET/PATH with the optional parameters endpoint=https://HOST, region=NAME
+and credentials=role. Without the last, S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+`
+
+func archiveCommands() []*command {
+	return []*command{archiveRunCommand(), archiveListCommand(), archiveVerifyCommand(), archivePruneCommand(), archiveForgetCommand()}
+}
+
+func parseArchiveURL(url string) (objectstore.Location, error) {
+	at, err := objectstore.Parse(url)
+	if err != nil {
+		return at, cmdline.Usagef("invalid archive URL: %w", err)
+	}
+	return at, nil
+}
+
+func (s *session) openStore(url string) (objectstore.Location, archive.Store, error) {
+	at, err := parseArchiveURL(url)
+	if err != nil {
+		return at, nil, err
+	}
+	store, err := at.Open(s.getenv)
+	if err != nil {
+		return at, nil, cmdline.Usagef("%w", err)
+	}
+	return at, store, nil
+}
+
+// openArchive lists an archive. Keys is nil if no object will be read.
+func (s *session) openArchive(ctx context.Context, url string, keys *ageOptions) (*archive.Archive, error) {
+	_, store, err := s.openStore(url)
+	var identities []age.Identity
+	if err == nil && keys != nil && keys.identity != "" {
+		identities, err = keys.identities(ctx, s)
+		keys.opened = recipientsOf(identities)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return archive.Open(ctx, store, identities...)
+}
+
+const archiveRunAbout = `Copies every write to an archive until it is stopped, from which keyval restore -archive can restore any
+second. It also stores a full backup, the base, every day, and deletes what is older than -keep. Run it on
+a machine outside the cluster, with the archive permission. A base passes through a file in TMPDIR.
+
+It exits if the cluster or the store fails at the start, or if the cluster refuses its token. It retries
+after other failures, and keyval doctor reports them.
+
+` + archiveURLAbout
+
+func archiveRunCommand() *command {
+	var o archive.Options
+	var recipients string
+	recipient := &cmdline.Setting{
+		Name: "recipient", Arg: "KEY,...", NoEnv: true, Usage: "encrypt the archive to these public keys from age-keygen (age1...)",
+		Parse: cmdline.Text(&recipients, cmdline.AnyText), // an error here would print a private key
+	}
+	return &command{
+		name: "archive run", args: "URL", summary: "back up the cluster continuously", about: archiveRunAbout,
+		settings: []*cmdline.Setting{
+			recipient,
+			{Name: "interval", Arg: "TIME", NoEnv: true, Default: "10s", Usage: "time between uploads, and so the writes that are lost with the cluster", Parse: cmdline.Duration(&o.Interval, 100*time.Millisecond, time.Hour)},
+			{Name: "keep", Arg: "TIME", NoEnv: true, Default: "7d", Usage: "how far back the cluster can be restored, such as 36h or 30d", Parse: retention(&o.Keep)},
+		},
+		run: func(ctx context.Context, s *session) (err error) {
+			if recipient.Given() {
+				if o.Recipients, err = publicKeys(recipients); err != nil {
+					return err
+				}
+			}
+			return s.runArchiver(ctx, o)
+		},
+	}
+}
+
+func publicKeys(list string) ([]string, error) {
+	keys := strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	if parsed, err := age.ParseRecipients(strings.NewReader(strings.Join(keys, "\n"))); err != nil || len(parsed) != len(keys) {
+		return nil, cmdline.Usagef("-recipient takes public keys that begin with age1, separated by commas: age-keygen -y FILE prints that of a private key")
+	}
+	return keys, nil
+}
+
+// retention parses a duration that may be in days. It needs a unit, because a wrong guess deletes backups.
+func retention(to *time.Duration) func(string) error {
+	const day = 24 * time.Hour
+	return func(text string) error {
+		*to, _ = time.ParseDuration(text) // 0 after an error
+		if number, ok := strings.CutSuffix(text, "d"); ok {
+			days, _ := strconv.ParseUint(number, 10, 16) // out of range after an error
+			*to = time.Duration(days) * day
+		}
+		if *to < time.Hour || *to > 3650*day {
+			return errors.New("must be hours or whole days from 1h to 3650d, such as 36h or 30d")
+		}
+		return nil
+	}
+}
+
+func (s *session) runArchiver(ctx context.Context, o archive.Options) error {
+	at, store, err := s.openStore(s.args[0])
+	if err != nil {
+		return err
+	}
+	if _, err := s.Log(ctx, 0); err != nil {
+		return err
+	}
+	if err := at.Create(); err != nil {
+		return cannotWrite(at.String(), err)
+	}
+	log := logqueue.New(s.stderr, s.newLogger) // a log that is not read must not stop the backup
+	defer log.Close()
+	o.Name, o.Logger = at.String(), s.newLogger(log)
+	if o.Recipients == nil {
+		o.Logger.Warn("the archive is not encrypted: use -recipient, unless all who can read it may see all values")
+	}
+	if err = archive.Run(ctx, s.Client, store, o); err != nil && ctx.Err() != nil {
+		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("stopped before the store had all entries, which the next start reads again: %w", err)}
+	}
+	return err
+}
+
+func (s *session) newLogger(to io.Writer) *slog.Logger {
+	if s.format == formatJSON {
+		return slog.New(slog.NewJSONHandler(to, nil))
+	}
+	return slog.New(slog.NewTextHandler(to, nil))
+}
+
+func archiveListCommand() *command {
+	return &command{
+		name: "archive list", args: "URL", summary: "show what can be restored from an archive",
+		about:              "Each line is a range in which every time and revision can be restored. Needs neither a cluster nor the private key.\n\n" + archiveURLAbout,
+		allowMixedClusters: true, skipLogin: true,
+		run: func(ctx context.Context, s *session) error {
+			a, err := s.openArchive(ctx, s.args[0], nil)
+			if err != nil {
+				return err
+			}
+			ranges := a.Ranges()
+			if len(ranges) == 0 {
+				return errNoBase
+			}
+			if s.format == formatJSON {
+				return s.json(fields{"ranges": ranges})
+			}
+			return s.printRanges(ranges)
+		},
+	}
+}
+
+var errNoBase = errors.New("the archive has no base, so nothing can be restored: check its URL, or start keyval archive run")
+
+func (s *session) printRanges(ranges []archive.Range) error {
+	const exact = "2006-01-02T15:04:05.000-07:00" // a rounded time might be outside the range
+	rows := [][]string{{"CLUSTER", "TIMELINE", "FROM", "TO", "REVISIONS"}}
+	for _, r := range ranges {
+		rows = append(rows, []string{r.Cluster, r.Timeline, r.From.Format(exact), r.To.Format(exact), fmt.Sprintf("r%d to r%d", r.FirstRevision, r.LastRevision)})
+	}
+	return s.table(rows...)
+}
+
+const archiveVerifyAbout = `Proves that a restore works. It replays the archive from its second newest base to its end, and compares
+the state with the members' checksums and with the newest base. It needs memory for one copy of the data.
+The exit code is 1 if an object is missing or damaged.
+
+It needs no cluster. If the archived cluster is reachable, it also checks that the archive has all that the
+archiver has reported, and records the result for keyval doctor.
+
+` + archiveURLAbout
+
+func archiveVerifyCommand() *command {
+	var from archiveSource
+	var keys ageOptions
+	var all bool
+	return &command{
+		name: "archive verify", args: "URL", summary: "check that an archive can be restored", about: archiveVerifyAbout, allowMixedClusters: true,
+		settings: []*cmdline.Setting{
+			keys.identitySetting("archive"), from.timelineSetting(),
+			{Name: "all", NoEnv: true, Usage: "replay the timeline from its oldest base", Parse: cmdline.Bool(&all)},
+		},
+		run: func(ctx context.Context, s *session) error { return s.verifyArchive(ctx, from.timeline, all, &keys) },
+	}
+}
+
+func (s *session) verifyArchive(ctx context.Context, timeline string, all bool, keys *ageOptions) error {
+	at, err := parseArchiveURL(s.args[0])
+	if err != nil {
+		return err
+	}
+	// The cluster is asked first, so that the listing must have all that it knows of.
+	cluster, reported, unknown := s.reportedArchive(ctx, at.String())
+	var r archive.Restored
+	a, err := s.openArchive(ctx, s.args[0], keys)
+	if err == nil {
+		r, err = a.Verify(ctx, cmp.Or(timeline, cluster), all)
+	}
+	if err == nil && timeline == "" && r.End.Before(reported.To) {
+		err = fmt.Errorf("the archive ends at %s, but the store has acknowledged entries up to %s: objects were deleted, or are missing from its listing", zonedTime(r.End), zonedTime(reported.To))
+	}
+	if timeline == "" && ctx.Err() == nil && !errors.As(err, new(cmdline.ExitError)) {
+		report := api.Archive{Name: at.String(), Verified: time.Now()}
+		if err != nil {
+			report.VerifyError, _, _ = strings.Cut(err.Error(), "; these ranges")
+		}
+		if unknown == nil {
+			unknown = s.ReportArchive(ctx, report)
+		}
+		if unknown != nil {
+			s.note("the result is not recorded in a cluster: %s", cause(unknown))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return s.result(
+		fields{"cluster_id": r.Cluster, "timeline": r.Timeline, "to": r.End.UTC(), "keys": r.State.Keys(), "revision": r.State.Revision(), "entries": r.Entries, "checksums": r.Checksums},
+		fmt.Sprintf("verified the timeline %s up to %s: %s at revision %d (entries replayed: %d, checksums compared: %d)",
+			r.Timeline, zonedTime(r.End), keyCount(r.State.Keys()), r.State.Revision(), r.Entries, r.Checksums))
+}
+
+// reportedArchive returns the cluster's id and what it knows of an archive. It uses a client of its own,
+// because the session's would cancel the command if no node is reachable.
+func (s *session) reportedArchive(ctx context.Context, name string) (cluster string, reported api.Archive, err error) {
+	to, err := s.route(ctx, s.endpoints)
+	if err != nil {
+		return "", reported, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c, err := (&session{timeout: s.timeout, cancel: cancel}).connect(to)
+	if err != nil {
+		return "", reported, err
+	}
+	defer c.Close()
+	head, err := c.Log(ctx, 0)
+	if err != nil {
+		return "", reported, failure(ctx, err)
+	}
+	statuses, _ := askAll(ctx, c, s.endpoints)
+	for _, status := range statuses {
+		for _, a := range status.Archives {
+			if a.Name == name && status.ClusterID == head.ClusterID {
+				return head.ClusterID, a.Archive, nil
+			}
+		}
+	}
+	return "", reported, fmt.Errorf("no archiver has reported %s to %s", name, s.describeCluster(""))
+}
+
+const archivePruneAbout = `Deletes what is needed only to restore states before a time, for example to remove a purged secret. The
+newest base up to that time stays, with all that follows it. The archiver takes a base after each purge,
+and prunes by itself according to -keep. Needs neither a cluster nor the private key.
+
+` + archiveURLAbout
+
+// archivePruner is one run of keyval archive prune.
+type archivePruner struct {
+	before      momentFlag
+	cluster     string
+	dryRun, yes bool
+}
+
+func archivePruneCommand() *command {
+	p := &archivePruner{before: momentFlag{strict: true}}
+	return &command{
+		name: "archive prune", args: "URL", summary: "delete the older part of an archive", about: archivePruneAbout,
+		allowMixedClusters: true, skipLogin: true, run: p.run,
+		settings: []*cmdline.Setting{
+			p.before.setting("before", "the oldest time that must remain restorable, such as 3d or now; required"),
+			{Name: "cluster", Arg: "ID", NoEnv: true, Usage: "the cluster to prune, if the archive has several", Parse: cmdline.Text(&p.cluster, cmdline.AnyText)},
+			{Name: "dry-run", NoEnv: true, Usage: "delete nothing; show what would remain", Parse: cmdline.Bool(&p.dryRun)},
+			yesSetting(&p.yes),
+		},
+	}
+}
+
+func (p *archivePruner) run(ctx context.Context, s *session) error {
+	if p.before.time.IsZero() || p.before.time.After(time.Now()) {
+		return cmdline.Usagef("archive prune needs -before with a time that is not in the future, such as -before 3d or -before now")
+	}
+	a, err := s.openArchive(ctx, s.args[0], nil)
+	if err != nil {
+		return err
+	}
+	var clusters []string
+	for _, r := range a.Ranges() {
+		clusters = append(clusters, r.Cluster)
+	}
+	if clusters = distinct(clusters); len(clusters) == 0 {
+		return errNoBase
+	}
+	plan := a.PlanPruning(cmp.Or(p.cluster, clusters[0]), p.before.time)
+	if len(plan.Ranges) == 0 || p.cluster == "" && len(clusters) > 1 {
+		return cmdline.Usagef("nothing was deleted: use -cluster to choose one of the archive's clusters: %s", strings.Join(clusters, ", "))
+	}
+	verb := "would delete"
+	if !p.dryRun {
+		if err := p.apply(ctx, s, plan); err != nil {
+			return err
+		}
+		verb = "deleted"
+	}
+	if !plan.KeptPurge.IsZero() {
+		s.note("warning: the archive still has the values that were purged at %s: once the archiver has stored a base after that, prune with -before now", zonedTime(plan.KeptPurge))
+	}
+	if s.format == formatJSON {
+		return s.json(fields{"deleted": plan.Objects, "ranges": plan.Ranges, "dry_run": p.dryRun})
+	}
+	return cmp.Or(s.line(verb, counted(plan.Objects, "object")+", which leaves:"), s.printRanges(plan.Ranges))
+}
+
+func (p *archivePruner) apply(ctx context.Context, s *session, plan *archive.Pruning) error {
+	if plan.Objects > 0 && !p.yes && s.questions.OnTerminal() {
+		s.note("warning: this cannot be undone, and no state before %s can then be restored", zonedTime(plan.Ranges[0].From))
+		if err := s.askYes(ctx, "Delete "+counted(plan.Objects, "object")+" of cluster "+plan.Ranges[0].Cluster); err != nil {
+			return err
+		}
+	}
+	return plan.Apply(ctx)
+}
+
+func archiveForgetCommand() *command {
+	return &command{
+		name: "archive forget", args: "URL", summary: "stop monitoring an archive that is no longer written",
+		about: "The cluster no longer warns that the archive is behind. Its objects stay. Stop its archiver first, which\nwould report it again. Requires the settings permission.\n",
+		run: func(ctx context.Context, s *session) error {
+			at, err := parseArchiveURL(s.args[0])
+			if err != nil {
+				return err
+			}
+			if err := s.ForgetArchive(ctx, at.String()); err != nil {
+				return err
+			}
+			return s.result(fields{"name": at.String()}, "the cluster no longer monitors", at.String())
+		},
+	}
+}

@@ -1,0 +1,122 @@
+package clientcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+
+	"github.com/forkbikash/keyval/apps/keyval/archive"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// archiveSource is the flags with which restore, backup and revert take a state from an archive.
+type archiveSource struct {
+	flag          *cmdline.Setting
+	url, timeline string
+	at            momentFlag
+}
+
+func (f *archiveSource) settings() []*cmdline.Setting {
+	f.flag = &cmdline.Setting{
+		Name: "archive", Arg: "URL", NoEnv: true, Usage: "read from this archive, which keyval archive run has written",
+		Parse: cmdline.Text(&f.url, cmdline.AnyText), // an error here would print credentials in the URL
+	}
+	return []*cmdline.Setting{f.flag, f.timelineSetting()}
+}
+
+func (f *archiveSource) timelineSetting() *cmdline.Setting {
+	return &cmdline.Setting{
+		Name: "timeline", Arg: "ID", NoEnv: true, Usage: "the timeline or cluster in the archive, as keyval archive list shows it",
+		Parse: cmdline.Text(&f.timeline, cmdline.AnyText),
+	}
+}
+
+func (f *archiveSource) settingsWithAt() []*cmdline.Setting {
+	f.at.strict = true
+	return append(f.settings(), f.at.setting("at", "the time or revision in the archive, such as 'yesterday 17:42' or r123; the default is the newest"))
+}
+
+func (f *archiveSource) given() bool { return f.flag.Given() }
+
+// check refuses flags that have no effect without -archive.
+func (f *archiveSource) check(cmd *command, flags ...string) error {
+	for _, name := range append(flags, "-timeline") {
+		if !f.given() && cmd.flag(name).Given() {
+			return cmdline.Usagef("%s needs -archive URL", name)
+		}
+	}
+	return nil
+}
+
+// restore builds the selected state in memory.
+func (f *archiveSource) restore(ctx context.Context, s *session, keys *ageOptions) (r archive.Restored, err error) {
+	a, err := s.openArchive(ctx, f.url, keys)
+	if err != nil {
+		return r, err
+	}
+	for _, known := range a.Ranges() {
+		if err := f.at.checkNumber(known.LastRevision); err != nil {
+			return r, err
+		}
+	}
+	target := archive.Target{Timeline: f.timeline, Time: f.at.time}
+	if f.at.given() && f.at.time.IsZero() {
+		target.Revision = &f.at.revision
+	}
+	if r, err = a.Restore(ctx, target); err != nil {
+		return r, err
+	}
+	switch {
+	case !f.at.given():
+		s.note("the archive ends at %s, with r%d", zonedTime(r.End), r.State.Revision())
+	case target.Revision == nil:
+		s.note("at %s, the archive has r%d", zonedTime(f.at.time), r.State.Revision())
+	}
+	for _, w := range r.Warnings {
+		s.note("warning: %s", w)
+	}
+	return r, nil
+}
+
+// save writes the selected state to a backup file. Without a key of its own, that gets the archive's.
+func (f *archiveSource) save(ctx context.Context, s *session, file string, keys, to *ageOptions) error {
+	if to.passphrase == "" && to.recipient == "" {
+		to = keys
+	}
+	return s.makeBackup(ctx, file, func(w io.Writer) (d fsm.Description, err error) {
+		r, err := f.restore(ctx, s, keys)
+		if err != nil {
+			return d, err
+		}
+		encrypted, err := to.encrypt(ctx, s, w)
+		if err != nil {
+			return d, err
+		}
+		d, err = describeWritten(func(parser io.Writer) error { return writeState(io.MultiWriter(encrypted, parser), r.State) })
+		return d, cmp.Or(err, encrypted.Close())
+	})
+}
+
+// open returns the selected state as a backup. It stays in memory, so that no plain text reaches a disk.
+func (f *archiveSource) open(ctx context.Context, s *session, keys *ageOptions) (io.ReadSeekCloser, error) {
+	r, err := f.restore(ctx, s, keys)
+	if err != nil {
+		return nil, err
+	}
+	var backup bytes.Buffer
+	err = writeState(&backup, r.State)
+	return memoryFile{bytes.NewReader(backup.Bytes())}, err
+}
+
+func writeState(to io.Writer, state *fsm.State) error {
+	backup := state.Backup()
+	defer backup.Release()
+	_, err := backup.WriteTo(to)
+	return err
+}
+
+type memoryFile struct{ *bytes.Reader }
+
+func (memoryFile) Close() error { return nil }

@@ -1,0 +1,96 @@
+package objectstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
+)
+
+// A directory stores each object in a file that only its owner can read.
+type directory string
+
+func (d directory) path(name string) string {
+	return filepath.Join(string(d), filepath.FromSlash(name))
+}
+
+// check fails if the directory is gone. Creating it again would hide that its disk is not mounted.
+func (d directory) check() error {
+	info, err := os.Stat(string(d))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
+		return fmt.Errorf("there is no directory %s: check its name, and that its disk is mounted", d)
+	}
+	return err
+}
+
+func (d directory) Put(_ context.Context, name string, r io.Reader, _ int64) error {
+	if err := d.check(); err != nil {
+		return err
+	}
+	err := writeFile(d.path(name), r)
+	if errors.Is(err, syscall.ENOSPC) {
+		return fmt.Errorf("the disk of %s is full: add space, or run keyval archive prune and lower -keep", d)
+	}
+	return err
+}
+
+func writeFile(path string, r io.Reader) error {
+	dir := filepath.Dir(path)
+	if _, err := os.Stat(dir); err != nil {
+		if _, err := dirsync.MkdirAll(dir); err != nil {
+			return err
+		}
+	}
+	f, err := os.CreateTemp(dir, filepath.Base(path)+"~")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(&datadir.SyncingWriter{File: f}, r)
+	if err = cmp.Or(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // otherwise it is pruned
+		return err
+	}
+	return dirsync.Parent(path)
+}
+
+func (d directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(d.path(name))
+}
+
+func (d directory) List(ctx context.Context, visit func(string)) error {
+	if err := d.check(); err != nil {
+		return err
+	}
+	return fs.WalkDir(os.DirFS(string(d)), ".", func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // it was pruned meanwhile
+		case err != nil:
+			return fmt.Errorf("in %s: %w", d, err)
+		case !e.IsDir():
+			visit(name)
+		case name == "lost+found" || strings.Count(name, "/") > 1: // an archive has two levels of folders
+			return fs.SkipDir
+		}
+		return ctx.Err()
+	})
+}
+
+func (d directory) Delete(_ context.Context, name string) error {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_ = os.Remove(filepath.Dir(d.path(name))) // fails unless the folder is empty
+	return nil
+}
