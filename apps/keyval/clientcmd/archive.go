@@ -256,16 +256,14 @@ func (s *session) reportedArchive(ctx context.Context, name string) (cluster str
 		return "", reported, err
 	}
 	defer c.Close()
-	head, err := c.Log(ctx, 0)
+	archives, err := c.Archives(ctx)
 	if err != nil {
 		return "", reported, failure(ctx, err)
 	}
-	statuses, _ := askAll(ctx, c, s.endpoints)
-	for _, status := range statuses {
-		for _, a := range status.Archives {
-			if a.Name == name && status.ClusterID == head.ClusterID {
-				return head.ClusterID, a.Archive, nil
-			}
+	for _, a := range archives {
+		if a.Name == name {
+			head, err := c.Log(ctx, 0)
+			return head.ClusterID, a.Archive, err
 		}
 	}
 	return "", reported, fmt.Errorf("no archiver has reported %s to %s", name, s.describeCluster(""))
