@@ -65,12 +65,14 @@ type Link struct {
 	cancel    context.CancelFunc
 
 	standbys sync.Map // a *mux.Conn for each standby; see Preconnect
+	kept     sync.Map // the standbys that a task keeps open
 
 	changes failover.Node // nil if the node does not report them
 	reads   failover.Retrier
 
-	loads groupLoads
-	bulk  bulkQueue
+	loads   groupLoads
+	bulk    bulkQueue
+	stalled atomic.Pointer[time.Time] // when a stalled stream was last replaced
 
 	mu     sync.Mutex
 	newest [2]*stream // by lane
@@ -152,6 +154,9 @@ func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in la
 	if !o.Fits() {
 		return nil, &NotServedError{Leader: leader, Reason: TooLong}
 	}
+	if l.diverts(o) {
+		in = bulkLane
+	}
 	var err error
 	for range 2 { // the stream may end just before it is used
 		s := l.streamTo(leader, in)
@@ -164,7 +169,7 @@ func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in la
 			return nil, s.err
 		}
 		var r mux.Result
-		if r, err = s.conn.Do(ctx, o, time.Time{}); err == nil {
+		if r, err = s.send(ctx, o); err == nil {
 			return &r, nil
 		}
 		if !errors.Is(err, mux.ErrNotStarted) {

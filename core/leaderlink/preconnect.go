@@ -68,28 +68,47 @@ func (l *Link) syncStandbys(members []node.Member, before map[standby]context.Ca
 
 // keepStandby keeps a stream in l.standbys until ctx is done.
 func (l *Link) keepStandby(ctx context.Context, member node.Peer, s standby) {
-	var conn *mux.Conn
+	l.kept.Store(s, true)
 	var pinged time.Time
 	for running := true; running; running = tick.Wait(ctx, standbyEvery) {
-		if held, _ := l.standbys.Load(s); held != conn || conn.Ended() {
+		held, _ := l.standbys.Load(s)
+		if conn, ok := held.(*mux.Conn); !ok || conn.Ended() {
+			l.standbys.CompareAndDelete(s, held)
 			if opened, err := l.connect(ctx, member); err == nil {
-				conn, pinged = opened, time.Now()
-				l.standbys.Store(s, conn)
+				pinged = time.Now()
+				l.addStandby(s, opened)
 			}
 		} else if time.Since(pinged) >= pingEvery {
 			_ = ping(ctx, conn, pingTimeout) // a stream without an answer ends
 			pinged = time.Now()
 		}
 	}
-	if l.standbys.CompareAndDelete(s, conn) {
+	l.kept.Delete(s)
+	if held, ok := l.standbys.LoadAndDelete(s); ok {
+		held.(*mux.Conn).Abort()
+	}
+}
+
+// addStandby keeps conn as the standby stream, or ends it if there is one.
+func (l *Link) addStandby(s standby, conn *mux.Conn) {
+	if _, has := l.standbys.LoadOrStore(s, conn); has {
 		conn.Abort()
+	}
+}
+
+// retire ends a stream. If it is idle, its connection becomes a standby again, because the member may
+// lead again before a new one can be opened.
+func (l *Link) retire(s *stream) {
+	defer s.cancel()
+	if _, kept := l.kept.Load(s.via); kept && s.idle() && !s.ended() && s.detach() {
+		l.addStandby(s.via, s.conn)
 	}
 }
 
 // takeStandby returns the standby stream for s, or nil. It first checks that the member answers, because a
 // write on a dead stream would have an unknown outcome.
-func (l *Link) takeStandby(s *stream, in lane) *mux.Conn {
-	held, ok := l.standbys.LoadAndDelete(standby{l.transportTo(s.to), in})
+func (l *Link) takeStandby(s *stream) *mux.Conn {
+	held, ok := l.standbys.LoadAndDelete(s.via)
 	if !ok {
 		return nil
 	}

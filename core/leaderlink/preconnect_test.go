@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// pipeMember serves streams on pipes, and answers every operation.
+// pipeMember serves streams on pipes, and answers every operation. One for /stall/1s blocks its stream for that long.
 type pipeMember struct {
 	id       string
 	accepted chan net.Conn
@@ -69,6 +70,9 @@ func (m *pipeMember) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return
 		}
+		if pause, err := time.ParseDuration(strings.TrimPrefix(o.Target, "/stall/")); err == nil {
+			time.Sleep(pause)
+		}
 		_, _ = w.Write((&mux.Result{Number: o.Number, Status: http.StatusOK}).Append(nil))
 	}
 }
@@ -118,6 +122,14 @@ func TestPreconnect(t *testing.T) {
 					t.Errorf("a write of %d bytes while new connections hang: %v", size, err)
 				}
 			}
+		}
+
+		for _, id := range []string{"n1", "n3", "n1", "n3"} {
+			n.follow(node.Peer{ID: id, HTTPAddr: id + ":1"})
+			if _, err := l.Do(t.Context(), n.peer, put()); err != nil {
+				t.Errorf("a write when %s leads again: %v", id, err)
+			}
+			time.Sleep(3 * time.Minute)
 		}
 
 		mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -23,12 +24,17 @@ const leaderCheckInterval = 250 * time.Millisecond
 // stream carries operations to one leader.
 type stream struct {
 	to     node.Peer
+	via    standby
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	opened chan struct{} // closed once conn or err is set
 	conn   *mux.Conn
-	err    error // a *NotServedError
+	err    error       // a *NotServedError
+	detach func() bool // keeps the end of ctx from aborting conn
+
+	pending atomic.Int32 // operations whose callers wait
+	silence atomic.Int32 // consecutive checks at which a result was due, and none had come
 }
 
 // streamTo returns the stream to a leader, or one that is being opened.
@@ -39,22 +45,49 @@ func (l *Link) streamTo(leader node.Peer, in lane) *stream {
 	if s.to == leader && !s.ended() {
 		return s
 	}
-	s = &stream{to: leader, opened: make(chan struct{})}
+	s = l.newStream(leader, in)
+	go l.open(s)
+	l.use(s)
+	return s
+}
+
+func (l *Link) newStream(leader node.Peer, in lane) *stream {
+	s := &stream{to: leader, via: standby{l.transportTo(leader), in}, opened: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(l.ctx)
-	l.newest[in] = s
-	go l.open(s, in)
+	return s
+}
+
+// use makes s the stream of its lane. The caller holds l.mu.
+func (l *Link) use(s *stream) {
+	l.newest[s.via.in] = s
 	if l.changes != nil {
 		go l.endIfLost(s)
 	}
 	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, false) })
-	return s
+}
+
+// unused reports whether s has a successor in its lane, and no callers.
+func (l *Link) unused(s *stream) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.newest[s.via.in] != s && s.idle()
+}
+
+// idle reports whether s has been opened, and no caller waits for a result.
+func (s *stream) idle() bool {
+	select {
+	case <-s.opened:
+		return s.pending.Load() == 0
+	default:
+		return false
+	}
 }
 
 // ended reports whether s accepts no more operations.
 func (s *stream) ended() bool {
 	select {
 	case <-s.opened:
-		return s.err != nil || s.conn.Ended()
+		return s.err != nil || s.ctx.Err() != nil || s.conn.Ended()
 	default:
 		return s.ctx.Err() != nil
 	}
@@ -67,8 +100,8 @@ func (s *stream) ended() bool {
 func (l *Link) checkLeader(s *stream, replaced bool) {
 	now, known := l.node.Leader()
 	otherLeads := known && now.ID != s.to.ID
-	if otherLeads && replaced {
-		s.cancel()
+	if otherLeads && replaced || !otherLeads && l.unused(s) {
+		l.retire(s)
 	}
 	if s.ended() {
 		time.AfterFunc(time.Minute, s.cancel) // what was sent may yet be answered
@@ -76,6 +109,7 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 	}
 	next := leaderCheckInterval
 	if !otherLeads {
+		l.checkProgress(s)
 		next = tick.Until(leaderCheckInterval)
 	}
 	time.AfterFunc(next, func() { l.checkLeader(s, otherLeads) })
@@ -89,7 +123,7 @@ func (l *Link) endIfLost(s *stream) {
 		if c.Lost == s.to.ID && c.Leader != "" && c.Leader != s.to.ID {
 			// A node with a slow disk follows a leader before it reports the change.
 			if now, _ := l.node.Leader(); now.ID != s.to.ID {
-				s.cancel()
+				l.retire(s)
 			}
 		}
 		select {
@@ -100,16 +134,16 @@ func (l *Link) endIfLost(s *stream) {
 	}
 }
 
-func (l *Link) open(s *stream, in lane) {
+func (l *Link) open(s *stream) {
 	defer close(s.opened)
-	if s.conn = l.takeStandby(s, in); s.conn == nil {
+	if s.conn = l.takeStandby(s); s.conn == nil {
 		s.conn, s.err = l.connect(s.ctx, s.to)
 	}
 	if s.err != nil {
 		s.cancel()
 		return
 	}
-	context.AfterFunc(s.ctx, s.conn.Abort)
+	s.detach = context.AfterFunc(s.ctx, s.conn.Abort)
 }
 
 // connect opens a stream to a member. The error is a [*NotServedError].

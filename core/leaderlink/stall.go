@@ -1,0 +1,77 @@
+package leaderlink
+
+import (
+	"context"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api/mux"
+)
+
+// One connection can stall while others work, as on a path that drops large packets. Everything behind the
+// lost packet then waits for as long as TCP retries. So the main stream is pinged when its results stop, and
+// replaced if it stays silent although the leader answers on another. A stream that was only slow loses
+// nothing: what was sent on it can still be answered.
+
+const (
+	// How many consecutive checks find a stream silent before it is pinged, and before it is replaced.
+	pingAfter    = 2
+	replaceAfter = 6
+
+	// For divertFor after a stall, operations that may not fit in a small packet take the bulk lane, so
+	// that they do not stall the new stream too.
+	smallPacket = 1000
+	divertFor   = time.Minute
+)
+
+// send is [mux.Conn.Do] on an open stream, and records its progress.
+func (s *stream) send(ctx context.Context, o *mux.Operation) (mux.Result, error) {
+	s.pending.Add(1)
+	defer s.pending.Add(-1)
+	r, err := s.conn.Do(ctx, o, time.Time{})
+	if err == nil {
+		s.silence.Store(0)
+	} else {
+		s.silence.CompareAndSwap(0, 1) // it may still block the stream
+	}
+	return r, err
+}
+
+// checkProgress is called every leaderCheckInterval.
+func (l *Link) checkProgress(s *stream) {
+	if s.via.in != mainLane || s.pending.Load() == 0 && s.silence.Load() == 0 {
+		return
+	}
+	switch checks := s.silence.Add(1); {
+	case checks == pingAfter:
+		go func() {
+			if ping(s.ctx, s.conn, time.Minute) == nil {
+				s.silence.Store(0)
+			}
+		}()
+	case checks%replaceAfter == 0:
+		go l.replace(s)
+	}
+}
+
+// replace opens another stream, which takes over if s is still silent by then.
+func (l *Link) replace(s *stream) {
+	next := l.newStream(s.to, mainLane)
+	if l.open(next); next.err != nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.newest[mainLane] != s || s.silence.Load() < replaceAfter {
+		l.retire(next)
+		return
+	}
+	l.stalled.Store(new(time.Now()))
+	l.use(next)
+	s.conn.Close()
+}
+
+// diverts reports whether o must avoid the main lane.
+func (l *Link) diverts(o *mux.Operation) bool {
+	at := l.stalled.Load()
+	return at != nil && len(o.Target)+len(o.Fields)+len(o.Body) > smallPacket && time.Since(*at) < divertFor
+}
