@@ -259,6 +259,9 @@ func writes(n uint64) string {
 
 // durationText rounds d to what matters at its length. The web page writes durations the same way.
 func durationText(d time.Duration) string {
+	if short := d.Round(10 * time.Millisecond); short > 0 && short < 100*time.Millisecond {
+		return fmt.Sprintf("%.2f s", short.Seconds())
+	}
 	if tenths := d.Round(100 * time.Millisecond); tenths < 10*time.Second {
 		return fmt.Sprintf("%.1f s", tenths.Seconds())
 	}

@@ -87,6 +87,10 @@ func (l *leadership) end(during []api.TimelineEvent) (at time.Time, orderly bool
 			return at, orderly // the leader knows best
 		}
 	}
+	// An early election needs only a majority. To a member that had no doubts yet, it looks like a transfer.
+	orderly = orderly && !slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool {
+		return e.Reason != reasonReplaced && at.Sub(e.At) < slack
+	})
 	down := map[string]time.Time{}
 	for _, e := range during {
 		switch e.Kind {
@@ -102,6 +106,17 @@ func (l *leadership) end(during []api.TimelineEvent) (at time.Time, orderly bool
 		}
 	}
 	return at, orderly
+}
+
+// lostShortlyBefore returns when the member that dated the next leadership lost this one, or zero unless
+// that was just before. An early election may take less time than clocks differ.
+func (l *leadership) lostShortlyBefore(next *leadership) time.Time {
+	for _, e := range l.losses {
+		if slices.Equal(e.SeenBy, next.seenBy) && next.since.Sub(e.At) < slack {
+			return e.At
+		}
+	}
+	return time.Time{}
 }
 
 // endBeforeRecovery returns when a follower that was then recovered went down, if it had the leader
@@ -174,6 +189,9 @@ func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.
 			o.Since, orderly = l.end(during)
 		} else if o.Leader != "" {
 			caveat = " The records of " + l.leader + " are missing, so it may have led for longer."
+		}
+		if o.Leader != "" && !o.Since.Before(o.Until) {
+			o.Since = l.lostShortlyBefore(terms[i+1])
 		}
 		if gap := o.Until.Sub(o.Since); o.Since.IsZero() || !o.Until.IsZero() && (gap <= 0 || orderly && gap < slack) {
 			continue
@@ -260,7 +278,8 @@ func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEv
 			noteAbsence(away, e)
 		}
 	}
-	if e, cutOff := away[leader]; cutOff && !wentDownLater(e, o.Since) {
+	// After an early election, it may be back before they do.
+	if e, cutOff := away[leader]; cutOff && !wentDownLater(e, o.Since) || o.Until.Sub(o.Since) < slack {
 		maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool { return blamedByLeader(e) })
 	}
 	return away

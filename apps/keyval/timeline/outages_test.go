@@ -77,6 +77,18 @@ func TestOutages(t *testing.T) {
 				"51 b node_started; 52 b node_stopped; 60 b restore; 61 b found b 2", "ac", "b",
 			[]string{"20-61 [a b] There was no leader for at most 41 s: "},
 		},
+		"an early election": {"10 bc lost a 1; 10.04 bc found b 2; 8 a node_crashed; 10.5 a node_started; 10.6 a found b 2", "", "abc", []string{
+			"10-10.04 [a] There was no leader for 0.04 s: the leader a crashed or was killed. Then b was elected.",
+		}},
+		"and a member that had no doubts": {"10 b lost a 1; 10.1 c replaced a 1; 10.3 bc found b 2", "a", "bc", []string{
+			"10.1-10.3 [a] There was no leader for 0.2 s: the leader a became unreachable.",
+		}},
+		"and a clock that is ahead": {"10 b lost a 1; 10.04 b found b 2; 10.2 c lost a 1; 10.24 c found b 2", "a", "bc", []string{
+			"10-10.04 [a] There was no leader for 0.04 s: the leader a became unreachable.",
+		}},
+		"and a leader that wakes and blames the others": {"10 abc lost a 1; 10 a silent b; 10 a silent c; 10.3 bc found b 2; 11 a found b 2", "", "abc", []string{
+			"10-10.3 [a] There was no leader for 0.3 s: the leader a became unreachable.",
+		}},
 		"a slow transfer": {"10 abc replaced a 1; 12 abc found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a handed over, and the election was slow. Then b was elected.",
 		}},

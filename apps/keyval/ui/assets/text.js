@@ -36,6 +36,7 @@ export function latency(ms) {
  * @param {number} seconds
  */
 export function duration(seconds) {
+  if (seconds >= 0.005 && seconds < 0.095) return `${Math.round(100 * seconds) / 100} s`
   if (seconds < 9.95) return `${(Math.round(10 * seconds) / 10).toFixed(1)} s`
   const whole = Math.round(seconds)
   if (whole >= 172_800) return `${Math.round(seconds / 86_400)} days`
