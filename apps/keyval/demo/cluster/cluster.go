@@ -21,6 +21,9 @@ import (
 type Setup struct {
 	Nodes int     // 3 or 5
 	Scale float64 // how many times slower than in production: 1, 2, 4 or 8
+
+	// NoEarlyElections makes followers wait for their election timeouts, as in plain Raft.
+	NoEarlyElections bool
 }
 
 // Check returns an error if the setup is invalid.
@@ -127,7 +130,8 @@ func (c *Cluster) Rescale(scale float64) error {
 	}
 	defer c.change()()
 	c.killAll()
-	s.Nodes = c.Setup().Nodes
+	s = c.Setup()
+	s.Scale = scale
 	return c.startAll(s, c.all(), raft.Configuration{})
 }
 
@@ -195,7 +199,7 @@ func (c *Cluster) network() *links {
 	return c.links
 }
 
-// Kill kills a node without notifying the others. Its disk survives.
+// Kill kills a node. The others see its connections end. Its disk survives.
 func (c *Cluster) Kill(id string) error {
 	defer c.change()()
 	m, err := c.machine(id)

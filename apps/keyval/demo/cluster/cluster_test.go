@@ -91,7 +91,7 @@ func holds(p *recording.Picture, id, text string) bool {
 }
 
 func TestWritesShowEverywhere(t *testing.T) {
-	bubble(t, Setup{3, DefaultScale}, func(t *testing.T, c lab) {
+	bubble(t, Setup{Nodes: 3, Scale: DefaultScale}, func(t *testing.T, c lab) {
 		leader := c.leader()
 		follower := c.others(leader)[0]
 		for _, at := range []string{"", leader, follower} {
@@ -111,7 +111,7 @@ func TestWritesShowEverywhere(t *testing.T) {
 }
 
 func TestKilledLeaderIsReplaced(t *testing.T) {
-	bubble(t, Setup{3, DefaultScale}, func(t *testing.T, c lab) {
+	bubble(t, Setup{Nodes: 3, Scale: DefaultScale}, func(t *testing.T, c lab) {
 		old := c.leader()
 		c.write("", "kept", "yes")
 		c.do(c.Kill(old))
@@ -130,7 +130,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 }
 
 func TestMinorityWritesNothing(t *testing.T) {
-	bubble(t, Setup{3, DefaultScale}, func(t *testing.T, c lab) {
+	bubble(t, Setup{Nodes: 3, Scale: DefaultScale}, func(t *testing.T, c lab) {
 		c.write(c.leader(), "city", "Oslo") // a new cluster refuses writes until it is set up
 		old := c.leader()
 		for _, other := range c.others(old) {
@@ -158,14 +158,14 @@ func TestMinorityWritesNothing(t *testing.T) {
 }
 
 func TestRescaleKeepsKeys(t *testing.T) {
-	bubble(t, Setup{5, 8}, func(t *testing.T, c lab) {
+	bubble(t, Setup{Nodes: 5, Scale: 8}, func(t *testing.T, c lab) {
 		c.write("", "kept", "yes")
 		c.do(c.Rescale(1))
 		c.leader()
 		if r := c.Read(t.Context(), "", "kept"); r.Text != "yes" {
 			t.Errorf("after a change of the scale: %+v", r)
 		}
-		c.do(c.Restart(Setup{3, 1}))
+		c.do(c.Restart(Setup{Nodes: 3, Scale: 1}))
 		c.leader()
 		if r := c.Read(t.Context(), "", "kept"); r.Text != "key not found" || len(c.all()) != 3 {
 			t.Errorf("after a new start: %+v, with %d nodes", r, len(c.all()))

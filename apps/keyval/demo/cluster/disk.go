@@ -235,6 +235,10 @@ func describe(l *raft.Log) recording.Entry {
 			e.Text = "invalid entry"
 			break
 		}
+		if len(commands) > 1 { // only in the entry that bootstrap writes
+			e.Text = "member versions"
+			break
+		}
 		e.Kind, e.Text = describeCommand(commands[0])
 	}
 	return e

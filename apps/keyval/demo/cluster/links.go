@@ -144,7 +144,9 @@ func messageOf(e memtransport.Event, kind string) recording.Message {
 	case *raft.RequestVoteRequest:
 		m.Term = r.Term
 	case *raft.RequestPreVoteRequest:
-		m.Term = r.Term
+		if m.Term = r.Term; r.Term == 0 { // before an early election
+			m.Kind = "poll"
+		}
 	case *raft.InstallSnapshotRequest:
 		m.Term, m.Last = r.Term, r.LastLogIndex
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/faulty"
@@ -62,7 +64,19 @@ func (m *machine) bootstrap(members raft.Configuration) error {
 	if err := raft.BootstrapCluster(c, m.disk, m.disk, &m.saved, nil, members); err != nil {
 		return fmt.Errorf("bootstrap the cluster on %s: %w", m.id, err)
 	}
-	return nil
+	if m.cluster.Setup().NoEarlyElections {
+		return nil
+	}
+	// Early elections need the current format, so the leader must know that all members support it.
+	var data []byte
+	for _, s := range members.Servers {
+		var err error
+		record := &pb.Member{Id: string(s.ID), CommandVersion: command.Version, LogStore: "memory", Transport: "memory"}
+		if data, err = command.Append(data, command.SetMember(record)); err != nil {
+			return err
+		}
+	}
+	return m.disk.StoreLog(&raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: data})
 }
 
 // recordLog records the whole log.
@@ -93,6 +107,7 @@ func (m *machine) start(l *links) error {
 	p.node, err = node.Open(node.Config{
 		ID: m.id, RaftAddr: m.id, ClusterID: clusterID, LogStoreName: "memory", TransportName: "memory",
 		Store: faulty.Wrap(p.disk, &m.faults), Snapshots: p.snapshots, Transport: wire, Timing: l.pace.timing(),
+		NoEarlyElections: m.cluster.Setup().NoEarlyElections,
 	})
 	if err != nil {
 		return errors.Join(err, wire.Close())
@@ -104,7 +119,7 @@ func (m *machine) start(l *links) error {
 	return nil
 }
 
-// kill stops the process as a power cut would. Its goroutines wind down in the background,
+// kill stops the process as a crash would. Its goroutines wind down in the background,
 // unobserved.
 func (m *machine) kill() error {
 	m.mu.Lock()

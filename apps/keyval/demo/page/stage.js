@@ -35,7 +35,7 @@ function label(m) {
   if (isQuiet(m)) return ''
   if (m.answer) return m.granted ? 'yes' : 'no'
   if (m.kind === 'append') return m.first === m.last ? `${m.last}` : `${m.first}–${m.last}`
-  return { vote: 'vote?', prevote: 'pre-vote?', snapshot: 'snapshot', transfer: 'take over', request: 'request' }[m.kind] ?? m.kind
+  return { vote: 'vote?', prevote: 'pre-vote?', poll: 'replace?', snapshot: 'snapshot', transfer: 'take over', request: 'request' }[m.kind] ?? m.kind
 }
 
 export class Stage {

@@ -11,21 +11,22 @@ export const range = (first, last) => (first === last ? `entry ${last}` : `entri
  * @param {Message} m */
 export const isQuiet = (m) => m.kind === 'heartbeat' || (m.kind === 'append' && !m.last)
 
-/** @param {Node} was @param {Node} is @returns {Line | null} */
-function roleLine(was, is) {
+/** @param {Node} was @param {Node} is @param {boolean} early whether its election timeout was still running @returns {Line | null} */
+function roleLine(was, is, early) {
   if (was.up && !is.up) return { text: `${is.id} stops. Its disk is preserved.`, tone: 'bad' }
   if (!was.up && is.up) return { text: `${is.id} starts and reads its disk.`, tone: 'good' }
   if (was.role === is.role) return null
   if (is.role === 'leader') return { text: `${is.id} wins the election for term ${is.term}.`, tone: 'accent' }
+  if (is.role === 'candidate' && early) return { text: `${is.id} becomes a candidate without waiting for its timeout.`, tone: 'warn' }
   if (is.role === 'candidate') return { text: `${is.id} times out and becomes a candidate.`, tone: 'warn' }
   if (was.role === 'leader') return { text: `${is.id} steps down.`, tone: 'warn' }
   return null
 }
 
-/** @param {Node | undefined} was @param {Node} is @returns {Line[]} */
-function nodeLines(was, is) {
+/** @param {Node | undefined} was @param {Node} is @param {boolean} early @returns {Line[]} */
+function nodeLines(was, is, early) {
   if (!was) return []
-  const role = roleLine(was, is)
+  const role = roleLine(was, is, early)
   const lines = role ? [role] : []
   if (is.vote && is.up && was.up && (is.vote !== was.vote || is.term !== was.term)) {
     lines.push({ text: `${is.id} votes for ${is.vote === is.id ? 'itself' : is.vote} in term ${is.term}.`, tone: 'warn' })
@@ -66,12 +67,16 @@ function requestLines(r) {
   return [{ text: `Response${r.node && ` from ${r.node}`}: ${r.text}.`, tone: { done: 'good', refused: 'bad' }[r.state] ?? 'warn' }]
 }
 
+/** Whether a node has changed well before its election timeout, which the recording knows only roughly.
+ * @param {Moment} m */
+const isEarly = (m) => m.at - m.data.heard < 0.98 * m.before.setup.patience
+
 /** Returns the lines that a moment adds to the list of events, if any.
  * @param {Moment} m @returns {Line[]} */
 export function linesOf(m) {
   switch (m.kind) {
     case 'setup': return [{ text: `A cluster of ${m.data.nodes.length} nodes starts.`, tone: '' }]
-    case 'node': return nodeLines(m.before.nodes.find((n) => n.id === m.data.id), m.data)
+    case 'node': return nodeLines(m.before.nodes.find((n) => n.id === m.data.id), m.data, isEarly(m))
     case 'log': return logLines(m.before, m.data)
     case 'cuts': return cutLines(m.before, m.data ?? [])
     case 'request': return requestLines(m.data)
@@ -88,6 +93,7 @@ function describeMessage(m) {
   /** @type {Record<string, string>} */
   const requests = {
     heartbeat: 'a heartbeat', vote: 'a vote request', prevote: 'a pre-vote request', transfer: 'a request to take over', request: 'a client’s request',
+    poll: 'a proposal to replace the unreachable leader',
     append: m.last ? `${range(m.first ?? m.last, m.last)}` : 'the commit index', snapshot: `a snapshot up to entry ${m.last}`,
   }
   return `${m.from} to ${m.to}: ${m.answer ? `${answer}, in response to ${requests[m.kind]}` : requests[m.kind]}${m.lost ? ' (lost)' : ''}.`

@@ -74,7 +74,7 @@ type Message struct {
 	Answer  bool    `json:"answer"`
 	From    string  `json:"from"`
 	To      string  `json:"to"`
-	Kind    string  `json:"kind"` // heartbeat, append, vote, prevote, snapshot or transfer
+	Kind    string  `json:"kind"` // heartbeat, append, vote, prevote, poll, snapshot or transfer
 	Term    uint64  `json:"term"`
 	First   uint64  `json:"first,omitempty"` // of the entries that it carries
 	Last    uint64  `json:"last,omitempty"`

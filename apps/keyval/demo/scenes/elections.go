@@ -1,6 +1,8 @@
 package scenes
 
 import (
+	"slices"
+
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
@@ -21,7 +23,7 @@ func election() Scene {
 			prompt("{leader} is the leader: it has at least two of three votes, a majority. A node votes only once per term, so a term never has two leaders."),
 			prompt("The small dots are heartbeats. Each one resets a follower's election timeout. Next, we stop {leader}, as a power failure would."),
 			kill("leader"),
-			narrate("{leader} has stopped. Without heartbeats, the followers' timeouts run out."),
+			narrate("{leader} has stopped. Without heartbeats, the followers' timeouts run out. This is plain Raft; the last scene shows how keyval avoids the wait."),
 			pick("next", leads),
 			prompt("{next} is the new leader, in a higher term. Two of three votes are still a majority. Next, we restart {leader}."),
 			start("leader"),
@@ -29,6 +31,47 @@ func election() Scene {
 			narrate("{leader} is back. It has learned of the higher term and follows {next}. The highest term always wins."),
 		},
 	}
+}
+
+func earlyElection() Scene {
+	return Scene{
+		Name: "early-election", Title: "Failover without a timeout", About: "How keyval replaces a crashed leader sooner than plain Raft",
+		nodes: 3, early: true,
+		steps: []step{
+			narrate("Three nodes start and elect a leader."),
+			pick("leader", leads),
+			write("leader", "city", "Oslo"),
+			until(allShow("city", "Oslo")),
+			func(g *guide) error { return g.sleep(g.electionTimeout()) }, // a cluster's first heartbeats grant a leader lease
+			prompt("In the other scenes, followers wait for their election timeouts, as in plain Raft. By default, keyval does not. Next, we crash the leader, {leader}. Watch the rings."),
+			until(ringsAreFull),
+			kill("leader"),
+			narrate("The connections from {leader} have ended, and it refuses new ones. A faulty link could look the same, so each follower asks the other."),
+			pick("first", earlyCandidate),
+			hold("A majority cannot reach {leader}, so {first} is a candidate before its timeout has run out. The follower with the newest log goes first, or else the one with the lowest id."),
+			pick("next", leads),
+			prompt("{next} has won an ordinary Raft election, which only began sooner. Next, we restart {leader}."),
+			start("leader"),
+			until(follows("leader", "next")),
+			narrate("{leader} is back and follows {next}. If the followers had not agreed, their timeouts would have applied as usual."),
+		},
+	}
+}
+
+// ringsAreFull reports whether all followers have just heard from the leader. With the demo's latency, an
+// early election may otherwise not beat their timeouts.
+func ringsAreFull(g *guide, p *recording.Picture) bool {
+	return !slices.ContainsFunc(p.Nodes, func(n recording.Node) bool {
+		return n.Role == "follower" && g.record.Now()-n.Heard > p.Setup.Latency
+	})
+}
+
+// earlyCandidate selects a candidate whose election timeout has not run out.
+func earlyCandidate(g *guide, p *recording.Picture) string {
+	if id := candidate(g, p); id != "" && g.record.Now()-node(p, id).Heard < p.Setup.Patience {
+		return id
+	}
+	return ""
 }
 
 func minority() Scene {

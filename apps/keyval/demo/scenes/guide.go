@@ -24,12 +24,13 @@ type Scene struct {
 	About string `json:"about"`
 
 	nodes int
+	early bool // it has early elections; the other scenes show plain Raft
 	steps []step
 }
 
 // All returns the scenes in the order in which they build on each other.
 func All() []Scene {
-	return []Scene{election(), splitVote(), minority(), overwritten(), catchUp(), snapshot(), twoLosses()}
+	return []Scene{election(), splitVote(), minority(), overwritten(), catchUp(), snapshot(), twoLosses(), earlyElection()}
 }
 
 // guide runs one scene.
@@ -64,7 +65,7 @@ var errTimeout = errors.New("the cluster did not reach the expected state")
 // run plays a scene on a new cluster.
 func (g *guide) run(s Scene) error {
 	g.state = recording.SceneState{Name: s.Name}
-	if err := g.cluster.Restart(cluster.Setup{Nodes: s.nodes, Scale: cmp.Or(g.options.Scale, g.cluster.Setup().Scale)}); err != nil {
+	if err := g.cluster.Restart(cluster.Setup{Nodes: s.nodes, Scale: cmp.Or(g.options.Scale, g.cluster.Setup().Scale), NoEarlyElections: !s.early}); err != nil {
 		return err
 	}
 	for i, do := range s.steps {
