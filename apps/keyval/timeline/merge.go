@@ -216,7 +216,7 @@ var reasons = map[string]string{
 	"shutting_down":          "a node was stopping",
 	"not_caught_up":          "it had not caught up since its start",
 	"too_stale":              "it was far behind the leader, or had none",
-	"outcome_unknown":        "the request timed out, so the outcome is unknown",
+	"outcome_unknown":        "the leader failed or took too long, so the outcome is unknown",
 	"internal":               "an internal error; its log has the details",
 }
 
