@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/internal/blockcache"
 )
 
 // A snapshot is
@@ -103,7 +104,11 @@ func (b *blockWriter) payload(kind byte, raw []byte) error {
 	if len(raw) > maxRaw {
 		return fmt.Errorf("a snapshot block of %d bytes is larger than %d", len(raw), maxRaw)
 	}
-	b.block = b.encoder.EncodeAll(raw, append(b.block[:0], make([]byte, blockHeader)...))
+	if cached := blockcache.Of(b.w).CachedBlock(raw); cached != nil {
+		b.block = append(b.block[:0], cached...) // its kind may differ: a large change later becomes a key
+	} else {
+		b.block = b.encoder.EncodeAll(raw, append(b.block[:0], make([]byte, blockHeader)...))
+	}
 	h := b.block[:blockHeader]
 	h[0] = kind
 	binary.LittleEndian.PutUint32(h[1:], uint32(len(b.block)-blockHeader))

@@ -15,6 +15,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/blockcache"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 )
 
@@ -212,7 +213,10 @@ type fsmSnapshot struct {
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	to := throttle.NewWriter(cancelableWriter{s.closing, sink})
 	to.Urgent = s.lags
-	return persist(s.Snapshot, to, sink)
+	return persist(s.Snapshot, struct {
+		io.Writer
+		blockcache.Cache
+	}{to, blockcache.Of(sink)}, sink)
 }
 
 // cancelableWriter aborts a snapshot when the node closes. hashicorp/raft would wait for it, and

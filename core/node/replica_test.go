@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,6 +107,39 @@ func TestCloseAbortsSnapshot(t *testing.T) {
 		}
 		if all, err := cfg.Snapshots.List(); err != nil || len(all) != 0 {
 			t.Errorf("there are %d snapshots, %v", len(all), err)
+		}
+	})
+}
+
+// cachingSnapshots counts the blocks that are looked up in its sinks.
+type cachingSnapshots struct {
+	MemorySnapshots
+	lookups atomic.Int32
+}
+
+func (s *cachingSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	sink, err := s.MemorySnapshots.Create(v, index, term, c, at, t)
+	return cachingSink{sink, &s.lookups}, err
+}
+
+type cachingSink struct {
+	raft.SnapshotSink
+	lookups *atomic.Int32
+}
+
+func (s cachingSink) CachedBlock([]byte) []byte {
+	s.lookups.Add(1)
+	return nil
+}
+
+func TestSnapshotUsesBlockCacheOfSink(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg, snapshots := net.config("n0"), new(cachingSnapshots)
+		cfg.Bootstrap, cfg.Snapshots = true, snapshots
+		n := net.start(cfg)
+		net.put(net.leader(), "k", "v")
+		if err := n.raft.Snapshot().Error(); err != nil || snapshots.lookups.Load() == 0 {
+			t.Errorf("got %d lookups and error %v, want a lookup for each block", snapshots.lookups.Load(), err)
 		}
 	})
 }

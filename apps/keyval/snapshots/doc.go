@@ -21,4 +21,11 @@
 //
 // A damaged file affects all snapshots that share it. A node reads the whole snapshot at each
 // start. If its log does not reach back to before the damaged snapshots, it must rejoin the cluster.
+//
+// # Cached blocks
+//
+// Compression is most of a snapshot's CPU time. The store therefore remembers a digest of each
+// block's uncompressed contents, and gives the state machine the compressed block from the previous
+// snapshot, whatever that snapshot's size. An unchanged block is only hashed, read and verified. The
+// digests are in memory, so the first snapshot after a start or an installation compresses everything.
 package snapshots

@@ -152,6 +152,7 @@ type state struct {
 	next int // piece
 	left []byte
 	buf  []byte
+	held piece // what buf holds
 }
 
 // openState opens the files of a state.
@@ -195,6 +196,10 @@ func (s *state) Read(p []byte) (n int, err error) {
 
 // read returns a piece. The next call overwrites the result.
 func (s *state) read(at piece) ([]byte, error) {
+	if at == s.held {
+		return s.buf[:at.size], nil
+	}
+	s.held = piece{}
 	if int(at.size) > cap(s.buf) {
 		s.buf = make([]byte, at.size)
 	}
@@ -205,6 +210,7 @@ func (s *state) read(at piece) ([]byte, error) {
 	if xxhash.Sum64(b) != at.hash {
 		return nil, fmt.Errorf("%s is damaged at byte %d: checksum mismatch", f.Name(), at.offset)
 	}
+	s.held = at
 	return b, nil
 }
 

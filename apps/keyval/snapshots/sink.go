@@ -60,6 +60,7 @@ func (s *sink) Close() error {
 		return errors.Join(err, s.remove(), os.RemoveAll(final))
 	}
 	s.store.unsynced.Delete(s.ID())
+	s.store.written.Store(&blockIndex{s.ID(), s.parts, s.blocks})
 	_ = s.state.File.Close() // nothing was written to it
 	s.store.logCleanupError(s.store.reap(retained))
 	s.store.logCleanupError(s.store.noteShared())
@@ -151,32 +152,49 @@ type sharing struct {
 	baseID string // the previous snapshot
 	base   *state // nil if there is none to share with
 	known  map[pieceKey]piece
+
+	blocks, baseBlocks map[digest]int // see blockIndex
 }
 
-// shareWithNewest prepares to share with the newest snapshot, if that has a list of parts.
+// shareWithNewest prepares to reuse the blocks of the newest snapshot, if its parts are known.
 func (s store) shareWithNewest() *sharing {
-	sh := &sharing{}
+	sh := &sharing{blocks: map[digest]int{}}
 	all, err := s.List()
-	if err != nil || len(all) == 0 || s.note == nil {
+	if err != nil || len(all) == 0 {
 		return sh
 	}
-	dir := filepath.Join(s.dir, all[0].ID)
-	p, err := readParts(dir)
-	if err == nil && p == nil {
-		p, err = readList(filepath.Join(dir, indexFile))
+	index := s.indexOf(all[0].ID)
+	if index == nil {
+		return sh
 	}
-	if err != nil || p == nil || p.size < s.shareFrom {
+	p := &index.parts
+	if sh.base, err = openState(filepath.Join(s.dir, index.id), p); err != nil {
+		return sh
+	}
+	sh.baseBlocks = index.blocks
+	if s.note == nil || p.size < s.shareFrom {
 		return sh // write the whole state again
-	}
-	if sh.base, err = openState(dir, p); err != nil {
-		sh.base = nil
-		return sh
 	}
 	sh.baseID, sh.known = all[0].ID, make(map[pieceKey]piece, len(p.pieces))
 	for _, at := range p.pieces {
 		sh.known[pieceKey{at.hash, at.size}] = at
 	}
 	return sh
+}
+
+// indexOf returns the index of a snapshot, or nil. One from the disk has only the parts.
+func (s store) indexOf(id string) *blockIndex {
+	if index := s.written.Load(); index != nil && index.id == id {
+		return index
+	}
+	p, err := readParts(filepath.Join(s.dir, id))
+	if err == nil && p == nil {
+		p, err = readList(filepath.Join(s.dir, id, indexFile))
+	}
+	if err != nil || p == nil {
+		return nil
+	}
+	return &blockIndex{id: id, parts: *p}
 }
 
 // has reports whether the previous snapshot contains b, and records where. It compares the bytes on

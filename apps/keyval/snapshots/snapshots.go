@@ -39,7 +39,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 	if err := errors.Join(tidy(dir), datadir.SyncDir(base)); err != nil { // dir may be new
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
-	return store{files, dir, samedir.Checker(base), log, note, new(atomic.Uint64), new(sync.Map), roomFrom, shareFrom}, nil
+	return store{files, dir, samedir.Checker(base), log, note, new(atomic.Uint64), new(sync.Map), new(atomic.Pointer[blockIndex]), roomFrom, shareFrom}, nil
 }
 
 // store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
@@ -57,6 +57,8 @@ type store struct {
 	// removed if that fails, so nothing may rely on them. Failed ones stay here, because a concurrent
 	// List may have seen their files.
 	unsynced *sync.Map
+
+	written *atomic.Pointer[blockIndex] // of the snapshot that was completed last
 
 	roomFrom, shareFrom int64 // default to the constants of the same names
 }

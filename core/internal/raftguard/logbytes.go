@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/blockcache"
 )
 
 // hashicorp/raft bounds the log only by its number of entries, but one entry can hold mebibytes. So
@@ -232,11 +233,12 @@ func (s sizedSnapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, err
 	}
-	return &sizedSink{SnapshotSink: sink, raft: s.raft, index: index}, nil
+	return &sizedSink{SnapshotSink: sink, Cache: blockcache.Of(sink), raft: s.raft, index: index}, nil
 }
 
 type sizedSink struct {
 	raft.SnapshotSink
+	blockcache.Cache
 	raft   *Raft
 	index  uint64
 	closed bool
