@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-pods bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -265,6 +265,9 @@ bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval
 
 bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms, in ten minutes
 	@$(call kubernetes-bench,nodes)
+
+bench-pods: build tools-etcd tools-kubernetes ## measure the CPU, memory and restart of keyval and etcd with large pods, in eight minutes and 4 GB
+	@$(call kubernetes-bench,pods,-kubernetes $(CURDIR)/bin/tools/kubernetes/bin)
 
 bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
 	@$(call kubernetes-bench,degraded)

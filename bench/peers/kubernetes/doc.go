@@ -2,10 +2,11 @@
 //
 //	kubernetes control-plane  a real control plane creates nodes and pods
 //	kubernetes nodes          a search for the most nodes that the store carries
+//	kubernetes pods           one member stores and updates large pods
 //	kubernetes degraded       slow disks, thin links and long distances; needs strace
 //	kubernetes flood          other writes while one prefix sends five times the capacity
 //
-// Every store has three members, which start with the same etcd flags and serve etcd's
+// Unless noted, a store has three members. They start with the same etcd flags and serve etcd's
 // client. The stores take turns, each turn on a new cluster. The command prints each turn
 // in Go's benchmark format, and then a Markdown table of the medians.
 package main
