@@ -149,7 +149,7 @@ func (s setup) estimate(d time.Duration, writes int) time.Duration {
 		writes = minWrites
 	}
 	const beforehand = warmUpRounds + 3 // and the probes of the limit
-	return startAndStop + beforehand*commit + max(d*6/5, time.Duration(writes/s.clients)*commit)
+	return startAndStop + s.learningTime() + beforehand*commit + max(d*6/5, time.Duration(writes/s.clients)*commit)
 }
 
 // A result is one measurement of a setup.
@@ -167,6 +167,9 @@ type result struct {
 func measure(b *testing.B, plugs app.Plugs, r *result) {
 	b.Helper()
 	c := startWarm(b, plugs, r.setup)
+	if d := r.learningTime(); d > 0 {
+		c.warmUp(b, d)
+	}
 	least := 0
 	if d, _ := benchtime(); d > 0 {
 		least = minWrites
@@ -193,9 +196,15 @@ func measure(b *testing.B, plugs app.Plugs, r *result) {
 // warmUpRounds is the number of writes per client that prepare connections, files and pipelines.
 const warmUpRounds = 5
 
-// warmUpTrips is how many round trips to the farthest follower a transport gets to learn the delays,
-// which begin only after the cluster has formed.
-const warmUpTrips = 15
+// learningTime returns how long the nodes get to learn the delays, which begin only after the cluster
+// has formed. They go by the fastest of their last eight heartbeats.
+func (s setup) learningTime() time.Duration {
+	const heartbeats, longestPause = 8, 200 * ms
+	if s.clients == 1 || !s.network.delayed() { // a single small write is never held back
+		return 0
+	}
+	return heartbeats * (longestPause + s.network.roundTrips[s.nodes-2])
+}
 
 // startWarm starts a cluster that runs until tb ends, and warms it up.
 func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
@@ -212,16 +221,16 @@ func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
 			tb.Error(err)
 		}
 	})
-	warm := time.Now()
-	if s.clients > 1 { // a single small write is below any limit of a transport
-		warm = warm.Add(warmUpTrips * s.network.roundTrips[s.nodes-2])
-	}
-	for {
-		if _, err := c.write(times(warmUpRounds * s.clients)); err != nil {
+	c.warmUp(tb, 0)
+	return c
+}
+
+// warmUp writes for at least d.
+func (c *cluster) warmUp(tb testing.TB, d time.Duration) {
+	tb.Helper()
+	for began, more := time.Now(), true; more; more = time.Since(began) < d {
+		if _, err := c.write(times(warmUpRounds * c.clients)); err != nil {
 			tb.Fatal(err)
-		}
-		if time.Now().After(warm) {
-			return c
 		}
 	}
 }
