@@ -32,10 +32,6 @@ const (
 
 	// The maximum number of entries handed to Raft and not yet answered.
 	maxEntriesInFlight = 128
-
-	// maxBatchDelay is how long proposals may wait for the previous entry. It bounds the latency
-	// that batching adds to a write when the quorum is far away.
-	maxBatchDelay = 2 * time.Millisecond
 )
 
 // entry is a batch of commands, proposed at about the same time, that becomes one log entry. All
@@ -60,8 +56,8 @@ type entry struct {
 
 // batcher implements group commit: proposals that arrive at about the same time share one log
 // entry, and therefore one sync on every node. An entry is sent immediately if none is in flight,
-// and otherwise when the previous one is answered or after maxBatchDelay. A burst thus takes few
-// entries, and a lone write does not wait.
+// and otherwise when the previous one is answered or far enough ahead; see spacing. A burst thus
+// takes few entries, and a lone write does not wait.
 type batcher struct {
 	apply       func(data []byte) raft.ApplyFuture
 	correction  func() time.Duration // of the clock that dates entries; may be nil
@@ -85,9 +81,10 @@ type batcher struct {
 	inFlight     []*entry      // not answered yet
 	lateTimer    *time.Timer   // runs awaitLate; stopped while nothing is in flight
 	lateTimerSet bool
-	size         int     // size of the last entry sent
+	spare        []byte  // an empty buffer for the next entry
 	backlog      float64 // unanswered proposals, measured in full entries
 	pace         pace
+	spacing      spacing
 	fairness     fairness
 }
 
@@ -99,6 +96,7 @@ func newBatcher(apply func([]byte) raft.ApplyFuture, maxCommands int, version *a
 		maxCommands:  maxCommands,
 		version:      version,
 		pending:      pending,
+		spacing:      spacing{cost: maxEntryCost},
 		done:         make(chan struct{}, 1),
 		ended:        make(chan struct{}),
 		entriesReady: make(chan struct{}, 1),
@@ -204,10 +202,9 @@ func (b *batcher) openEntry(size int, express bool) *entry {
 	if b.closed || n > int(float64(maxCommandsWaiting/b.maxCommands)/min(1, window/2)) {
 		return nil
 	}
-	// Expect about the size of the previous entry.
-	e := &entry{data: make([]byte, 1, max(1+size+timeBytes, b.size*5/4)), begun: time.Now(), express: express, answered: make(chan struct{})}
-	e.data[0] = version
-	return e
+	data := append(slices.Grow(b.spare, 1+size+timeBytes), version)
+	b.spare = nil
+	return &entry{data: data, begun: time.Now(), express: express, answered: make(chan struct{})}
 }
 
 // close stops accepting proposals, rejects the waiting ones, and reports whether those in flight
@@ -319,16 +316,17 @@ func (b *batcher) awaitTurn(longest *time.Timer) {
 	}
 }
 
-// batchDelay returns how long the next entry may wait. While answers are late, as from a distant
-// quorum, the next one will hardly arrive in that time. The delay then only spaces the entries, and
-// counts from the previous one.
+// batchDelay returns how long the next entry may wait. If the quorum is distant or answers are late,
+// the next answer will hardly arrive in that time. The delay then only spaces the entries, and counts
+// from the previous one.
 func (b *batcher) batchDelay() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n := len(b.inFlight); n > 0 && time.Since(b.inFlight[0].sent) >= lateAfter {
-		return maxBatchDelay - time.Since(b.inFlight[n-1].sent)
+	gap := b.spacing.gap()
+	if n := len(b.inFlight); n > 0 && (gap < maxBatchDelay || time.Since(b.inFlight[0].sent) >= lateAfter) {
+		return gap - time.Since(b.inFlight[n-1].sent)
 	}
-	return maxBatchDelay
+	return gap
 }
 
 // idle reports whether no entry is in flight.
@@ -373,7 +371,9 @@ func (b *batcher) take() *entry {
 	e.sent = time.Now()
 	e.data = command.AppendTime(e.data, e.sent.Add(correction))
 	b.inFlight = append(b.inFlight, e)
-	b.size = len(e.data)
+	if cap(e.data) <= 2*maxEntryBytes { // one copy costs less than growing a buffer for each entry
+		b.spare, e.data = e.data[:0], slices.Clone(e.data)
+	}
 	if !b.lateTimerSet {
 		b.lateTimerSet = true
 		b.lateTimer.Reset(lateAfter)
@@ -458,6 +458,7 @@ func (b *batcher) complete(e *entry, results []fsm.Result, err error) {
 	b.answered.Store(&now)
 	b.pending.Add(-1)
 	b.backlog -= e.fraction
+	b.spacing.answered(now.Sub(e.sent))
 	b.fairness.answered(e, e.fraction+unanswered(b.inFlight, false), now)
 	if !e.express {
 		b.pace.answered(e.fraction, now.Sub(e.begun), now)

@@ -17,6 +17,7 @@ func (n *Node) watchMembers() {
 	for tick.Wait(n.ctx, reconcileInterval) && n.lockMembership(n.ctx) {
 		n.syncPeers()
 		n.unlockMembership()
+		n.updateSpacing() // a leader that is left alone sends no heartbeats
 	}
 }
 

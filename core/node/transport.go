@@ -75,6 +75,9 @@ func (t memberTransport) appendEntries(id raft.ServerID, target raft.ServerAddre
 			onRoundTrip(string(id), now.Sub(sent))
 		}
 		t.node.proveLeadership(args.Term)
+		if heartbeat {
+			t.node.updateSpacing()
+		}
 		t.node.reportStored(id, args)
 	}
 	if err != nil && len(args.Entries) > 0 {
