@@ -23,7 +23,7 @@ func load(dir string) (p published, err error) {
 	}
 	p.files = make(map[string]*results)
 	for _, name := range names {
-		if p.files[name], err = read(filepath.Join(dir, name)); err != nil && (name != "failover.txt" || !errors.Is(err, fs.ErrNotExist)) {
+		if p.files[name], err = read(filepath.Join(dir, name)); err != nil && (name != "failover.txt" && name != "pods.txt" || !errors.Is(err, fs.ErrNotExist)) {
 			return p, err
 		}
 	}

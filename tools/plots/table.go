@@ -93,6 +93,13 @@ var tables = []table{
 		{"simulated nodes", selection{what: "Nodes"}, "nodes"},
 		{"memory at that size, MB", selection{what: "Nodes"}, "peak-MB"},
 	}},
+	{from: "pods.txt", page: performance, columns: stores, rows: []row{
+		{"size of {keys} pods, MB", selection{what: "Pods"}, "data-MB"},
+		{"CPU per creation, µs", selection{what: "Pods"}, "CPU-µs/create"},
+		{"CPU per update, µs", selection{what: "Pods"}, "CPU-µs/update"},
+		{"peak memory, MB", selection{what: "Pods"}, "peak-MB"},
+		{"restart, s", selection{what: "Pods"}, "restart-s"},
+	}},
 	{from: "millions.txt", page: performance, columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
 		{"peak memory while {keys} keys are written, GB", millions("peak-memory-while-filled-GB"), "value"},
 		{"disk, GB", millions("disk-GB"), "value"},
