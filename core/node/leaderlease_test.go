@@ -189,7 +189,9 @@ func TestEarlyElectionWaitsForLease(t *testing.T) {
 		if old.lease.use() {
 			t.Error("the leader has a lease that no read has asked for")
 		}
-		if _, err := old.read(t, time.Second, ReadOptions{Consistency: ReadLeader}); err != nil || !old.lease.use() {
+		_, err := old.read(t, time.Second, ReadOptions{Consistency: ReadLeader})
+		time.Sleep(5 * time.Millisecond) // another request may have confirmed the read before its heartbeats
+		if err != nil || !old.lease.use() {
 			t.Fatalf("the leader has no lease after a read (%v)", err)
 		}
 		c.crash()
