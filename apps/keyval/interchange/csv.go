@@ -170,11 +170,13 @@ func isValueTitle(c cell) bool {
 	return slices.Contains(valueTitles, text) || strings.HasSuffix(text, "_value")
 }
 
-// endsIn reports whether the last word of a cell, such as config-key or Default Value, is one of words.
+// endsIn reports whether the last word of a cell, such as config-key, configKey or Default Value, is one of words.
 func endsIn(c cell, words []string) bool {
-	text := strings.ToLower(strings.TrimSpace(c.text))
-	return slices.Contains(words, text[strings.LastIndexAny(text, " _-")+1:])
+	text := strings.ToLower(camelHump.ReplaceAllString(strings.TrimSpace(c.text), "$1 $2"))
+	return slices.Contains(words, text[strings.LastIndexAny(text, " _-.")+1:])
 }
+
+var camelHump = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
 
 // capitalized matches a word such as Setting.
 var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)

@@ -1,6 +1,7 @@
 package interchange
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -189,7 +190,8 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 		return "", err
 	}
 	if at := envComment.FindStringIndex(rest); at != nil {
-		if quote := openQuote(word + rest[:at[0]]); quote != "" && strings.Contains(rest[at[0]:], quote) {
+		value, comment := word+rest[:at[0]], rest[at[0]:]
+		if quote := cmp.Or(openQuote(value), openQuote(comment)); quote != "" && strings.Contains(value, quote) && strings.Contains(comment, quote) {
 			return "", refusef(r.line, "some tools read this # as a comment, others as part of the quoted text: put the whole value in %s", otherQuotes[quote])
 		}
 		rest = rest[:at[0]]
