@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,24 +15,32 @@ import (
 )
 
 // copyKey is the key in the stable store of the cluster in which this data directory is a copy, as a
-// HashID. A recovery changes the cluster's id, so the key does not apply afterwards.
+// HashID. A recovery changes the cluster's id, so the key does not apply afterwards. The value is
+// inverted while the node is only displaced.
 const copyKey = "keyval/Copy"
 
 // HaltIfCopy is called when the leader has refused this node's own [Node.Record], sent at the time asked,
 // with [RefusedIDClash]: it has heard the member at its recorded address since then. If that was another
 // process, this node is a copy of it. The node then halts as in [Node.Halt], also whenever it is opened
-// again. A node at the address that its own log records never does. The result says whether it has halted.
+// again. The result says whether it has halted.
+//
+// A node at the address that its own log records never halts, because it may be the original. But it lacks
+// what the other process has acknowledged, so it takes part in no election until it has caught up with a leader.
 func (n *Node) HaltIfCopy(asked time.Time) bool {
 	self, listed := n.self()
 	// The old and the new address may both lead here, and then the leader has heard this process.
 	heard := n.raft.State() == raft.Leader || !n.raft.LastContact().Before(asked)
-	if !listed || string(self.Address) == n.cfg.RaftAddr || heard || rule.Off(rule.CopyHalts) {
+	if !listed || heard || rule.Off(rule.CopyHalts) {
+		return false
+	}
+	if string(self.Address) == n.cfg.RaftAddr {
+		if n.twin.displace() {
+			n.twin.save(^HashID(n.cfg.ClusterID))
+		}
 		return false
 	}
 	n.copied.Store(true)
-	if err := n.cfg.Store.SetUint64([]byte(copyKey), HashID(n.cfg.ClusterID)); err != nil {
-		n.log.Error("failed to record that this node is a copy", "error", err)
-	}
+	n.twin.save(HashID(n.cfg.ClusterID))
 	n.haltCopy()
 	return true
 }
@@ -45,6 +52,9 @@ func (n *Node) loadCopy() error {
 		return fmt.Errorf("read whether this node is a copy: %w", err)
 	}
 	n.copied.Store(cluster == HashID(n.cfg.ClusterID))
+	if cluster == ^HashID(n.cfg.ClusterID) {
+		n.twin.displace()
+	}
 	return nil
 }
 
@@ -56,40 +66,6 @@ func (n *Node) haltCopy() {
 func (n *Node) copyError() error {
 	return fmt.Errorf("this node is a copy of member %s, which was running at another address: delete the copy or, if the original is gone for good, "+
 		"stop this node and run keyval rejoin DIR; if the whole cluster is gone, run keyval recover DIR", n.cfg.ID)
-}
-
-// twinCheck recognizes a copy that advertises its original's address, such as a host name. The others cannot
-// tell its requests from the original's, but theirs never reach it. So a node that nothing has reached, while
-// another is in contact with its member, does not campaign. The first request that arrives ends that, so a
-// node at its recorded address is never silenced.
-type twinCheck struct {
-	node    *Node
-	reached atomic.Bool // a request has arrived since the node was opened
-	found   atomic.Bool // another process acts as this member
-}
-
-// mayAsk reports whether this node may ask a voter for its pre-vote. A node campaigns a heartbeat timeout
-// after its start at the earliest, so its previous run does not count as another process.
-func (c *twinCheck) mayAsk(id raft.ServerID, at raft.ServerAddress) bool {
-	n := c.node
-	genuine := func() bool { return c.reached.Load() || !n.raft.LastContact().IsZero() } // it may have led
-	if !genuine() && !c.found.Load() {
-		if answer, err := n.probeAt(id, at); err == nil && answer.Success && !genuine() && !c.found.Swap(true) {
-			n.log.Error("this node does not campaign, because another process acts as its member and gets its requests: if this node is a copy, delete it",
-				"member", n.cfg.ID, "raft_addr", n.cfg.RaftAddr, "reported_by", string(id))
-		}
-	}
-	return genuine() || !c.found.Load()
-}
-
-// hears reports whether this node has just exchanged a request with a member, as its leader or its follower.
-func (c *twinCheck) hears(id raft.ServerID) bool {
-	n := c.node
-	last := n.peerState(id).Sent
-	if _, leader := n.raft.LeaderWithID(); leader == id {
-		last = n.raft.LastContact()
-	}
-	return time.Since(last) < n.cfg.Timing.lease()
 }
 
 // A stranger sends requests with a member's id from an address that this node has not recorded. It is
@@ -179,9 +155,14 @@ func (n *Node) checkStranger(member raft.Server, from raft.ServerAddress, encode
 	}
 	leaderless := n.raft.State() != raft.Leader && time.Since(later(n.opened, n.raft.LastContact())) >= timing.HeartbeatTimeout+2*timing.ElectionTimeout
 	all.mu.Lock()
-	defer all.mu.Unlock()
-	s.admitted = s.admitted || s.absent && leaderless
-	return s.verdict(from)
+	moved := s.absent && leaderless
+	s.admitted = s.admitted || moved
+	err := s.verdict(from)
+	all.mu.Unlock()
+	if moved && err == nil { // this node may need its vote
+		n.Locate(string(member.ID), string(from))
+	}
+	return err
 }
 
 // verdict returns nil if the stranger's requests are accepted. The caller holds the lock.

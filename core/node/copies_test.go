@@ -223,3 +223,47 @@ func TestCopyUnderSameAddressDoesNotLead(t *testing.T) {
 		})
 	}
 }
+
+// The old machine of a member that has moved lacks writes, and must not help a stale member to lead.
+func TestDisplacedNodeVotesOnlyAfterCatchingUp(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.upToDate(3)
+		net.kill(nodes[1])
+		moved := net.start(copyOf(t, nodes[1]))
+		net.settle(nodes[0], nodes[2], moved)
+		old := net.start(nodes[1].cfg)
+		if halted, err := announce(t, old, nodes[0]); halted || err == nil {
+			t.Fatalf("got halted %t and %v, want a refusal alone", halted, err)
+		}
+		net.kill(nodes[2])
+		net.put(nodes[0], "k", "after")
+		for _, n := range []*testNode{nodes[0], moved, old} {
+			net.kill(n)
+		}
+		old, stale := net.start(old.cfg), net.start(nodes[2].cfg)
+		for range 20 {
+			time.Sleep(time.Second)
+			stale.Locate(old.ID(), old.cfg.RaftAddr)
+			if leader, led := stale.Leader(); led {
+				t.Fatalf("%s leads without an acknowledged write", leader.ID)
+			}
+		}
+		leader := net.settle(net.start(nodes[0].cfg), stale, old)
+		time.Sleep(5 * time.Second)
+		net.kill(leader)
+		net.kill(old)
+		net.start(old.cfg)
+		net.awaitKey(net.leader(), "k", "after")
+	})
+}
+
+// A member that has moved and is behind cannot win, so the other must find it to get its vote.
+func TestCandidateAtNewAddressIsLocated(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.upToDate(3)
+		net.kill(nodes[1])
+		net.put(nodes[0], "k", "after")
+		net.kill(nodes[2])
+		net.awaitKey(net.start(copyOf(t, nodes[1])), "k", "after")
+	})
+}

@@ -12,12 +12,13 @@ import (
 // peerState returns what this node knows about another member now.
 func (n *Node) peerState(id raft.ServerID) peers.Peer { return n.peers.Get(id, time.Now()) }
 
-// watchMembers calls syncPeers until the node closes.
+// watchMembers keeps what this node knows about the members and itself current, until it closes.
 func (n *Node) watchMembers() {
 	for tick.Wait(n.ctx, reconcileInterval) && n.lockMembership(n.ctx) {
 		n.syncPeers()
 		n.unlockMembership()
 		n.updateSpacing() // a leader that is left alone sends no heartbeats
+		n.twin.checkReturn()
 	}
 }
 

@@ -110,9 +110,7 @@ const moveInterval = time.Second
 // reportMove looks for a leader while this node is at an unrecorded address, until one has answered. It
 // starts at once and does not back off: a copy must learn what it is before its original goes down.
 func (k *Keeper) reportMove(ctx context.Context) {
-	self := k.Node.Record()
-	recordedElsewhere := func(m node.Member) bool { return m.ID == self.ID && m.RaftAddr != self.RaftAddr }
-	for k.Node.Halted() == nil && slices.ContainsFunc(k.Node.Cluster().Members, recordedElsewhere) {
+	for k.Node.Halted() == nil && k.hasMoved() {
 		for _, r := range k.locate(ctx) {
 			if r.Leader != nil && k.askAt(ctx, r.At) {
 				return
@@ -124,6 +122,18 @@ func (k *Keeper) reportMove(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// hasMoved reports whether this node's own log records it at another address.
+func (k *Keeper) hasMoved() bool {
+	self := k.Node.Record()
+	return slices.ContainsFunc(k.Node.Cluster().Members, func(m node.Member) bool { return m.ID == self.ID && m.RaftAddr != self.RaftAddr })
+}
+
+// mayJudge reports whether to believe the node at addr that another process acts as this member. A node that
+// has not moved believes only recorded members, because -join may lead to copies of the whole cluster.
+func (k *Keeper) mayJudge(ctx context.Context, addr string) bool {
+	return k.hasMoved() || slices.Contains(k.Client.Resolve(ctx, k.memberAddrs()), addr)
 }
 
 // returnWatch is how long a restarted node keeps checking whether it was replaced.
@@ -209,7 +219,7 @@ func (k *Keeper) askAt(ctx context.Context, addr string) bool {
 		k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
 	case code == node.RefusedInvalid:
 		k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
-	case code == node.RefusedIDClash && k.Node.HaltIfCopy(asked):
+	case code == node.RefusedIDClash && k.mayJudge(ctx, addr) && k.Node.HaltIfCopy(asked):
 		k.Client.Log.Warn("the cluster refuses this node", "via", addr, "reason", refused.why)
 	case code == node.RefusedIDClash, code == node.RefusedAddressClash:
 		k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
