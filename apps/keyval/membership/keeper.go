@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -31,6 +32,10 @@ type Keeper struct {
 	// Recovered means that the node's cluster was recovered from this node.
 	Recovered bool
 	rivals    sync.Map // when each cluster first made that claim
+
+	// forked means that Addrs may lead to a cluster with another history. Asking there again would put this
+	// node in its twin's place as soon as that reboots.
+	forked atomic.Bool
 
 	// Deprecated: Use LeaderTimeout.
 	Patience time.Duration
@@ -219,7 +224,11 @@ func (k *Keeper) askAt(ctx context.Context, addr string) bool {
 		k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
 	case code == node.RefusedInvalid:
 		k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
-	case code == node.RefusedIDClash && k.mayJudge(ctx, addr) && k.Node.HaltIfCopy(asked):
+	case code == node.RefusedIDClash && !k.mayJudge(ctx, addr):
+		k.forked.Store(true)
+		k.Client.Log.Error("ignoring -join, which leads to a cluster in which another process acts as this member: if one of the two is a copy, delete it; otherwise stop the other, and restart this node",
+			"via", addr, "reason", refused.why)
+	case code == node.RefusedIDClash && k.Node.HaltIfCopy(asked):
 		k.Client.Log.Warn("the cluster refuses this node", "via", addr, "reason", refused.why)
 	case code == node.RefusedIDClash, code == node.RefusedAddressClash:
 		k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
@@ -230,7 +239,12 @@ func (k *Keeper) askAt(ctx context.Context, addr string) bool {
 	return true
 }
 
-func (k *Keeper) addresses() []string { return append(k.memberAddrs(), k.Addrs...) }
+func (k *Keeper) addresses() []string {
+	if k.forked.Load() {
+		return k.memberAddrs()
+	}
+	return append(k.memberAddrs(), k.Addrs...)
+}
 
 // memberAddrs returns the recorded addresses of the other members.
 func (k *Keeper) memberAddrs() (addrs []string) {

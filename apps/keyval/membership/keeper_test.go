@@ -100,6 +100,9 @@ func TestLogsRefusedAddress(t *testing.T) {
 	if !strings.Contains(said.String(), reason) {
 		t.Errorf("the log lacks the reason: %q", said.String())
 	}
+	if got := k.addresses(); len(got) > 0 {
+		t.Errorf("the node would ask %v again, and take the other process's place once that is down", got)
+	}
 }
 
 type fakeCompared struct {
