@@ -73,6 +73,10 @@ func (l link) exchange(kind byte, request, response any, data io.Reader, timeout
 func (n *network) call(to peer, kind byte, request, response any) (err error) {
 	var l link
 	if heartbeat.Is(request) {
+		// After a reset, a heartbeat interval for each closed connection would make the leader step down.
+		if done, err := n.callIdle(to, kind, request, response); done {
+			return err
+		}
 		l, err = n.acquireForHeartbeat(to)
 	} else {
 		l, err = n.acquire(to, kind != appendEntries) // elections are urgent
@@ -84,15 +88,23 @@ func (n *network) call(to peer, kind byte, request, response any) (err error) {
 	return cmp.Or(err, refusal)
 }
 
-// vote is like call, but tries the next connection if an idle one turns out to be closed. A follower
-// does not use its connections, so the peer may have restarted since. Raft would not ask again in
-// this term, and a repeated request does no harm.
-func (n *network) vote(to peer, kind byte, request, response any) error {
+// callIdle sends a request that is safe to repeat on one idle connection after another, while they turn out
+// to be closed. It reports false if all were.
+func (n *network) callIdle(to peer, kind byte, request, response any) (done bool, err error) {
 	for l, ok := n.reuse(to, true); ok; l, ok = n.reuse(to, true) {
 		refusal, err := n.callOn(l, to, kind, request, response)
 		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			return cmp.Or(err, refusal)
+			return true, cmp.Or(err, refusal)
 		}
+	}
+	return false, nil
+}
+
+// vote is like call. A follower does not use its connections, so the peer may have restarted since, and
+// Raft would not ask again in this term.
+func (n *network) vote(to peer, kind byte, request, response any) error {
+	if done, err := n.callIdle(to, kind, request, response); done {
+		return err
 	}
 	if startsCampaign(request) {
 		go n.dialForLeading(to)

@@ -178,3 +178,18 @@ func TestVoteReachesRestartedPeer(t *testing.T) {
 		}
 	}
 }
+
+func TestHeartbeatSkipsClosedConnections(t *testing.T) {
+	a, addr := open(t, rafttransport.Config{ID: "a"}), testbed.FreeAddr(t)
+	for range 2 {
+		b := open(t, rafttransport.Config{ID: "b", Bind: addr})
+		b.SetHeartbeatHandler(acknowledge)
+		if err := sendCommit(a, b, 0); err != nil {
+			t.Fatal(err)
+		}
+		a.dialSpares([]peer{{"b", b.LocalAddr()}})
+		if err := b.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
