@@ -27,6 +27,7 @@ type manifests struct {
 	policy   networkingv1.NetworkPolicy
 	backup   batchv1.CronJob
 	backups  corev1.PersistentVolumeClaim
+	archiver appsv1.Deployment
 }
 
 // read rejects fields that the API does not have.
@@ -65,6 +66,8 @@ func (m *manifests) place(what string) any {
 		return &m.budget
 	case "networking.k8s.io/v1 NetworkPolicy":
 		return &m.policy
+	case "apps/v1 Deployment":
+		return &m.archiver
 	case "batch/v1 CronJob":
 		return &m.backup
 	case "v1 PersistentVolumeClaim":

@@ -223,7 +223,9 @@ func (p *pod) run() error {
 	}()
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
-	p.probing.Go(func() { p.watch(ctx) })
+	if p.container().StartupProbe != nil { // only nodes have probes
+		p.probing.Go(func() { p.watch(ctx) })
+	}
 	return nil
 }
 

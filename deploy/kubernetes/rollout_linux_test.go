@@ -61,6 +61,7 @@ func TestPage(t *testing.T) {
 		w.awaitSame(heading)
 	}
 	r.checkBackups()
+	r.checkArchive()
 
 	r.saveRepairPod()
 	if err := r.run("kubectl exec keyval-0 -- keyval members remove keyval-2"); err != nil {

@@ -16,7 +16,7 @@ fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	# Restart only this node: the operator decides the order of a rolling upgrade.
-	[ -z "$upgraded" ] || systemctl try-restart keyval.service
+	[ -z "$upgraded" ] || systemctl try-restart keyval.service keyval-archive.service
 fi
 # Do not start on first install: the node would bootstrap its own cluster and could not join another.
 if [ -z "$upgraded" ]; then

@@ -6,7 +6,7 @@ set -e
 case "$1" in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl disable --now keyval.service keyval-backup.timer
+		systemctl disable --now keyval.service keyval-backup.timer keyval-archive.service keyval-archive-verify.timer
 	fi
 	;;
 esac

@@ -108,7 +108,7 @@ func tryDeb(t *testing.T, olderDir, newerDir string) {
 		t.Fatal(err)
 	}
 	r.put(t, newerDir, "*.deb")
-	r.take(t, step{install, "", "daemon-reload, try-restart keyval.service"})
+	r.take(t, step{install, "", "daemon-reload, try-restart keyval.service keyval-archive.service"})
 	if !strings.HasSuffix(r.read(t, config), mine) {
 		t.Errorf("the upgrade has changed %s", config)
 	}
@@ -119,7 +119,7 @@ func tryDeb(t *testing.T, olderDir, newerDir string) {
 		}
 	}
 
-	r.take(t, step{"apt remove keyval", "the data is still in " + data, "disable --now keyval.service keyval-backup.timer, daemon-reload"})
+	r.take(t, step{"apt remove keyval", "the data is still in " + data, "disable --now keyval.service keyval-backup.timer keyval-archive.service keyval-archive-verify.timer, daemon-reload"})
 	if r.has("/usr/bin/keyval") || !r.has(config) || !r.has(data) {
 		t.Error("removed, it has left its program, or taken settings or data")
 	}
@@ -160,7 +160,7 @@ func tryRPM(t *testing.T, olderDir, newerDir string) {
 	if said := rpm("-e", "keyval"); !strings.Contains(said, "the data is still in "+data) || r.has("/usr/bin/keyval") || !r.has(data) {
 		t.Errorf("removed, it has left its program, or taken data; it says %q", said)
 	}
-	const want = "daemon-reload, daemon-reload, try-restart keyval.service, disable --now keyval.service keyval-backup.timer, daemon-reload"
+	const want = "daemon-reload, daemon-reload, try-restart keyval.service keyval-archive.service, disable --now keyval.service keyval-backup.timer keyval-archive.service keyval-archive-verify.timer, daemon-reload"
 	if told := r.toldManager(t); told != want {
 		t.Errorf("the service manager was told\n%s, want\n%s", told, want)
 	}

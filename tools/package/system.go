@@ -73,9 +73,13 @@ func (r *release) describePackage(p platform) *nfpm.Info {
 
 // installed writes the files to install into stage and returns their destinations.
 func (r *release) installed(p platform, stage string) (files.Contents, error) {
-	unit, err := r.texts.packagedUnit()
-	if err != nil {
-		return nil, err
+	units := texts{}
+	for _, name := range []string{unitName, archiveUnitName, verifyUnitName} {
+		unit, err := r.texts.packagedUnit(name)
+		if err != nil {
+			return nil, err
+		}
+		units[name] = unit
 	}
 	manual, err := gzipped(func(w io.Writer) error {
 		_, err := w.Write(r.texts["man/keyval.1"])
@@ -94,12 +98,16 @@ func (r *release) installed(p platform, stage string) (files.Contents, error) {
 		packager string // empty for all packagers
 	}{
 		{to: "/usr/bin/keyval", data: p.program.data, mode: 0o755},
-		{to: "/usr/lib/systemd/system/keyval.service", data: unit},
+		{to: "/usr/lib/systemd/system/keyval.service", data: units[unitName]},
 		// It may contain a token, and systemd reads it as root.
 		{to: "/etc/keyval.env", data: r.texts[configName], mode: 0o600, kind: files.TypeConfigNoReplace},
 		{to: "/usr/lib/systemd/system/keyval-backup.service", data: r.texts[backupUnitName]},
 		{to: "/usr/lib/systemd/system/keyval-backup.timer", data: r.texts[backupTimerName]},
 		{to: "/etc/keyval-backup.env", data: r.texts[backupConfigName], mode: 0o600, kind: files.TypeConfigNoReplace},
+		{to: "/usr/lib/systemd/system/keyval-archive.service", data: units[archiveUnitName]},
+		{to: "/usr/lib/systemd/system/keyval-archive-verify.service", data: units[verifyUnitName]},
+		{to: "/usr/lib/systemd/system/keyval-archive-verify.timer", data: r.texts[verifyTimerName]},
+		{to: "/etc/keyval-archive.env", data: r.texts[archiveConfigName], mode: 0o600, kind: files.TypeConfigNoReplace},
 		{to: "/usr/share/keyval/backup.sh", data: r.texts[backupScriptName], mode: 0o755},
 		{to: "/usr/share/man/man1/keyval.1.gz", data: manual},
 		{to: "/usr/share/doc/keyval/copyright", data: copyright},

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"os"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -21,13 +23,19 @@ func TestUnitsNameInstalledFiles(t *testing.T) {
 	for _, c := range contents {
 		installed[c.Destination] = true
 	}
-	unit, err := all.packagedUnit()
-	if err != nil {
-		t.Fatal(err)
+	var units []byte
+	for _, c := range contents {
+		if strings.HasSuffix(c.Destination, ".service") {
+			unit, err := os.ReadFile(c.Source)
+			if err != nil {
+				t.Fatal(err)
+			}
+			units = append(units, unit...)
+		}
 	}
-	named := regexp.MustCompile(`(?m)^(?:ExecStart=(?:/bin/sh )?|EnvironmentFile=-?)(\S+)`).FindAllStringSubmatch(string(unit)+string(all[backupUnitName]), -1)
-	if len(named) != 4 {
-		t.Fatalf("got %q, want a program and an environment file for each of two units", named)
+	named := regexp.MustCompile(`(?m)^(?:ExecStart=(?:/bin/sh )?|EnvironmentFile=-?)(\S+)`).FindAllStringSubmatch(string(units), -1)
+	if len(named) != 8 {
+		t.Fatalf("got %q, want a program and an environment file for each of four units", named)
 	}
 	for _, m := range named {
 		if !installed[m[1]] {

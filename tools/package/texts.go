@@ -21,6 +21,11 @@ const (
 	backupTimerName  = "keyval-backup.timer"
 	backupConfigName = "keyval-backup.env"
 	backupScriptName = "backup.sh"
+
+	archiveUnitName   = "keyval-archive.service"
+	archiveConfigName = "keyval-archive.env"
+	verifyUnitName    = "keyval-archive-verify.service"
+	verifyTimerName   = "keyval-archive-verify.timer"
 )
 
 // linuxFiles maps those names to their paths in the repository.
@@ -31,6 +36,11 @@ var linuxFiles = map[string]string{
 	backupTimerName:  "deploy/package/keyval-backup.timer",
 	backupConfigName: "deploy/package/keyval-backup.env",
 	backupScriptName: "scripts/backup.sh",
+
+	archiveUnitName:   "deploy/package/keyval-archive.service",
+	archiveConfigName: "deploy/package/keyval-archive.env",
+	verifyUnitName:    "deploy/package/keyval-archive-verify.service",
+	verifyTimerName:   "deploy/package/keyval-archive-verify.timer",
 }
 
 // readTexts collects files from the repository, and the manual and completions that the
@@ -71,12 +81,12 @@ func (t texts) archived(p platform) (all []file) {
 	return all
 }
 
-// packagedUnit returns the systemd unit, adjusted to the path at which packages install
+// packagedUnit returns a systemd unit, adjusted to the path at which packages install
 // the program.
-func (t texts) packagedUnit() ([]byte, error) {
+func (t texts) packagedUnit(name string) ([]byte, error) {
 	byHand, packaged := []byte("=/usr/local/bin/keyval "), []byte("=/usr/bin/keyval ")
-	if !bytes.Contains(t[unitName], byHand) {
-		return nil, errors.New(unitName + " does not start /usr/local/bin/keyval")
+	if !bytes.Contains(t[name], byHand) {
+		return nil, errors.New(name + " does not start /usr/local/bin/keyval")
 	}
-	return bytes.ReplaceAll(t[unitName], byHand, packaged), nil
+	return bytes.ReplaceAll(t[name], byHand, packaged), nil
 }

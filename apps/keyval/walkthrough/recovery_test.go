@@ -5,6 +5,7 @@ package walkthrough
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -15,6 +16,7 @@ func TestProductionAndRecovery(t *testing.T) {
 	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], "192.168.0.9"
 	s := newSession(t)
 	const (
+		archiver    = "192.168.0.4"
 		logIn       = "keyval login -token-file ~/frontend.token https://192.168.0.1:11000"
 		countVoters = "keyval members | grep -cE '^node. +(leader|voter) '"
 	)
@@ -34,6 +36,7 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.do(node1, countVoters, "3")
 	s.do(program, "keyval put shop/currency CHF")
 	s.do(node1, "keyval get -endpoints 192.168.0.1:11000 shop/currency", "CHF") // so the survivor has it
+	s.do(archiver, "systemctl stop keyval-archive")                             // it stores the last write, and no second cluster
 
 	s.destroy(node2, "/var/lib/keyval")
 	s.destroy(node3, "/var/lib/keyval")
@@ -50,10 +53,14 @@ func TestProductionAndRecovery(t *testing.T) {
 	}
 	s.follow(production, section(t, production, "## Start the cluster"))
 	s.do(program, "scp ~/last-night.backup "+node1+":")
-	s.follow(recovery, section(t, recovery, "## All nodes are lost"))
+	fromFile, _, _ := strings.Cut(section(t, recovery, "### From a backup file"), "\n### ")
+	s.follow(recovery, strings.Replace(section(t, recovery, "## All nodes are lost"), fromFile, "", 1))
 	s.do(node1, "scp ~/frontend.token "+program+":")
 	s.do(program, logIn)
-	s.do(program, "keyval get shop/currency", "EUR")
+	s.do(program, "keyval get shop/currency", "CHF")
+	s.follow(recovery, fromFile)
+	s.follow(recovery, section(t, recovery, "### With a new CA"))
+	s.do(node1, "keyval get shop/currency", "EUR")
 }
 
 // destroy kills a machine's node, and deletes a directory there. Deleting only the data leaves what a

@@ -3,6 +3,7 @@
 package walkthrough
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -56,9 +57,12 @@ func (s *session) shownPaths(c command, output string) string {
 
 // unitFiles are the units that the packages install.
 var unitFiles = map[string]string{
-	"keyval":              "scripts/keyval.service",
-	"keyval-backup":       "deploy/package/keyval-backup.service",
-	"keyval-backup.timer": "deploy/package/keyval-backup.timer",
+	"keyval":                      "scripts/keyval.service",
+	"keyval-backup":               "deploy/package/keyval-backup.service",
+	"keyval-backup.timer":         "deploy/package/keyval-backup.timer",
+	"keyval-archive":              "deploy/package/keyval-archive.service",
+	"keyval-archive-verify":       "deploy/package/keyval-archive-verify.service",
+	"keyval-archive-verify.timer": "deploy/package/keyval-archive-verify.timer",
 }
 
 var systemctl = regexp.MustCompile(`^systemctl (start|enable --now|stop|restart) (\S+)$`)
@@ -71,15 +75,16 @@ func (s *session) systemctl(c command) error {
 	}
 	verb, name := m[1], m[2]
 	u := unit(s.localPaths(c.machine, read(s.t, unitFiles[name])))
-	if name == "keyval" && (verb == "stop" || verb == "restart") {
-		if n := s.serviceOn(c.machine); n != nil {
+	c.text = strings.TrimPrefix(u.value("ExecStart"), "/usr/local/bin/")
+	if verb == "stop" || verb == "restart" {
+		if n := s.runningOn(c.machine, c.text); n != nil {
 			n.signal(syscall.SIGTERM)
 			if err := s.ended(n, nil); err != nil {
 				return err
 			}
 		}
 	}
-	if verb == "stop" || u.value("OnCalendar") != "" || name == "keyval" && s.serviceOn(c.machine) != nil {
+	if verb == "stop" || u.value("OnCalendar") != "" || s.runningOn(c.machine, c.text) != nil {
 		return nil
 	}
 	if err := os.MkdirAll(s.localPaths(c.machine, "/var/lib/"+u.value("StateDirectory")), 0o700); err != nil {
@@ -89,10 +94,12 @@ func (s *session) systemctl(c command) error {
 	if err != nil {
 		return err
 	}
-	c.text = strings.TrimPrefix(u.value("ExecStart"), "/usr/local/bin/")
 	env = append(env, "HOME=/nonexistent") // a service does not have the reader's login
-	if u.value("Type") == "notify" {
+	switch u.value("Type") {
+	case "notify":
 		return s.startService(c, env)
+	case "exec":
+		return s.startArchiver(c, env)
 	}
 	cmd := s.shell(s.t.Context(), c)
 	cmd.Env = append(cmd.Env, env...)
@@ -148,10 +155,26 @@ func (s *session) startService(c command, env []string) error {
 	}
 }
 
+// startArchiver starts an archiver, and waits until all members know of its first base. A reader is slower.
+func (s *session) startArchiver(c command, env []string) error {
+	if err := s.start(c, env...); err != nil {
+		return err
+	}
+	s.nodes[len(s.nodes)-1].settled = true
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	defer cancel()
+	c.text = `until [ "$(keyval status -all -o json | grep -o '"to":' | wc -l)" -ge 3 ]; do sleep 0.1; done`
+	cmd := s.shell(ctx, c)
+	cmd.Env = append(cmd.Env, env...)
+	return cmd.Run()
+}
+
 // serviceOn returns the node that runs as a machine's service, or nil.
-func (s *session) serviceOn(machine string) *process {
+func (s *session) serviceOn(machine string) *process { return s.runningOn(machine, "keyval serve") }
+
+func (s *session) runningOn(machine, command string) *process {
 	for _, n := range s.nodes {
-		if n.running() && n.machine == machine && n.text == "keyval serve" {
+		if n.running() && n.machine == machine && n.text == command {
 			return n
 		}
 	}
