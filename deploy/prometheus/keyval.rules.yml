@@ -22,6 +22,14 @@ groups:
         expr: |
           keyval_leader_changes_total * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
 
+      # Only the leader counts, because an archive looks old to a member that lags.
+      - record: cluster:keyval_archive_warning:leader
+        expr: |
+          group by (cluster, exported_cluster, archive, code) (
+            (keyval_archive_warning and on (job, instance) keyval_leader == 1)
+              * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          )
+
       # No node knows a leader; or no target of a job named keyval answers; or a known cluster has
       # no target left that answers. A recovered cluster has a new id at a target of the old one.
       - alert: KeyvalNoLeader
@@ -222,3 +230,43 @@ groups:
           summary: A keyval cluster has no recent backup
           description: "No backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} was recorded in the last 26 hours."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnobackup
+
+      - alert: KeyvalArchiveBehind
+        expr: |
+          cluster:keyval_archive_warning:leader{code="archive_behind"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of a keyval cluster is behind
+          description: "The archive {{ $labels.archive }} lacks the writes of more than five minutes."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivebehind
+
+      - alert: KeyvalArchiveFailing
+        expr: |
+          cluster:keyval_archive_warning:leader{code="archive_failing"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of a keyval cluster reports an error
+          description: "The archive {{ $labels.archive }} has had an error for 15 minutes."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivefailing
+
+      - alert: KeyvalArchiveGap
+        expr: |
+          cluster:keyval_archive_warning:leader{code="archive_gap"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of a keyval cluster has a gap
+          description: "The archive {{ $labels.archive }} cannot restore a period within the last day."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivegap
+
+      - alert: KeyvalArchiveUnverified
+        expr: |
+          cluster:keyval_archive_warning:leader{code="archive_unverified"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of a keyval cluster is not verified
+          description: "The archive {{ $labels.archive }} has failed its last verification, or has had none for a week."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchiveunverified

@@ -67,3 +67,18 @@ func askOnce(t *testing.T, method, address, body string, header ...string) (stat
 	}
 	return resp.StatusCode, string(told)
 }
+
+func TestArchives(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	p := open(t, page(c, 0, "cluster"))
+	p.sees("The only member is healthy")
+	ask(t, "POST", node+"/archives", `{"name":"s3://backups/<b>","keep_seconds":60,"from":"2020-01-15T12:00:00Z","to":"2020-02-15T12:00:00Z"}`)
+	p.sees("The archive s3://backups/<b> is")
+	p.sees("keyval archive forget URL")
+	p.until("it shows the range", `/<b>\s+2020-01-1.*2020-02-1.*no gap\s+never/.test(document.querySelector('[aria-labelledby=archives] tbody')?.innerText)`)
+	p.checkAccess("the archives")
+	p.picture("archives")
+	ask(t, "DELETE", node+"/archives?name=s3://backups/%3Cb%3E", "")
+	p.sees("The only member is healthy")
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 const doctorAbout = `Checks every member of the cluster, including whether it can reach the others, and reports existing
@@ -156,6 +157,11 @@ func (s *session) printReport(r *doctor.Report) error {
 			return err
 		}
 	}
+	for _, a := range r.Archives {
+		if err := s.line("the archive", a.Name, restorable(a.Archive)); err != nil {
+			return err
+		}
+	}
 	var speeds []string
 	for _, l := range r.LogStores {
 		speeds = append(speeds, fmt.Sprintf("%s %.2f ms", l.LogStore, l.MedianMS))
@@ -180,6 +186,18 @@ func (s *session) printReport(r *doctor.Report) error {
 		summary += ": no problems found"
 	}
 	return s.line(summary)
+}
+
+// restorable describes the range that can be restored from an archive.
+func restorable(a api.Archive) string {
+	if a.From.IsZero() || a.To.IsZero() {
+		return "has nothing to restore yet"
+	}
+	text := "can be restored from " + zonedTime(a.From) + " to " + zonedTime(a.To)
+	if a.LastGap.After(a.From) {
+		text += ", with gaps before " + zonedTime(a.LastGap)
+	}
+	return text
 }
 
 const debugAbout = `FILE is a tar.gz with each node's status, members, metrics and settings, and the findings of

@@ -80,3 +80,16 @@ func unfinishedPurges(members []api.Member, answers []api.Status, errs []error, 
 	}
 	return unfinished, working
 }
+
+// noteArchivedVersions says how long each archive keeps what was just purged. An archiver takes a base
+// after a purge, and prunes every hour.
+func (s *session) noteArchivedVersions(ctx context.Context) {
+	archives, err := s.Archives(ctx)
+	if err != nil {
+		s.note("cannot tell whether an archive still holds the purged versions: %v; keyval doctor lists the archives", err)
+	}
+	for _, a := range archives {
+		until := time.Now().Add(time.Duration(a.KeepSeconds)*time.Second + time.Hour)
+		s.note("the archive %s still holds the purged versions until about %s, or longer if its archiver stops: to remove them now, with every earlier restore point, run keyval archive prune URL -before now", a.Name, zonedTime(until))
+	}
+}

@@ -273,6 +273,7 @@ func purgeCommand() *command {
 				s.note("warning: nothing was purged, because %s", prefixAdvice(s.args[0]))
 			} else {
 				s.awaitPurge(ctx)
+				s.noteArchivedVersions(ctx)
 				s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			}
 			switch {

@@ -39,6 +39,7 @@ func (x *Examination) Diagnose(r *Report) {
 	}
 	x.judgeForeign(r)
 	x.judgeQuota(r)
+	x.judgeArchives(r)
 	if x.Cluster.ClusterID == "" {
 		return // no node reported the membership
 	}
@@ -126,6 +127,27 @@ func shareRemedy(w api.PrefixWarning) string {
 		return "see keyval usage; delete what has piled up and stop its source" + raise
 	}
 	return ""
+}
+
+// archiveConditions has the condition of each warning about an archive.
+var archiveConditions = map[string]string{
+	api.WarningArchiveBehind: "archive-behind", api.WarningArchiveFailing: "archive-failing",
+	api.WarningArchiveGap: "archive-gap", api.WarningArchiveUnverified: "archive-unverified",
+}
+
+// judgeArchives asks the most current member, because an archive looks old to one that lags.
+func (x *Examination) judgeArchives(r *Report) {
+	var applied uint64
+	for _, m := range x.Members {
+		if s := m.Status; s != nil && s.AppliedIndex > applied {
+			applied, r.Archives = s.AppliedIndex, s.Archives
+		}
+	}
+	for _, a := range r.Archives {
+		for _, w := range a.Warnings {
+			r.warn(cmp.Or(archiveConditions[w.Code], "archive-failing"), "", w)
+		}
+	}
 }
 
 func findWarning(all []api.Warning, code, member string) (w api.Warning, found bool) {

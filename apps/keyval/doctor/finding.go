@@ -54,6 +54,9 @@ type Report struct {
 	Findings  []Finding  `json:"findings"`
 	Unknown   []Unknown  `json:"unknown"`
 	LogStores []LogSpeed `json:"log_stores,omitempty"` // on this machine's disk
+
+	// Archives are the continuous backups, as the most current member knows them.
+	Archives []api.ArchiveStatus `json:"archives,omitempty"`
 }
 
 // NewReport returns an empty report.
@@ -158,6 +161,10 @@ var Conditions = []Condition{
 	{"joining", Warning, "a node has been joining for more than ten minutes", "check the log of NODE, or remove it with keyval members remove NODE"},
 	{"announced", Warning, "a member was added with etcdctl member add more than ten minutes ago, and has not joined", "start it, or remove it with etcdctl member remove"},
 	{"behind", Warning, "a member is many log entries behind, or has been catching up for several seconds", "check the disk, CPU and network of NODE"},
+	{"archive-behind", Warning, "an archive lacks more than five minutes beyond its interval, which would be lost with the cluster", "start its archiver, or check its log; if the archive is retired, run keyval archive forget URL"},
+	{"archive-failing", Warning, "an archiver reports an error, such as a failed upload or deletion", "check the archiver's log, and the store's credentials and free space"},
+	{"archive-unverified", Warning, "an archive has failed its last verification, or has had none for a week", "run keyval archive verify URL every night; if it fails, take a backup with keyval backup"},
+	{"archive-gap", Warning, "a period within the last day cannot be restored from an archive", "see keyval archive list URL for what can be restored, and the archiver's log for the cause"},
 	{"two-voters", Warning, "there are two voters, and the loss of either stops all writes", "add a third node"},
 	{"certificate-ends", Warning, "a certificate or its CA is in the last tenth of its lifetime", "issue NODE a new certificate: see keyval cert issue -h"},
 	{"clock", Warning, "clocks differ by more than a second: tokens and certificates expire early or late, and logs cannot be correlated", "run a time service, such as chrony, on every machine"},

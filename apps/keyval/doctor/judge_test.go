@@ -102,7 +102,18 @@ func faults() []fault {
 		m.Err, m.Status, m.Diagnostics, m.Readiness, m.LastContactMS = errors.New("refused"), nil, nil, nil, &long
 	}
 	long := int64(300_000)
+	archive := func(code string) func(*Examination) {
+		return func(x *Examination) {
+			x.Members[0].Status.Archives = []api.ArchiveStatus{{Warnings: []api.Warning{{Code: api.WarningArchiveBehind, Message: "outdated"}}}}
+			x.Members[1].Status.Archives = []api.ArchiveStatus{{Warnings: []api.Warning{{Code: code, Message: "current"}}}}
+			x.Members[1].Status.AppliedIndex++
+		}
+	}
 	return []fault{
+		{"archive-behind", 3, archive(api.WarningArchiveBehind), "current"},
+		{"archive-failing", 3, archive(api.WarningArchiveFailing), "current"},
+		{"archive-gap", 3, archive(api.WarningArchiveGap), "current"},
+		{"archive-unverified", 3, archive(api.WarningArchiveUnverified), "current"},
 		{"no-leader", 3, func(x *Examination) {
 			for _, m := range x.Members {
 				m.Status.Leader, m.Status.Node.State = nil, "candidate"

@@ -36,6 +36,7 @@ type Source struct {
 	Age             func() (age time.Duration, known bool) // staleness of the node's state
 	Activity        func() httpapi.Activity
 	Certificates    func() []api.Certificate
+	Archives        func() []api.ArchiveStatus
 	DroppedLogLines func() uint64
 	Others          []prometheus.Collector // are served too
 
@@ -57,6 +58,7 @@ type readings struct {
 
 	source   *Source
 	activity httpapi.Activity
+	archives []api.ArchiveStatus
 }
 
 // gauge is one row of gaugeTable. Its read sets nothing if the value is currently unknown.
@@ -79,7 +81,7 @@ func boolValue(b bool) float64 {
 }
 
 // gaugeTable lists everything that is read at scrape time. Names that end in _total are counters.
-var gaugeTable = slices.Concat(nodeGauges, memberGauges, usageGauges)
+var gaugeTable = slices.Concat(nodeGauges, memberGauges, usageGauges, archiveGauges)
 
 // gauges is the collector for gaugeTable.
 type gauges struct {
@@ -120,6 +122,9 @@ func (g *gauges) Collect(to chan<- prometheus.Metric) {
 	l := &readings{
 		status: s.Node.Status(), cluster: s.Node.Cluster(), usage: s.Usage(), leases: s.countLeases(),
 		checks: append(s.Node.Ready(), s.Checks()...), now: time.Now(), version: s.Version, source: s,
+	}
+	if s.Archives != nil {
+		l.archives = s.Archives()
 	}
 	if s.Activity != nil {
 		l.activity = s.Activity()

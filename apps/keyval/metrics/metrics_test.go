@@ -57,6 +57,10 @@ func scrape(t *testing.T, m *Metrics) string {
 		Activity: func() httpapi.Activity {
 			return httpapi.Activity{Watches: 4, WatchesBehind: 5, StreamWrites: 6, StreamReads: 7, Forwarded: 8, Unforwarded: 9, BackedUp: time.Unix(1000, 0)}
 		},
+		Archives: func() []api.ArchiveStatus {
+			a := api.Archive{Name: "/a", From: time.Unix(1, 0), To: time.Unix(4, 0), LastGap: time.Unix(2, 0), Verified: time.Unix(3, 0)}
+			return []api.ArchiveStatus{{Archive: a, Warnings: []api.Warning{{Code: api.WarningArchiveGap}}}}
+		},
 		Certificates: func() []api.Certificate {
 			sooner := time.Unix(1500, 0)
 			return []api.Certificate{{Port: "raft", NotAfter: time.Unix(2000, 0)}, {Port: "http", NotAfter: time.Unix(2000, 0), AuthorityNotAfter: &sooner}}
@@ -94,6 +98,7 @@ func TestMetrics(t *testing.T) {
 		`keyval_last_backup_timestamp_seconds{cluster=""} 1000`, `keyval_certificate_expiry_timestamp_seconds{port="raft"} 2000`, `keyval_certificate_expiry_timestamp_seconds{port="http"} 1500`,
 		`keyval_http_requests_total{route="/key/{key}",status="404"} 1`, `keyval_http_request_seconds_count{route="none"} 1`,
 		`keyval_prefix_bytes{prefix="a\"/"} 300`, `keyval_prefix_writes_per_second{prefix="99/"} 99`, `keyval_full_prefixes{prefix="b/"} 1`, `keyval_quota_full_seconds +Inf`,
+		`keyval_archive_oldest_timestamp_seconds{archive="/a"} 1`, `keyval_archive_newest_timestamp_seconds{archive="/a"} 4`, `keyval_archive_warning{archive="/a",code="archive_gap"} 1`,
 		`go_goroutines `,
 	} {
 		if !strings.Contains(got, "\n"+want) {

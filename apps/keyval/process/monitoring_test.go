@@ -51,11 +51,19 @@ func TestMonitoring(t *testing.T) {
 		return nil
 	})
 	p.expectPanels()
-	c.expectDocumented()
 	c.expectProfiles(profiled)
 	if firing, err := p.query(`max_over_time(ALERTS{alertstate="firing", alertname!="KeyvalNoBackup"}[10m])`); err == nil {
 		t.Fatalf("while all is well there were %v", firing)
 	}
+
+	for _, report := range []string{
+		`{"name":"/a","keep_seconds":60,"from":"2020-01-01T00:00:00Z","last_gap":"2020-01-02T00:00:00Z","to":"2020-01-03T00:00:00Z"}`,
+		`{"name":"/a","verified":"2020-01-03T00:00:00Z"}`,
+	} {
+		c.nodes[1].awaitAnswer(http.MethodPost, "/archives", report, http.StatusOK, "")
+	}
+	p.awaitAlert("KeyvalArchiveBehind")
+	c.expectDocumented()
 
 	setQuota := func(bytes uint64) {
 		t.Helper()

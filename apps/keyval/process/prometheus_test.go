@@ -63,7 +63,7 @@ func TestAlertsAreExplained(t *testing.T) {
 // made lists the alerts that TestMonitoring triggers. The others are tested in testdata/alerts.yml.
 var made = []string{
 	"KeyvalNoBackup", "KeyvalQuotaShort", "KeyvalLeaderChanges", "KeyvalMemberSilent",
-	"KeyvalNodeDown", "KeyvalNoLeader", "KeyvalRequestsFail", "KeyvalNotReady",
+	"KeyvalNodeDown", "KeyvalNoLeader", "KeyvalRequestsFail", "KeyvalNotReady", "KeyvalArchiveBehind",
 }
 
 func TestEveryAlertIsTested(t *testing.T) {

@@ -58,7 +58,7 @@ func (s *server) metricsHandler() http.Handler {
 	source := metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
 		Settings: s.settingsInEffect, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
-		Prefixes: s.prefixes, PublicPrefixes: s.cfg.MetricsPrefixes, DroppedLogLines: s.logs.Dropped,
+		Prefixes: s.prefixes, PublicPrefixes: s.cfg.MetricsPrefixes, DroppedLogLines: s.logs.Dropped, Archives: s.archives,
 	}
 	if s.etcdMetrics != nil {
 		source.Others = s.etcdMetrics.Collectors(s.node, etcdapi.MemberID)
@@ -81,6 +81,13 @@ func (s *server) prefixes() (fsm.UsageReport, []api.PrefixWarning) {
 func (s *server) stateAge() (age time.Duration, known bool) {
 	age, err := s.node.ReadBarrier(context.Background(), node.ReadOptions{}) // does not block
 	return age, err == nil && age != node.UnknownAge
+}
+
+func (s *server) archives() []api.ArchiveStatus {
+	if h := s.api.Load(); h != nil {
+		return h.Archives()
+	}
+	return nil
 }
 
 func (s *server) activity() httpapi.Activity {

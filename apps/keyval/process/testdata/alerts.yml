@@ -210,3 +210,50 @@ tests:
               summary: A certificate of a keyval node expires soon
               description: "The certificate of a:1 for raft expires in 6d 22h 0m 0s."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalcertificateends
+
+  - name: a follower has warnings about an archive, and later the leader has too
+    interval: 1m
+    input_series:
+      - {series: 'keyval_node_info{job="keyval", instance="a:1", node="a", cluster="c"}', values: "1x60"}
+      - {series: 'keyval_node_info{job="keyval", instance="b:1", node="b", cluster="c"}', values: "1x60"}
+      - {series: 'keyval_leader{job="keyval", instance="a:1"}', values: "1x60"}
+      - {series: 'keyval_leader{job="keyval", instance="b:1"}', values: "0x60"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="b:1", archive="/a", code="archive_behind"}', values: "1x60"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_behind"}', values: "_x20 1x40"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_failing"}', values: "_x20 1x40"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_gap"}', values: "_x20 1x40"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_unverified"}', values: "_x20 1x40"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: KeyvalArchiveBehind}
+      - eval_time: 40m
+        alertname: KeyvalArchiveBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, archive: /a, code: archive_behind}
+            exp_annotations:
+              summary: The continuous backup of a keyval cluster is behind
+              description: "The archive /a lacks the writes of more than five minutes."
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivebehind
+      - eval_time: 40m
+        alertname: KeyvalArchiveFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, archive: /a, code: archive_failing}
+            exp_annotations:
+              summary: The continuous backup of a keyval cluster reports an error
+              description: "The archive /a has had an error for 15 minutes."
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivefailing
+      - eval_time: 40m
+        alertname: KeyvalArchiveGap
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, archive: /a, code: archive_gap}
+            exp_annotations:
+              summary: The continuous backup of a keyval cluster has a gap
+              description: "The archive /a cannot restore a period within the last day."
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivegap
+      - eval_time: 40m
+        alertname: KeyvalArchiveUnverified
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, archive: /a, code: archive_unverified}
+            exp_annotations:
+              summary: The continuous backup of a keyval cluster is not verified
+              description: "The archive /a has failed its last verification, or has had none for a week."
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchiveunverified

@@ -74,7 +74,7 @@ function draw(main, { verdict, last, before, failure }, absent, timeline) {
         last && verdict.tryOthers && otherMembers(last),
       ),
       findings(all.filter((f) => !covered.includes(f))),
-      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), leaderships(last, timeline)),
+      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), archives(last), leaderships(last, timeline)),
     ),
   )
 }
@@ -82,7 +82,7 @@ function draw(main, { verdict, last, before, failure }, absent, timeline) {
 const runbooks = 'docs/recovery.md'
 
 /** Matches a command in a remedy, with its flags and placeholders. */
-const command = /(keyval (?:members (?:remove|undrain|drain|lead) [^\s,;]+|(?:cert|lease|log|quota) [a-z]+|backup|bench|doctor|events|export|members|recover|rejoin|secure|settings|status|usage)\b(?: (?:-[a-z-]+|[A-Z]+\b|\w+=\w+))*)/
+const command = /(keyval (?:members (?:remove|undrain|drain|lead) [^\s,;]+|(?:archive|cert|lease|log|quota) [a-z]+|backup|bench|doctor|events|export|members|recover|rejoin|secure|settings|status|usage)\b(?: (?:-[a-z-]+|[A-Z]+\b|\w+=\w+))*)/
 
 /** @param {string} remedy */
 const withCommands = (remedy) => remedy.split(command).map((part, i) => (i % 2 === 1 ? el('code', null, part) : part))
@@ -154,7 +154,7 @@ function summary(o, before) {
   ]
   return el('div.panel.row.summary', null,
     el('dl.facts.grow', null, facts.map(([name, value]) => el('div', null, el('dt', null, name), el('dd', null, value)))),
-    hasRight('backup') && hasLeader(o) && el('button', { type: 'button', onclick: confirmBackup }, 'Download a backup'),
+    (hasRight('backup') || hasRight('archive')) && hasLeader(o) && el('button', { type: 'button', onclick: confirmBackup }, 'Download a backup'),
   )
 }
 
@@ -164,6 +164,29 @@ function members(o, absent) {
   return el('section', { 'aria-labelledby': 'members' },
     el('h2', { id: 'members' }, count(o.members.length, 'member')),
     el('ul.members', null, sortedById(o.cluster.members).map((m) => memberCard(o, m, newest, absent.find((a) => a.node === m.id)?.from))),
+  )
+}
+
+/**
+ * Lists the continuous backups, as the most current member knows them. Their problems are among the findings.
+ * @param {Overview} o
+ */
+function archives(o) {
+  const all = o.members.flatMap((m) => m.status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]?.archives
+  if (!all) return null
+  const ago = (/** @type {string} */ at) => `${duration(Math.max(0, Date.parse(o.at) - Date.parse(at)) / 1000)} ago`
+  return el('section.panel', { 'aria-labelledby': 'archives' },
+    el('header', null, el('h2', { id: 'archives' }, 'Continuous backup'), el('span.muted', null, 'reported once a minute')),
+    el('div.scroll', { tabindex: '0', role: 'region', 'aria-label': 'Table of archives' }, el('table', null,
+      el('thead', null, el('tr', null, ['Archive', 'Restorable from', 'To', 'Last gap ended', 'Verified'].map((name) => el('th', { scope: 'col' }, name)))),
+      el('tbody', null, all.map((a) => el('tr', { 'data-key': a.name },
+        el('th', { scope: 'row' }, a.name),
+        el('td', null, a.from ? time(a.from) : 'nothing yet'),
+        el('td', null, a.to && `${time(a.to)} (${ago(a.to)})`),
+        el('td', null, a.last_gap && a.from && Date.parse(a.last_gap) > Date.parse(a.from) ? time(a.last_gap) : 'no gap'),
+        el('td', null, a.verify_error && 'failed ', a.verified ? ago(a.verified) : 'never'),
+      ))),
+    )),
   )
 }
 

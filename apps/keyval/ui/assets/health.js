@@ -13,9 +13,10 @@ import { sentence, time } from './text.js'
  * @typedef {{state_bytes: number, quota_bytes: number, history_bytes: number, log_bytes: number, snapshot_bytes: number,
  *   free_bytes?: number}} Usage
  * @typedef {{leader: string, term: number, since: string}} Leadership
+ * @typedef {{name: string, from?: string, to?: string, last_gap?: string, verified?: string, verify_error?: string}} Archive
  * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
  *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
- *   caught_up: boolean, shadow?: Shadow, usage?: Usage}} Status
+ *   caught_up: boolean, shadow?: Shadow, usage?: Usage, archives?: Archive[]}} Status
  * @typedef {{severity: 'ok' | 'warning' | 'critical', title: string, detail?: string, isolated?: boolean}} Summary
  * @typedef {{id: string, health?: Summary, error?: string, status?: Status, appends?: Latency}} Report a member's own report
  * @typedef {{node_id: string, at: string, cluster: {cluster_id: string, term: number, leader: string, members: Member[], https?: boolean},

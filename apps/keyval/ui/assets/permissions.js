@@ -52,7 +52,7 @@ export const userName = () => user.name
 /** Reports whether the user is root, or authentication is disabled. */
 export const isUnrestricted = () => !user.rights
 
-/** @param {'members' | 'backup'} right */
+/** @param {'members' | 'backup' | 'archive'} right */
 export const hasRight = (right) => user.rights?.includes(right) ?? true
 
 /** @param {'read' | 'write'} access */
