@@ -37,4 +37,7 @@ var procedures = []procedure{
 	{"recover a node of a working cluster", recoverNeedlessly},
 	{"lose every disk, and restore a nightly or older backup", rebuildFromBackup},
 	{"lose every disk, and import a snapshot of etcdctl", rebuildFromSnapshot},
+	{"restore the wrong moment from an archive, and then the right one", restoreFromArchive},
+	{"lose every disk while the archiver runs, and restore its archive", rebuildFromArchive},
+	{"delete all keys, and revert them from an archive", revertFromArchive},
 }

@@ -45,6 +45,9 @@ type Config struct {
 	// faults and clients replace the usual ones.
 	Slow bool
 
+	// Archive runs an archiver, and checks what can be restored. A run with Slow has none.
+	Archive bool
+
 	// KeepSlowLeader is as in [node.Config].
 	KeepSlowLeader bool
 
@@ -141,6 +144,18 @@ func (r *Result) simulate(config Config) {
 	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, ClockDrift: config.ClockDrift || config.WildClocks, Cue: c.awaitLeader}
 	if config.Quiet {
 		o.Pause = 3 * time.Second
+	}
+	if config.Archive {
+		a, err := c.startArchiving()
+		if r.Stuck = err; err != nil {
+			return
+		}
+		defer func() {
+			if r.Stuck == nil {
+				within(5*time.Minute, "the archive is wrong", a.check)
+			}
+			a.stop()
+		}()
 	}
 	w, err := workload.Start(o)
 	if err != nil {

@@ -36,7 +36,7 @@ func setting(t *testing.T, name string, or uint64) uint64 {
 // KEYVAL_SIM_SEED. KEYVAL_SIM_FAULTS restricts the faults to a comma-separated list, and
 // KEYVAL_SIM_CLOCKS=wild lets clocks drift in every run. Every fifth run checks liveness, and with
 // KEYVAL_SIM_SLOW=1 all do. KEYVAL_SIM_RESULTS names a file that gets one line per run. Runs that are
-// already in it are not repeated.
+// already in it are not repeated. Every seventh run has an archiver, and with KEYVAL_SIM_ARCHIVE=1 all do.
 func TestFaults(t *testing.T) {
 	length := time.Duration(setting(t, "KEYVAL_SIM_MINUTES", 3)) * time.Minute
 	simulate(t, setting(t, "KEYVAL_SIM_SEED", 3), setting(t, "KEYVAL_SIM_RUNS", 1), length)
@@ -55,7 +55,7 @@ func simulate(t *testing.T, first, runs uint64, length time.Duration) {
 			t.Parallel()
 			begun := time.Now()
 			c := Config{
-				Seed: seed, Nodes: []int{3, 3, 5}[seed%3], Length: length,
+				Seed: seed, Nodes: []int{3, 3, 5}[seed%3], Length: length, Archive: seed%7 == 3 || os.Getenv("KEYVAL_SIM_ARCHIVE") == "1",
 				Connections: seed%4 == 1, Quiet: seed%8 > 1, ClockDrift: seed%4 == 0 || os.Getenv("KEYVAL_SIM_CLOCKS") == "wild",
 			}
 			if c.Slow = seed%5 == 0 || os.Getenv("KEYVAL_SIM_SLOW") == "1"; c.Slow {

@@ -205,7 +205,7 @@ type directTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t *directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if strings.HasPrefix(r.URL.Path, "/watch") || r.URL.Path == "/stream" {
+	if strings.HasPrefix(r.URL.Path, "/watch") || r.URL.Path == "/stream" || r.URL.Path == "/log/base" {
 		return t.Transport.RoundTrip(r)
 	}
 	l, err := t.connect(r.Context(), r.URL.Host)

@@ -70,7 +70,7 @@ current-context: test
 `
 
 // startControlPlane starts the programs in bin on a store, and returns when the API server is ready.
-func startControlPlane(t *testing.T, bin string, endpoints []string) *controlPlane {
+func startControlPlane(t *testing.T, bin string, endpoints []string, apiServerFlags ...string) *controlPlane {
 	t.Helper()
 	p := &controlPlane{t: t, bin: bin, dir: t.TempDir(), running: map[string]*fleet.Process{}}
 	addr, token := freeAddr(t), rand.Text()
@@ -84,7 +84,7 @@ func startControlPlane(t *testing.T, bin string, endpoints []string) *controlPla
 		t.Fatal(err)
 	}
 	certFile, signingFile := p.write("server.crt", certificate), p.write("signing.key", signingKey)
-	p.run("kube-apiserver",
+	p.run("kube-apiserver", append(apiServerFlags,
 		"--etcd-servers="+strings.Join(endpoints, ","), "--etcd-compaction-interval=10s",
 		"--bind-address="+host, "--advertise-address="+host, "--secure-port="+port, "--endpoint-reconciler-type=none",
 		"--tls-cert-file="+certFile, "--tls-private-key-file="+p.write("server.key", key),
@@ -92,7 +92,7 @@ func startControlPlane(t *testing.T, bin string, endpoints []string) *controlPla
 		"--service-account-issuer=https://"+addr, "--service-cluster-ip-range=10.96.0.0/24",
 		"--service-account-key-file="+signingFile, "--service-account-signing-key-file="+signingFile,
 		"--disable-admission-plugins=TaintNodesByCondition", // no kubelet reports that a node is ready
-	)
+	)...)
 	p.connect(addr, token, certificate)
 
 	p.write("kubeconfig", fmt.Appendf(nil, kubeconfig, addr, token))
