@@ -23,7 +23,8 @@ func (f *folder) name() string {
 	return fmt.Sprintf("%s/%s.%s.%d", f.cluster, f.id, f.parent, f.fork)
 }
 
-var folderPattern = regexp.MustCompile(`^([\w-]+)/([\w-]+)(?:\.([\w-]+)\.(\d+))?$`)
+// A cluster's id may begin with a node's, which can have dots and colons, but not only dots.
+var folderPattern = regexp.MustCompile(`^(\.*[\w:-][\w.:-]*)/([\w-]+)(?:\.([\w-]+)\.(\d+))?$`)
 
 // parseFolder returns nil for a name that no archiver has written.
 func parseFolder(name string) *folder {
