@@ -49,6 +49,7 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	}
 	byTime := func(a, b api.TimelineEvent) int { return a.At.Compare(b.At) }
 	slices.SortStableFunc(seen, byTime)
+	seen = excuseElectors(seen)
 	dateCrashes(seen)
 	excuseStops(seen)
 	orderElections(seen)
@@ -68,6 +69,27 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 	mergePoints(&t)
 	markIncomplete(&t, seen, gaps)
 	return t
+}
+
+// excuseElectors drops a leader's reports that members were silent, if they replaced it just then. It was
+// the leader that was frozen or cut off, and as a follower it would not notice their return.
+func excuseElectors(seen []api.TimelineEvent) []api.TimelineEvent {
+	return slices.DeleteFunc(slices.Clone(seen), func(silent api.TimelineEvent) bool {
+		if silent.Kind != api.KindMemberSilent {
+			return false
+		}
+		lost := false
+		for _, e := range between(seen, silent.At.Add(-slack), silent.At.Add(slack)) {
+			switch aboutWitness := slices.Contains(silent.SeenBy, e.Node); {
+			case !slices.Contains(e.SeenBy, silent.Node):
+			case e.Kind == api.KindLeaderLost:
+				lost = aboutWitness
+			case e.Kind == api.KindLeaderElected && lost && !aboutWitness:
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // dateCrashes moves each crash to when the others missed the member. The member itself knows only

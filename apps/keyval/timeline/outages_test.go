@@ -285,3 +285,16 @@ func TestOutageOutlivesGrowth(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedLeaderDoesNotBlameItsElectors(t *testing.T) {
+	const script = "10 abc lost a 1; 10 a silent b; 10 a silent c; 10 b silent a; 10.3 bc found b 2; 10.8 a found b 2"
+	var silent string
+	for _, e := range play(t, script, "", "abc", api.TimelineQuery{Since: second(0), Until: second(60)}).Events {
+		if e.Kind == api.KindMemberSilent {
+			silent += e.Node
+		}
+	}
+	if silent != "a" {
+		t.Errorf("got silences of %q, want only that of a", silent)
+	}
+}
