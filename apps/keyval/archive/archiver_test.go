@@ -100,8 +100,8 @@ func TestFullQueueStopsReading(t *testing.T) {
 		c.with(func() { c.failure = client.ErrUnavailable })
 		s.setFault(nil)
 		time.Sleep(time.Minute)
-		if got := s.open().Ranges()[0].LastIndex; got < 12 || got > 24 {
-			t.Errorf("the archiver held %d entries of 1MiB, want about 16", got)
+		if got := s.open().Ranges()[0].LastIndex; got < 6 || got > 14 {
+			t.Errorf("the archiver held %d entries of 1MiB, want about 8", got)
 		}
 	})
 }

@@ -26,7 +26,7 @@ const (
 	// idleEvery is how often an empty segment shows that nothing has happened.
 	idleEvery = time.Minute
 	// The queue of segments bridges an outage of the store. When it is full, the members' logs do.
-	queueBytes    = 16 << 20
+	queueBytes    = 8 << 20
 	queueSegments = 8192
 )
 

@@ -26,7 +26,7 @@ const segmentMagic = "keyvalLG\x01"
 
 const (
 	// A segment ends once it has segmentBytes before compression.
-	segmentBytes = 4 << 20
+	segmentBytes = 2 << 20
 	// maxSegmentBytes leaves room for the largest entry.
 	maxSegmentBytes = 128 << 20
 )

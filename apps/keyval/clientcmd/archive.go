@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -130,6 +131,9 @@ func (s *session) runArchiver(ctx context.Context, o archive.Options) error {
 	}
 	if err := at.Create(); err != nil {
 		return cannotWrite(at.String(), err)
+	}
+	if s.getenv("GOGC") == "" { // its heap is a few large buffers, which are cheap to collect
+		defer debug.SetGCPercent(debug.SetGCPercent(25))
 	}
 	log := logqueue.New(s.stderr, s.newLogger) // a log that is not read must not stop the backup
 	defer log.Close()

@@ -45,6 +45,9 @@ func startS3(t *testing.T) (query string) {
 	for i, name := range ports {
 		_, port, _ := net.SplitHostPort(addrs[i])
 		args = append(args, "-"+name+"="+port)
+		if part, ok := strings.CutSuffix(name, ".port.grpc"); ok { // no flag moves these sockets
+			t.Cleanup(func() { _ = os.Remove("/tmp/seaweedfs-" + part + "-grpc-" + port + ".sock") })
+		}
 	}
 	server, err := launchProgram(weed, nil, "", []string{"HOME=" + dir}, args...)
 	if err != nil {
