@@ -37,6 +37,9 @@ func archived(t *testing.T, node server.Config, flags []string, lines ...string)
 		t.Log(lines.Text())
 	}
 	playAll(t, node, lines...)
+	for ctx.Err() == nil && !strings.Contains(replay(t, node, "status -o json"), `"from":`) { // the range is reported
+		time.Sleep(100 * time.Millisecond)
+	}
 	stop()
 	if rest, _ := io.ReadAll(log); <-exited != 0 {
 		t.Fatalf("the archiver failed: %s", rest)
