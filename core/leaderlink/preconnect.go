@@ -72,8 +72,9 @@ func (l *Link) keepStandby(ctx context.Context, member node.Peer, s standby) {
 	var pinged time.Time
 	for running := true; running; running = tick.Wait(ctx, standbyEvery) {
 		held, _ := l.standbys.Load(s)
-		if conn, ok := held.(*mux.Conn); !ok || conn.Ended() {
-			l.standbys.CompareAndDelete(s, held)
+		if conn, ok := held.(*mux.Conn); ok && conn.Ended() {
+			l.standbys.CompareAndDelete(s, held) // after a reset, the connections in use are replaced first
+		} else if !ok {
 			if opened, err := l.connect(ctx, member); err == nil {
 				pinged = time.Now()
 				l.addStandby(s, opened)

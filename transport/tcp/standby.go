@@ -97,14 +97,22 @@ func (n *network) Preconnect(members []raft.Server) {
 // maintain keeps r full until ctx is done, and then closes its connections.
 func (n *network) maintain(ctx context.Context, to peer, r *reserve) {
 	for ctx.Err() == nil {
-		for range standbyConns - n.prune(r, (*watchedConn).usable) {
+		reset := false
+		missing, refill := standbyConns-n.prune(r, func(w *watchedConn) bool {
+			reset = reset || !w.usable() && !w.owner.retired.Load()
+			return w.usable()
+		}), r.refill
+		if reset { // skip a round: these handshakes would delay those of the heartbeats
+			missing, refill = 0, nil
+		}
+		for range missing {
 			if ctx.Err() != nil || n.addStandby(to, r) != nil {
 				break
 			}
 		}
 		select {
 		case <-time.After(standby.RetryEvery):
-		case <-r.refill:
+		case <-refill:
 		case <-ctx.Done():
 		}
 	}
