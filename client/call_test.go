@@ -135,13 +135,13 @@ func TestRefusalAfterLostAttempt(t *testing.T) {
 			t.Errorf("the first try was refused: %v", err)
 		}
 		tries := 0
-		n.set("a", func(w http.ResponseWriter, r *http.Request) {
+		n.set("a", member("leader", func(w http.ResponseWriter, r *http.Request) {
 			if tries++; tries == 1 {
 				hangs(w, r)
 				return
 			}
 			refuses(conflict)(w, r)
-		})
+		}))
 		if _, err := c.Put(t.Context(), "k", nil, client.IfAbsent()); !errors.Is(err, client.ErrConflict) || !errors.Is(err, client.ErrUnknownOutcome) {
 			t.Errorf("the second try was refused, and the first is lost: %v", err)
 		}
