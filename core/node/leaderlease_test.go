@@ -133,6 +133,12 @@ func TestEarlyElection(t *testing.T) {
 			time.Sleep(time.Second)
 			c.cut(time.Minute, "n0")
 		}, 150 * ms, 350 * ms},
+		{"crash during a probe", 3, nil, func(c *watchedCluster) {
+			c.put(c.nodes[0], "k", "v")
+			c.cut(0, "n0")
+			time.Sleep(210 * ms)
+			c.reset()
+		}, 0, 60 * ms},
 		{"after leader reads", 3, nil, func(c *watchedCluster) { c.nodes[0].lease.use(); time.Sleep(3 * time.Second); c.crash() }, 0, 40 * ms},
 		{"off on the leader", 3, off("n0"), (*watchedCluster).crash, 800 * ms, time.Minute},
 		{"off on a follower", 3, off("n2"), (*watchedCluster).crash, 800 * ms, time.Minute},

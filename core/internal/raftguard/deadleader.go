@@ -86,14 +86,12 @@ func (d *detector) probeTimeout() time.Duration {
 }
 
 // sleep is like [await.SleepOrWake], and notes if it ends late.
-func (d *detector) sleep(ctx context.Context, duration time.Duration, wake <-chan struct{}) bool {
+func (d *detector) sleep(ctx context.Context, duration time.Duration, wake <-chan struct{}) {
 	due := time.Now().Add(duration)
-	defer func() {
-		if late := time.Since(due); late > d.grace/4 {
-			d.noteDelay(late)
-		}
-	}()
-	return await.SleepOrWake(ctx, duration, wake)
+	await.SleepOrWake(ctx, duration, wake)
+	if late := time.Since(due); late > d.grace/4 {
+		d.noteDelay(late)
+	}
 }
 
 // disconnection returns when to probe a leader whose connections have ended, unless it was alive at or
@@ -159,7 +157,7 @@ func (r *Raft) watchLeader() {
 			d.sleep(r.ctx, d.silence, changed)
 		case now.Before(probeAt):
 			d.sleep(r.ctx, probeAt.Sub(now), changed)
-		case r.examine(about, disconnected):
+		case r.examine(about, alive):
 			answered = now
 			d.set(doubt{}, false)
 		default:
@@ -171,9 +169,9 @@ func (r *Raft) watchLeader() {
 
 var errAnswered = errors.New("the leader has answered a probe")
 
-// examine probes a leader, and seeks to replace it while that fails. It reports whether the leader has
-// answered. It ends at the latest when Raft's own timeout applies.
-func (r *Raft) examine(about doubt, disconnected bool) (answered bool) {
+// examine probes a leader that was last alive at the given time, and seeks to replace it while that fails. It
+// reports whether the leader has answered. It ends at the latest when Raft's own timeout applies.
+func (r *Raft) examine(about doubt, alive time.Time) (answered bool) {
 	d := &r.detector
 	timed, stop := context.WithDeadline(r.ctx, about.contact.Add(r.config.Raft.HeartbeatTimeout))
 	defer stop()
@@ -186,8 +184,8 @@ func (r *Raft) examine(about doubt, disconnected bool) (answered bool) {
 		for ; ctx.Err() == nil; await.Sleep(ctx, d.grace) {
 			if r.config.Probe(about.leader, about.address) == nil && !rule.Off(rule.LeaderProbe) {
 				cancel(errAnswered)
-			} else if disconnected { // otherwise a firewall may refuse new connections, and keep the old ones
-				refuse()
+			} else if at, disconnected := d.disconnection(about.leader, alive); disconnected && !time.Now().Before(at) {
+				refuse() // while old connections remain, the cause may be a firewall
 			}
 		}
 	}()
