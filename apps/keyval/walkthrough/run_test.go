@@ -76,7 +76,7 @@ func (s *session) run(c command) error {
 		return s.runOnEach(c)
 	}
 	c.text = strings.TrimPrefix(strings.TrimPrefix(c.text, "sudo -u keyval "), "sudo ")
-	if (isNode(c.text) || strings.HasPrefix(c.text, "keyval archive run ")) && c.want == nil {
+	if isNode(c.text) && c.want == nil {
 		return s.start(c)
 	}
 	if err := s.settle(); err != nil {
@@ -93,6 +93,8 @@ func (s *session) run(c command) error {
 		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
+	case strings.HasPrefix(c.text, "keyval archive run "):
+		return s.start(c)
 	case verb == "keyval":
 		// The whole output of a command such as doctor shows whether it fails.
 		return s.once(c, !isNode(c.text) && !showsFailure(c) && !c.example)
