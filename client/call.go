@@ -134,6 +134,8 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	outcome := ErrUnavailable
+	deadline, _ := ctx.Deadline()
+	lastRetry := deadline.Add(-min(time.Until(deadline)/4, retryMargin))
 	for try := 0; ; try++ {
 		if errors.Is(err, context.DeadlineExceeded) {
 			within *= 2
@@ -154,10 +156,13 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 			}
 		}
 		hold := c.requestedDelay(r, err)
-		if until, _ := ctx.Deadline(); hold > max(time.Until(until), 0) {
+		if hold > max(time.Until(deadline), 0) {
 			return response{}, fmt.Errorf("%w: %w before the node accepts a retry: %w", outcome, context.DeadlineExceeded, err)
 		}
 		sleep(ctx, max(hold, backoff(try)))
+		if !r.reads() && errors.Is(outcome, ErrUnavailable) && time.Now().After(lastRetry) {
+			<-ctx.Done()
+		}
 		if ctx.Err() != nil {
 			return response{}, fmt.Errorf("%w: %w; last error: %w", outcome, ctx.Err(), r.refusals.explain(err))
 		}
@@ -166,6 +171,10 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		}
 	}
 }
+
+// retryMargin is the time before its deadline in which a write that was only refused is not retried. If the
+// deadline cut that attempt off, the outcome would become unknown.
+const retryMargin = 250 * time.Millisecond
 
 // attemptTimeout limits the first attempt of a repeatable request. The limit doubles after
 // each attempt that times out.

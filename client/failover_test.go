@@ -1,6 +1,8 @@
 package client_test
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -150,6 +152,23 @@ func TestBackoffAddsLittleToAnOutage(t *testing.T) {
 		}
 		if late/runs > outage/6 {
 			t.Errorf("writes ended %v after an outage of %v on average, want at most a sixth of it", late/runs, outage)
+		}
+	})
+}
+
+func TestDeadlineKeepsRefusalKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(50 * time.Millisecond)
+			refuses(api.Problem{Status: http.StatusServiceUnavailable, Code: "no_leader"})(w, r)
+		})}}
+		c := n.client(t)
+		for range 20 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := c.Put(ctx, "k", nil)
+			if cancel(); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknownOutcome) {
+				t.Fatalf("got %v, want ErrUnavailable", err)
+			}
 		}
 	})
 }
