@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -30,6 +31,7 @@ type cluster struct {
 	web       *web
 	elections *elections
 	missed    missed
+	proxyDown atomic.Bool // see restartProxy
 	machines  []*machine
 	running   sync.WaitGroup // background goroutines; stop waits for them
 

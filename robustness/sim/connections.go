@@ -130,16 +130,17 @@ func (e *episode) breakLink() string {
 }
 
 // restartProxy keeps restarting a proxy that carries all links. It is back before Raft's leader would step down.
+// New calls fail meanwhile. Cutting the links would lose those in flight, without the error that a reset gives.
 func (e *episode) restartProxy() string {
 	if e.conditions > 0 {
 		return ""
 	}
 	e.latency += time.Second
 	e.repeat(func() {
-		e.net.Refuse(memtransport.Any, memtransport.Any)
+		e.proxyDown.Store(true)
 		e.resetAll()
 		time.Sleep(e.between(30*time.Millisecond, 60*time.Millisecond))
-		e.net.Heal()
+		e.proxyDown.Store(false)
 	})
 	return "of all links"
 }

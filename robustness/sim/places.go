@@ -74,7 +74,7 @@ func (m *machine) lookup(_ context.Context, _, host string) (ips []netip.Addr, e
 // remembers the names that it has resolved.
 func (p *process) route(target raft.ServerAddress) error {
 	m := p.machine
-	if m.walledIn.Load() && !strings.HasPrefix(string(target), copyPrefix) {
+	if m.sim.proxyDown.Load() || m.walledIn.Load() && !strings.HasPrefix(string(target), copyPrefix) {
 		return errRefused
 	}
 	if _, known := p.resolved.Load(target); !known {

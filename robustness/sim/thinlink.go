@@ -57,12 +57,23 @@ func sizeOf(request *raft.AppendEntriesRequest) (bytes int) {
 
 // AppendEntries implements raft.Transport.
 func (t thin) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.process.route(target); err != nil {
+		return err
+	}
 	if len(args.Entries) > 0 {
 		t.to(id)(sizeOf(args))
 	} else if args.PrevLogEntry == 0 {
 		defer func(sent time.Time) { t.trips.Store(id, time.Since(sent)) }(time.Now())
 	}
 	return t.Transport.AppendEntries(id, target, args, resp)
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t thin) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if err := t.process.route(target); err != nil {
+		return err
+	}
+	return t.WithPreVote.RequestPreVote(id, target, args, resp)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
