@@ -165,6 +165,8 @@ type Role struct {
 	Name        string       `json:"name"`
 	Permissions []Permission `json:"permissions"`
 	Rights      []string     `json:"rights"`
+	// MoreRights holds [RightArchive] and any later ones. Clients may rely on Rights having only the first four.
+	MoreRights []string `json:"more_rights,omitempty"`
 }
 
 // Roles is the response to GET /roles.

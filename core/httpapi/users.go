@@ -162,7 +162,11 @@ func wireRole(r *commandpb.Role) api.Role {
 		role.Permissions = append(role.Permissions, api.Permission{Access: may, From: string(p.GetFrom()), To: string(p.GetTo())})
 	}
 	for _, right := range r.GetRights() {
-		role.Rights = append(role.Rights, access.NameOf(right))
+		if right < commandpb.Right_RIGHT_ARCHIVE {
+			role.Rights = append(role.Rights, access.NameOf(right))
+		} else {
+			role.MoreRights = append(role.MoreRights, access.NameOf(right))
+		}
 	}
 	return role
 }
@@ -221,7 +225,7 @@ func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) 
 	for _, p := range req.Permissions {
 		role.Permissions = append(role.Permissions, permissionOf(p))
 	}
-	for _, name := range req.Rights {
+	for _, name := range slices.Concat(req.Rights, req.MoreRights) {
 		right, err := rightOf(name)
 		if err != nil {
 			return proposal{}, err

@@ -491,7 +491,7 @@ func (s *session) roles(all []api.Role) error {
 		for _, p := range r.Permissions {
 			rows = append(rows, []string{name, p.Access, describeKeys(p)})
 		}
-		for _, right := range r.Rights {
+		for _, right := range slices.Concat(r.Rights, r.MoreRights) {
 			rows = append(rows, []string{name, right, "-"})
 		}
 		switch {
