@@ -8,7 +8,7 @@ import (
 )
 
 func TestEffectsOf(t *testing.T) {
-	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
+	at := time.UnixMilli
 	ok := func(ms int64) call { return call{began: at(ms - 1), ended: at(ms)} }
 	got := effectsOf([]outage{{at(2000), at(2400)}, {at(5000), at(5200)}}, []call{
 		ok(100), ok(1995), ok(2295), ok(2400), // the gaps outside the outages are longer
