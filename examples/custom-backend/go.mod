@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
-	github.com/forkbikash/keyval/bench v0.0.0-20270101122648-cd9e578b6952
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/bench v0.0.0-20270102000722-ab1008e1b8b3
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
@@ -44,11 +44,11 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.0.1 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270101200632-1226df5b946a // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270101200632-1226df5b946a // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270101200646-72a292e04326 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270101201736-90c447efa0ca
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102000722-ab1008e1b8b3
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20270101200632-1226df5b946a // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
