@@ -40,7 +40,7 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a
-	github.com/forkbikash/keyval/transport v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a
-	github.com/forkbikash/keyval/transport v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
