@@ -313,7 +313,7 @@ func auditDetails(r *http.Request, body []byte) slog.Value {
 // auditedFields lists the body fields that are known not to be secret.
 var auditedFields = map[string]bool{
 	"name": true, "user": true, "kind": true, "ttl": true, "roles": true, "enforced": true,
-	"permission": true, "permissions": true, "right": true, "rights": true,
+	"permission": true, "permissions": true, "right": true, "rights": true, "more_rights": true,
 	"id": true, "addr": true, "http_addr": true, "incarnation": true, "announce": true,
 	"etcd_id": true, "peer_urls": true, "client_urls": true,
 	"cluster_id": true, "log_store": true, "transport": true, "command_version": true, "encryption_change": true, "goal": true,
