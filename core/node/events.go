@@ -55,7 +55,13 @@ type LeaderChange struct {
 }
 
 // LeaderChange returns the latest change of the leader. It is cheap enough for every request.
-func (n *Node) LeaderChange() LeaderChange { return *n.witness.change.Load() }
+func (n *Node) LeaderChange() LeaderChange {
+	c := *n.witness.change.Load()
+	if n.halted.Load() != nil { // it will see no election
+		return LeaderChange{Next: c.Next}
+	}
+	return c
+}
 
 // witness derives events from Raft's observations and from the outcomes of requests. Its lock keeps them
 // in order.
