@@ -183,6 +183,7 @@ func (c *Client) failedAt(e *endpoint, err error, took time.Duration) {
 		}
 	}
 	if timedOut(err) {
+		e.skipUntil.Store(c.clock() + int64(failureCooldown)) // until its probe, even if it answers a ping
 		c.markSilent(e, failureCooldown)
 	} else {
 		rest := max(failureCooldown, answered.RetryAfter, cooldownFactor*took)
