@@ -6,8 +6,8 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/dustin/go-humanize v1.1.0
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102000722-ab1008e1b8b3
-	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3
-	github.com/forkbikash/keyval/core v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3
+	github.com/forkbikash/keyval/core v0.0.0-20270102001319-505009e0f6f3
 	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270101155151-e0f25015aa1b

@@ -44,8 +44,8 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.0.1 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102001319-505009e0f6f3 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f // indirect

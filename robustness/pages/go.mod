@@ -9,6 +9,6 @@ require (
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )

@@ -29,8 +29,8 @@ require (
 	github.com/creack/pty v1.1.18 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270102000722-ab1008e1b8b3 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102000722-ab1008e1b8b3 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102001319-505009e0f6f3 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang-jwt/jwt/v5 v5.3.1 // indirect
