@@ -106,7 +106,7 @@ lease 571291528653036043 of 1m40s`; got != want {
 	if err != nil || !a.Enforced || len(a.Users) != 3 {
 		t.Fatalf("it has %+v, %v", a, err)
 	}
-	if got, want := fmt.Sprint(a.Roles), "[{all [{read  } {write b d}] []} {app [{read a a\x00} {readwrite app/ app0}] []}]"; got != want {
+	if got, want := fmt.Sprint(a.Roles), "[{all [{read  } {write b d}] [] []} {app [{read a a\x00} {readwrite app/ app0}] [] []}]"; got != want {
 		t.Errorf("its roles are %q, want %q", got, want)
 	}
 	for _, u := range a.Users {
