@@ -23,6 +23,7 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/heartbeat"
 	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
 const (
@@ -202,11 +203,38 @@ func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args 
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	m, err := unary(n, id, target, preVoteToWire(args), raftpb.RaftServiceClient.RequestPreVote)
+	kept, err := n.remote(id, target)
+	if err != nil {
+		return err
+	}
+	if !n.keepsStandby(id, target) {
+		return kept.preVote(args, resp)
+	}
+	fresh := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+		p, err := n.newRemote(kept.id, kept.address)
+		if err != nil {
+			return err
+		}
+		defer p.close()
+		return p.preVote(args, resp)
+	}
+	urgent, bulk := kept.urgent.current(), kept.bulk.current()
+	stale, err := standby.Hedge(kept.preVote, fresh, *args, resp)
+	if stale {
+		kept.urgent.replace(urgent)
+		kept.bulk.replace(bulk)
+	}
+	return err
+}
+
+func (rm *remote) preVote(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	ctx, cancel := context.WithTimeout(rm.ctx, rm.owner.settings.timeout)
+	defer cancel()
+	m, err := rm.urgent.RequestPreVote(ctx, preVoteToWire(args))
 	if err == nil {
 		*resp = preVotedFromWire(m)
 	}
-	return err
+	return rm.explain(err)
 }
 
 // TimeoutNow implements raft.Transport.

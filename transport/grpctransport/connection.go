@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
@@ -16,7 +17,7 @@ import (
 
 // connection is a gRPC connection that is replaced when it fails. gRPC itself keeps one for as long as it
 // answers pings. But its address may lead to the wrong node, or damage may have changed its table of
-// headers or its flow control, and then no call would ever succeed. The replacement connects on demand.
+// headers or its flow control, and then no call would ever succeed.
 type connection struct {
 	raftpb.RaftServiceClient // calls through this connection
 
@@ -24,6 +25,7 @@ type connection struct {
 	open     func() (*grpc.ClientConn, error)
 	answered atomic.Uint64 // counts responses
 	unknown  atomic.Uint64 // counts errors of the code Unknown since the last response
+	renewing atomic.Bool
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
@@ -63,7 +65,7 @@ func (c *connection) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 	conn := c.current()
 	s, err := conn.NewStream(ctx, desc, method, options...)
 	if err != nil {
-		c.failed(ctx, conn)
+		c.failed(ctx, conn, err)
 		return nil, err
 	}
 	return &clientStream{s, c, ctx, conn}, nil
@@ -92,7 +94,7 @@ func (c *connection) await(ctx context.Context, conn *grpc.ClientConn, receive f
 		c.unknown.Store(0)
 	case status.Code(err) == codes.Unknown && c.unknown.Add(1)%maxUnknown != 0:
 	case c.answered.Load() == before:
-		c.failed(ctx, conn)
+		c.failed(ctx, conn, err)
 	}
 	return err
 }
@@ -105,20 +107,53 @@ const maxUnknown = 8
 type lateError struct{ error }
 
 // failed replaces conn, unless the caller has ended the call for a reason of its own.
-func (c *connection) failed(ctx context.Context, conn *grpc.ClientConn) {
+func (c *connection) failed(ctx context.Context, conn *grpc.ClientConn, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) && !errors.As(context.Cause(ctx), new(lateError)) {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed || c.conn != conn {
-		return
+	late := ctx.Err() != nil || status.Code(err) == codes.DeadlineExceeded // the peer has the deadline too
+	switch {
+	case !late || conn.GetState() != connectivity.Ready:
+		c.replace(conn)
+	case c.renewing.CompareAndSwap(false, true):
+		_ = c.owner.run(func() { // it fails only if the transport is closed
+			defer c.renewing.Store(false)
+			c.renew(conn)
+		})
 	}
+}
+
+// replace closes conn at once.
+func (c *connection) replace(conn *grpc.ClientConn) {
+	if next, err := c.open(); err == nil {
+		c.swap(conn, next)
+	}
+}
+
+// renew replaces conn if another connection can be opened. A peer that is late may only be paused, behind
+// a firewall that admits no new connections.
+func (c *connection) renew(conn *grpc.ClientConn) {
 	next, err := c.open()
 	if err != nil {
 		return
 	}
-	if c.owner.run(func() { _ = conn.Close() }) != nil { // that takes a while
+	ctx, cancel := context.WithTimeout(c.owner.ctx, connectLimit)
+	defer cancel()
+	next.Connect()
+	for state := next.GetState(); state != connectivity.Ready; state = next.GetState() {
+		if !next.WaitForStateChange(ctx, state) {
+			_ = next.Close() // it is unused
+			return
+		}
+	}
+	c.swap(conn, next)
+}
+
+// swap puts next in the place of conn, if that is still in use, and closes the one that is left.
+func (c *connection) swap(conn, next *grpc.ClientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.conn != conn || c.owner.run(func() { _ = conn.Close() }) != nil { // closing takes a while
 		_ = next.Close() // it is unused
 		return
 	}

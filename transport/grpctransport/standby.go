@@ -33,6 +33,12 @@ func (n *network) Preconnect(members []raft.Server) {
 	}
 }
 
+func (n *network) keepsStandby(id raft.ServerID, address raft.ServerAddress) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.standby.Has(id, address)
+}
+
 // holdOpen keeps a call without requests open on one of a member's connections, until ctx is done. Both ends
 // close a connection that carries no calls.
 func (n *network) holdOpen(ctx context.Context, id raft.ServerID, address raft.ServerAddress, pick func(*remote) *connection) {

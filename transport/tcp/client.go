@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/heartbeat"
+	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
 // A peer is a node at an address. Connections are pooled by both, because an address may be an
@@ -151,7 +152,32 @@ func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args 
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return n.vote(peer{id, target}, requestPreVote, args, resp)
+	to := peer{id, target}
+	kept := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+		return n.vote(to, requestPreVote, args, resp)
+	}
+	if !n.keepsStandby(to) {
+		return kept(args, resp)
+	}
+	var older []*conn
+	fresh := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+		older = n.layer.dialed(to)
+		c, err := n.layer.dial(to)
+		if err != nil {
+			return err
+		}
+		refusal, err := n.callOn(n.linkOn(c), to, requestPreVote, args, resp)
+		return cmp.Or(err, refusal)
+	}
+	stale, err := standby.Hedge(kept, fresh, *args, resp)
+	if stale {
+		for _, c := range older {
+			c.retired.Store(true)
+			c.raw.Close()
+		}
+		n.refill(to)
+	}
+	return err
 }
 
 // TimeoutNow implements raft.Transport.

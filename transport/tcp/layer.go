@@ -244,6 +244,18 @@ func (l *layer) settle(c *conn) bool {
 	return true
 }
 
+// dialed returns the open connections to a peer.
+func (l *layer) dialed(to peer) (conns []*conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.conns {
+		if c.introduced && c.to == to {
+			conns = append(conns, c)
+		}
+	}
+	return conns
+}
+
 func (l *layer) forget(c *conn) {
 	if c.ended != nil {
 		c.ended()

@@ -97,11 +97,8 @@ func (n *network) Preconnect(members []raft.Server) {
 // maintain keeps r full until ctx is done, and then closes its connections.
 func (n *network) maintain(ctx context.Context, to peer, r *reserve) {
 	for ctx.Err() == nil {
-		reset := false
-		missing, refill := standbyConns-n.prune(r, func(w *watchedConn) bool {
-			reset = reset || !w.usable() && !w.owner.retired.Load()
-			return w.usable()
-		}), r.refill
+		left, reset := n.prune(r, (*watchedConn).usable)
+		missing, refill := standbyConns-left, r.refill
 		if reset { // skip a round: these handshakes would delay those of the heartbeats
 			missing, refill = 0, nil
 		}
@@ -124,8 +121,9 @@ func (n *network) maintain(ctx context.Context, to peer, r *reserve) {
 	}
 }
 
-// prune closes the connections of r that are not to be kept, and returns how many are left.
-func (n *network) prune(r *reserve, keep func(*watchedConn) bool) int {
+// prune closes the connections of r that are not to be kept, and returns how many are left. It also
+// reports whether one was dropped that this node had not retired.
+func (n *network) prune(r *reserve, keep func(*watchedConn) bool) (left int, reset bool) {
 	var dropped []*watchedConn
 	n.mu.Lock()
 	r.conns = slices.DeleteFunc(r.conns, func(w *watchedConn) bool {
@@ -135,12 +133,13 @@ func (n *network) prune(r *reserve, keep func(*watchedConn) bool) int {
 		}
 		return drop
 	})
-	left := len(r.conns)
+	left = len(r.conns)
 	n.mu.Unlock()
 	for _, w := range dropped {
+		reset = reset || !w.owner.retired.Load()
 		_ = w.owner.Close()
 	}
-	return left
+	return left, reset
 }
 
 func (n *network) addStandby(to peer, r *reserve) error {
@@ -157,6 +156,12 @@ func (n *network) addStandby(to peer, r *reserve) error {
 	defer n.mu.Unlock()
 	r.conns = append(r.conns, w)
 	return nil
+}
+
+func (n *network) keepsStandby(to peer) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.reserves[to] != nil
 }
 
 // takeStandby returns a standby connection to a peer, or nil. It also reports whether any are kept.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,69 @@ func CheckPreconnect(t *testing.T, open rafttransport.Opener, conns int64) {
 			t.Parallel()
 			checkPreconnect(t, open, conf, conns)
 		})
+	}
+	t.Run("forgotten", func(t *testing.T) {
+		t.Parallel()
+		checkForgotten(t, open)
+	})
+	t.Run("paused", func(t *testing.T) {
+		t.Parallel()
+		checkPaused(t, open, conns)
+	})
+}
+
+// preconnected returns a transport that has led a peer through a relay, and keeps connections to it.
+func preconnected(t *testing.T, open rafttransport.Opener, arg string, handle func(raft.RPC)) (rafttransport.Transport, *Relay) {
+	t.Helper()
+	a, b := Open(t, open, rafttransport.Config{ID: "a", Arg: arg}), Open(t, open, rafttransport.Config{ID: "b"})
+	Serve(t, b, handle)
+	relay := NewRelay(t, b.LocalAddr())
+	a.(rafttransport.Preconnector).Preconnect([]raft.Server{{ID: "a"}, {ID: "b", Address: relay.Addr}})
+	Until(t, "the peer follows", func() bool { return lead(t, a, relay.Addr) == nil })
+	return a, relay
+}
+
+// checkForgotten checks that an election does not wait for connections that a firewall has forgotten.
+func checkForgotten(t *testing.T, open rafttransport.Opener) {
+	a, relay := preconnected(t, open, "", follow)
+	relay.Forget()
+	var response raft.RequestPreVoteResponse
+	err := a.(raft.WithPreVote).RequestPreVote("b", relay.Addr, &raft.RequestPreVoteRequest{Term: 2}, &response)
+	if err != nil || !response.Granted {
+		t.Fatalf("got %+v, %v, want a pre-vote", response, err)
+	}
+	if err := lead(t, a, relay.Addr); err != nil {
+		t.Error(err)
+	}
+}
+
+// checkPaused checks that a timeout does not cost all connections while no new ones can be opened.
+func checkPaused(t *testing.T, open rafttransport.Opener, conns int64) {
+	var paused atomic.Bool
+	a, relay := preconnected(t, open, "timeout=1s", func(rpc raft.RPC) {
+		if !paused.Load() {
+			follow(rpc)
+		}
+	})
+	Until(t, "the connections are open", func() bool { return relay.Open.Load() >= conns })
+	relay.Blocked.Store(true)
+	paused.Store(true)
+	if VoteOf("b", a, relay.Addr) == nil {
+		t.Fatal("the paused peer has voted")
+	}
+	paused.Store(false)
+	Until(t, "the resumed peer votes", func() bool { return VoteOf("b", a, relay.Addr) == nil })
+}
+
+// follow grants every request of a candidate or a leader.
+func follow(rpc raft.RPC) {
+	switch rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		rpc.Respond(new(raft.AppendEntriesResponse), nil)
+	case *raft.RequestPreVoteRequest:
+		rpc.Respond(&raft.RequestPreVoteResponse{Granted: true}, nil)
+	default:
+		GrantVotes(rpc)
 	}
 }
 
@@ -42,13 +106,7 @@ func checkPreconnect(t *testing.T, open rafttransport.Opener, conf *tls.Config, 
 	}
 	await("the peer has stopped", 0)
 	b = Open(t, open, rafttransport.Config{ID: "b", Bind: string(b.LocalAddr()), TLS: conf})
-	Serve(t, b, func(rpc raft.RPC) {
-		if _, appends := rpc.Command.(*raft.AppendEntriesRequest); appends {
-			rpc.Respond(new(raft.AppendEntriesResponse), nil)
-			return
-		}
-		GrantVotes(rpc)
-	})
+	Serve(t, b, follow)
 	await("connections to the restarted peer", conns)
 
 	relay.Blocked.Store(true)

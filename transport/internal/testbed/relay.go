@@ -29,6 +29,7 @@ type Relay struct {
 	passed int // bytes, in both directions
 	flipAt int
 	mask   byte
+	epoch  atomic.Int64 // counts the calls of Forget
 }
 
 // NewRelay returns a relay to target that lasts until the test ends.
@@ -59,6 +60,9 @@ func (r *Relay) Flip(after int, mask byte) {
 	r.flipAt, r.mask = r.passed+after, mask
 }
 
+// Forget makes the open connections drop all data, as a firewall does that has lost its state.
+func (r *Relay) Forget() { r.epoch.Add(1) }
+
 // Flipped reports whether that byte has passed.
 func (r *Relay) Flipped() bool {
 	r.mu.Lock()
@@ -76,6 +80,7 @@ func (r *Relay) forward(ctx context.Context, near net.Conn, target string) {
 	if err != nil {
 		return
 	}
+	epoch := r.epoch.Load()
 	r.Open.Add(1)
 	defer r.Open.Add(-1)
 	hangUp := func() { _, _ = near.Close(), far.Close() }
@@ -83,20 +88,24 @@ func (r *Relay) forward(ctx context.Context, near net.Conn, target string) {
 	var both sync.WaitGroup
 	for _, ends := range [][2]net.Conn{{near, far}, {far, near}} {
 		both.Go(func() {
-			_, _ = io.Copy(flipWriter{ends[0], r}, ends[1])
+			_, _ = io.Copy(faultyWriter{ends[0], r, epoch}, ends[1])
 			hangUp()
 		})
 	}
 	both.Wait()
 }
 
-type flipWriter struct {
+type faultyWriter struct {
 	w     io.Writer
 	relay *Relay
+	epoch int64
 }
 
-func (f flipWriter) Write(p []byte) (int, error) {
+func (f faultyWriter) Write(p []byte) (int, error) {
 	r := f.relay
+	if r.epoch.Load() != f.epoch {
+		return len(p), nil
+	}
 	r.mu.Lock()
 	if i := r.flipAt - r.passed; i >= 0 && i < len(p) {
 		p = bytes.Clone(p)
