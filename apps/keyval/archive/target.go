@@ -36,7 +36,7 @@ func (t Target) describe() string {
 	return formatTime(t.Time)
 }
 
-// formatTime is exact, so that the ends of a range can be restored as they are printed.
+// formatTime is exact, because a rounded end of a range might lie outside it.
 func formatTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05.999-07:00") }
 
 // follows reports whether a replay from a base can reach the target.

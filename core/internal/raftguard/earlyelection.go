@@ -134,11 +134,10 @@ func (r *Raft) poll(ctx context.Context, voter raft.Server, term uint64, answers
 // candidate may have begun a new term, which deposes that leader in any case.
 func (r *Raft) answerPoll(poll *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
 	resp := &raft.RequestPreVoteResponse{RPCHeader: r.Header(), Term: r.CurrentTerm()}
-	index, term, ok := r.lastEntry()
+	order, ok := r.compareLog(poll)
 	if !ok || !r.isElector() {
 		return resp
 	}
-	order := cmp.Or(cmp.Compare(poll.LastLogTerm, term), cmp.Compare(poll.LastLogIndex, index))
 	if cmp.Or(order, bytes.Compare(resp.ID, poll.ID)) < 0 && !r.config.Yields() {
 		resp.Addr = []byte(precedenceMark)
 		return resp

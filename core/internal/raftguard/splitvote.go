@@ -34,13 +34,19 @@ func (v *rivals) until() (anyRival, better time.Time) {
 	return v.any, v.better
 }
 
+// compareLog returns +1 if a candidate's log is newer than this node's, and -1 if it is older. It reports
+// false if this node's last entry is unknown.
+func (r *Raft) compareLog(request *raft.RequestPreVoteRequest) (order int, ok bool) {
+	index, term, ok := r.lastEntry()
+	return cmp.Or(cmp.Compare(request.LastLogTerm, term), cmp.Compare(request.LastLogIndex, index)), ok
+}
+
 // noteCandidate is called with a request for a pre-vote.
 func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
-	index, term, ok := r.lastEntry()
+	order, ok := r.compareLog(request)
 	if !ok {
 		return
 	}
-	order := cmp.Or(cmp.Compare(request.LastLogTerm, term), cmp.Compare(request.LastLogIndex, index))
 	if order < 0 {
 		r.last.cannotWin(raft.ServerID(request.ID), r.LastContact())
 		return
