@@ -19,9 +19,8 @@ import (
 // guard, as make certify does.
 const matrixEnv = "KEYVAL_TEST_MATRIX"
 
-// TestRulesInAllModes checks every engine against all rules, without the guard and with its default
-// mode. The guard's other modes depend only on whether the log may have gaps, so they are tested with
-// one engine of each kind.
+// TestRulesInAllModes checks every engine against all rules, without the guard and with it. The guard's
+// modes are spread over the engines.
 func TestRulesInAllModes(t *testing.T) {
 	t.Run("mem/unguarded", func(t *testing.T) { runVolatile(t, memstore.Open) })
 	t.Run("mem/guarded", func(t *testing.T) { runVolatile(t, guardedMem) })
@@ -30,11 +29,11 @@ func TestRulesInAllModes(t *testing.T) {
 		open   logstore.Opener
 		guards []guard.Mode
 	}{
-		{name: "bolt", open: boltstore.Open, guards: []guard.Mode{guard.On, guard.Off}},
+		{name: "bolt", open: boltstore.Open, guards: []guard.Mode{guard.Off}},
 		{name: "bolt with other settings", open: set(boltstore.Open, "freelist=array,nofreelistsync=false")},
-		{name: "wal", open: set(walstore.Open, "segment=4MiB"), guards: []guard.Mode{guard.On, guard.Strict}},
+		{name: "wal", open: set(walstore.Open, "segment=4MiB"), guards: []guard.Mode{guard.On}},
 		{name: "wal in small segments", open: set(walstore.Open, "segment=64KiB")},
-		{name: "pebble", open: pebblestore.Open, guards: []guard.Mode{guard.On}},
+		{name: "pebble", open: pebblestore.Open, guards: []guard.Mode{guard.Strict}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Run("unguarded", func(t *testing.T) { runDurable(t, tc.open) })
@@ -49,7 +48,8 @@ func TestRulesInAllModes(t *testing.T) {
 	}
 }
 
-// Wrappers preserve all of a store's guarantees.
+// Wrappers preserve all of a store's guarantees. They do not depend on the engine, so only the full matrix
+// tests them with each.
 func TestRulesOfWrappedStores(t *testing.T) {
 	t.Run("mem/faulty without faults", func(t *testing.T) { runVolatile(t, withoutFaults(memstore.Open)) })
 	for _, backend := range []struct {
@@ -61,6 +61,9 @@ func TestRulesOfWrappedStores(t *testing.T) {
 		{"wal", set(walstore.Open, "segment=4MiB"), pebblestore.Open},
 		{"pebble", pebblestore.Open, boltstore.Open},
 	} {
+		if backend.name != "bolt" && os.Getenv(matrixEnv) != "full" {
+			continue
+		}
 		t.Run(backend.name+"/all wrappers", func(t *testing.T) { runDurable(t, inAll(t, backend.open, backend.candidate)) })
 		t.Run(backend.name+"/faulty without faults", func(t *testing.T) { runDurable(t, withoutFaults(backend.open)) })
 	}

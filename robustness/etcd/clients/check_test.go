@@ -12,7 +12,7 @@ import (
 
 // TestCheck runs etcdctl's performance check. Its verdict depends on the machine.
 func TestCheck(t *testing.T) {
-	if os.Getenv(etcdEnv) == "" {
+	if os.Getenv("KEYVAL_TEST_MATRIX") != "full" {
 		t.Skip("it takes more than a minute: make etcd-suites runs it")
 	}
 	t.Parallel()
