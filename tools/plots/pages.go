@@ -1,9 +1,7 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +10,7 @@ import (
 
 // published holds the results that the pages show.
 type published struct {
-	files  map[string]*results // by file name; nil if it was not measured
+	files  map[string]*results // by file name
 	commit commitTable
 }
 
@@ -23,7 +21,7 @@ func load(dir string) (p published, err error) {
 	}
 	p.files = make(map[string]*results)
 	for _, name := range names {
-		if p.files[name], err = read(filepath.Join(dir, name)); err != nil && (name != "failover.txt" && name != "pods.txt" || !errors.Is(err, fs.ErrNotExist)) {
+		if p.files[name], err = read(filepath.Join(dir, name)); err != nil {
 			return p, err
 		}
 	}
@@ -34,14 +32,11 @@ func load(dir string) (p published, err error) {
 // pages returns the up-to-date text of each page, by its path.
 func (p published) pages(root string) (map[string]string, error) {
 	parts := map[string]map[string]string{
-		"README.md":                        {"commit.txt": p.commit.summary(), "kubernetes": p.kubernetesSummary()},
+		"README.md":                        {"commit.txt": p.commit.summary(), "kubernetes": p.kubernetesSummary(), "failover": failoverSummary(p.files["failover.txt"])},
 		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64")},
 	}
 	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"]}}
 	for _, t := range tables {
-		if p.files[t.from] == nil {
-			continue
-		}
 		text, err := t.text(p.files[t.from])
 		if err != nil {
 			return nil, err
@@ -51,9 +46,6 @@ func (p published) pages(root string) (map[string]string, error) {
 			parts[page] = make(map[string]string)
 		}
 		parts[page][t.from], sources[page] = text, append(sources[page], p.files[t.from])
-	}
-	if f := p.files["failover.txt"]; f != nil {
-		parts["README.md"]["failover"] = failoverSummary(f)
 	}
 	for page, all := range sources {
 		parts[page]["measured"] = conditions(all)

@@ -57,7 +57,6 @@ var tables = []table{
 		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
 		{"writes/s, 256 clients", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"},
 		{"linearizable reads/s, 256 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=256"}, "reads/s"},
-		{"failover, ms", selection{"Peers", "op=leader-killed nodes=3"}, "ms-without-writes"},
 	}},
 	{from: "etcd.txt", page: performance, columns: []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval-etcd-api"}}, rows: []row{
 		{"puts/s, 1 client", selection{"Peers", "op=benchmark-put clients=1"}, "writes/s"},
