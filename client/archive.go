@@ -9,7 +9,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -17,40 +19,77 @@ import (
 
 // Log returns the committed log entries after an index, and waits up to a second if there are none. For
 // index 0, it returns only the newest entry, as Previous. Any cluster at the endpoints may answer, so
-// compare the response's ClusterID and Previous with those that you have.
+// compare the response's ClusterID and Previous with those that you have. If several do, index 0
+// selects the one that this client has known for the longest.
 //
 // The error matches [ErrLogGone] if no member that answers has the entry at that index. Entries hold
 // all values and password hashes, so protect them like a backup.
 func (c *Client) Log(ctx context.Context, after uint64) (log api.Log, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	asking, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	r := &call{method: http.MethodGet, path: "/log?after=" + strconv.FormatUint(after, 10)}
 	for try := 0; ; try++ {
-		a, err := c.tryLog(ctx, r, attemptTimeout<<min(try, 8))
+		body, err := c.tryLog(ctx, asking, r, attemptTimeout<<min(try, 8))
 		switch {
 		case err == nil:
-			err = unmarshal(a.body, &log)
+			if err = unmarshal(body, &log); err == nil && after == 0 {
+				log = c.preferEarlierCluster(asking, r, log)
+			}
 			return log, err
 		case kindOf(err) == permanent:
 			return log, err
 		}
-		if sleep(ctx, max(c.requestedDelay(r, err), backoff(try))); ctx.Err() != nil {
-			return log, fmt.Errorf("%w: %w; last error: %w", ErrUnavailable, ctx.Err(), r.refusals.explain(err))
+		if sleep(asking, max(c.requestedDelay(r, err), backoff(try))); asking.Err() != nil {
+			return log, fmt.Errorf("%w: %w; last error: %w", ErrUnavailable, asking.Err(), r.refusals.explain(err))
 		}
 	}
 }
 
+// preferEarlierCluster repeats r at each endpoint, unless log is of the first cluster that was read. A machine
+// that returns empty founds a cluster of its own, which must not take the place of one that still runs.
+func (c *Client) preferEarlierCluster(ctx context.Context, r *call, log api.Log) api.Log {
+	best := c.logClusters.rank(log.ClusterID)
+	for turn := uint64(0); best > 0 && turn < uint64(len(c.endpoints)); turn++ {
+		var other api.Log
+		if body, err := c.receive(ctx, c.endpoints[turn], r, attemptTimeout); err != nil || unmarshal(body, &other) != nil {
+			continue
+		}
+		if rank := c.logClusters.rank(other.ClusterID); rank < best {
+			log, best = other, rank
+			c.logTurn.Store(turn)
+		}
+	}
+	return log
+}
+
+// seenClusters numbers clusters in the order in which they first appear.
+type seenClusters struct {
+	mu  sync.Mutex
+	ids []string
+}
+
+func (s *seenClusters) rank(id string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.ids, id) {
+		s.ids = append(s.ids, id)
+	}
+	return slices.Index(s.ids, id)
+}
+
 // tryLog asks each member at most once, because their logs begin at different entries. It begins with
-// the one that served the last call, whose purges wait for this reader.
-func (c *Client) tryLog(ctx context.Context, r *call, within time.Duration) (response, error) {
+// the one that served the last call, whose purges wait for this reader. A response that keeps arriving may
+// outlast asking, because it can have megabytes.
+func (c *Client) tryLog(ctx, asking context.Context, r *call, within time.Duration) ([]byte, error) {
 	var gone, failed, tooOld error
 	first, count := c.logTurn.Load(), uint64(len(c.endpoints))
 	for turn := first; turn < first+count; turn++ {
 		e := c.endpoints[turn%count]
-		a, err := c.send(ctx, e, r, time.Now().Add(within))
+		end, _ := asking.Deadline()
+		body, err := c.receive(ctx, e, r, min(within, time.Until(end)))
 		if err == nil {
 			c.logTurn.Store(turn)
-			return a, nil
+			return body, nil
 		}
 		switch refused, _ := errors.AsType[*Error](err); {
 		case errors.Is(err, ErrLogGone):
@@ -58,9 +97,9 @@ func (c *Client) tryLog(ctx context.Context, r *call, within time.Duration) (res
 		case refused != nil && refused.Code == "not_found":
 			refused.Detail = e.url + " runs a release that cannot serve its log: upgrade it"
 			tooOld = err
-		case errors.Is(err, ErrTooManyRequests), ctx.Err() != nil:
+		case errors.Is(err, ErrTooManyRequests), asking.Err() != nil:
 			c.logTurn.Store(turn + 1)
-			return a, err
+			return nil, err
 		default:
 			r.refusals.record(e, err)
 			if failed == nil || kindOf(err) == permanent {
@@ -68,7 +107,36 @@ func (c *Client) tryLog(ctx context.Context, r *call, within time.Duration) (res
 			}
 		}
 	}
-	return response{}, cmp.Or(gone, failed, tooOld)
+	return nil, cmp.Or(gone, failed, tooOld)
+}
+
+// receive returns the body of a response. It fails only if nothing arrives for the given time.
+func (c *Client) receive(ctx context.Context, e *endpoint, r *call, within time.Duration) (body []byte, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(within, func() { cancel(context.DeadlineExceeded) })
+	defer silence.Stop()
+	resp, err := c.open(ctx, e, r)
+	if err == nil {
+		defer resp.Body.Close() //nolint:errcheck // it was only read
+		resp.Body = progressReader{resp.Body, func() { silence.Reset(within) }}
+		body, err = readAll(resp)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%s: %w", e.url, context.Cause(ctx))
+	}
+	return body, err
+}
+
+// A progressReader calls a function before each read.
+type progressReader struct {
+	io.ReadCloser
+	progress func()
+}
+
+func (p progressReader) Read(b []byte) (int, error) {
+	p.progress()
+	return p.ReadCloser.Read(b[:min(len(b), 16<<10)]) // a chunked body would fill all of b first
 }
 
 // LogBase is like [Client.Backup], but writes a state on which the entries of [Client.Log] can be

@@ -1,11 +1,14 @@
 package client_test
 
 import (
+	"context"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -40,4 +43,57 @@ func TestLogAsksEveryMember(t *testing.T) {
 			}
 		})
 	}
+}
+
+// thinLink delivers a byte of its body every second.
+type thinLink struct{ body string }
+
+func (l thinLink) RoundTrip(r *http.Request) (*http.Response, error) {
+	from, to := io.Pipe()
+	context.AfterFunc(r.Context(), func() { to.CloseWithError(r.Context().Err()) })
+	go func() {
+		defer to.Close()
+		for i := range len(l.body) {
+			select {
+			case <-time.After(time.Second):
+				_, _ = to.Write([]byte{l.body[i]})
+			case <-r.Context().Done():
+				return
+			}
+		}
+	}()
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{api.HeaderNode: {"a"}}, ContentLength: -1, Body: from}, nil
+}
+
+func TestLogCrossesThinLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New([]string{"a:1"}, client.Options{Transport: thinLink{`{"cluster_id":"c","previous":{"index":1,"term":1},"entries":[]}`}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if log, err := c.Log(t.Context(), 1); err != nil || log.ClusterID != "c" {
+			t.Errorf("got %+v, %v, want the log", log, err)
+		}
+	})
+}
+
+func TestLogReturnsToEarlierCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		member := says("", api.Log{ClusterID: "real"})
+		n := &network{nodes: map[string]http.HandlerFunc{"a": member, "b": says("", api.Log{ClusterID: "stray"}), "c": nil}}
+		c := n.client(t)
+		for _, step := range []struct {
+			a, c http.HandlerFunc
+			want string
+		}{{member, nil, "real"}, {nil, member, "real"}, {nil, nil, "stray"}, {member, nil, "real"}} {
+			synctest.Wait()
+			n.nodes["a"], n.nodes["c"] = step.a, step.c
+			for after := range uint64(2) {
+				if log, err := c.Log(t.Context(), after); err != nil || log.ClusterID != step.want {
+					t.Fatalf("got %+v, %v, want the log of %s", log, err, step.want)
+				}
+			}
+		}
+	})
 }

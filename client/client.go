@@ -73,10 +73,11 @@ type Client struct {
 	// authorization is the Authorization header, or empty for an anonymous client.
 	authorization string
 
-	turn    atomic.Uint64          // round-robin counter for reads
-	logTurn atomic.Uint64          // selects the endpoint that serves Log
-	leader  atomic.Pointer[leader] // nil while unknown
-	finding sync.Mutex             // held while looking for the leader
+	turn        atomic.Uint64 // round-robin counter for reads
+	logTurn     atomic.Uint64 // selects the endpoint that serves Log
+	logClusters seenClusters
+	leader      atomic.Pointer[leader] // nil while unknown
+	finding     sync.Mutex             // held while looking for the leader
 
 	probes    atomic.Pointer[scope] // of the background probes; Close ends it
 	state     atomic.Pointer[clusterState]
