@@ -88,7 +88,7 @@ func TestArchiveCommands(t *testing.T) {
 		step{"restore -dry-run -at r1 -archive " + dir + identity, "change 1, delete 1"},
 		step{"restore -at r1 -archive " + dir + identity, "restored 1 key from revision 1"},
 		step{"get a", "^1\n"},
-		step{"archive prune -before now " + dir + offline, "(?s)^deleted.*r0 to r3"},
+		step{"archive prune -before now " + dir + offline, "(?s)purged after TIME stay.*\ndeleted.*r0 to r3"},
 	)
 	play(t, serveInMemory(t), step{"restore -archive " + dir + identity, "(?s)ends at.*another cluster.*restored 2 keys"}, step{"get a", "^2\n"})
 
@@ -142,7 +142,7 @@ func TestRevertFromArchive(t *testing.T) {
 
 	damage()
 	apply := printedCommand(t, node, step{revert + " -dry-run", `(?s)^--- app/a.*-new\n\+old.*skipping app/lock.*3 written, 1 deleted, 1 skipped`})
-	play(t, node, step{"put app/later kept", "revision 10"}, step{apply, "reverted 4 keys.*revision 11"}, step{apply, "reverted 0 keys"},
+	play(t, node, step{"put app/later kept", "revision 10"}, step{apply, "skipped 1 key that changed.*\nreverted 4 keys.*revision 11"}, step{apply, "reverted 0 keys"},
 		step{"get app/later", "kept"}, step{"get other", "new"}, step{"get app/b", "old"}, step{"get app/c", "^\n?$"}, step{"get app/d", "exit code 3"})
 
 	damage()

@@ -143,6 +143,14 @@ func (t *timeline) split() (spans []*span) {
 	return spans
 }
 
+// lastRevision returns the newest revision that is known without a replay.
+func (s *span) lastRevision() (revision int64) {
+	for _, o := range slices.Concat(s.bases, s.segments) {
+		revision = max(revision, o.revision)
+	}
+	return revision
+}
+
 // A Range is a period in which every moment can be restored.
 type Range struct {
 	Cluster       string    `json:"cluster_id"`
@@ -164,13 +172,10 @@ func rangesOf(spans []*span) (all []Range) {
 		if len(s.bases) == 0 {
 			continue
 		}
-		base, revision := s.bases[0], s.bases[len(s.bases)-1].revision
-		for _, o := range s.segments {
-			revision = max(revision, o.revision)
-		}
+		base := s.bases[0]
 		all = append(all, Range{
 			Cluster: s.timeline.cluster, Timeline: s.timeline.id(), From: time.UnixMilli(base.until), To: time.UnixMilli(s.until),
-			FirstIndex: base.last, LastIndex: s.last, FirstRevision: uint64(base.revision), LastRevision: uint64(revision),
+			FirstIndex: base.last, LastIndex: s.last, FirstRevision: uint64(base.revision), LastRevision: uint64(s.lastRevision()),
 		})
 	}
 	return all

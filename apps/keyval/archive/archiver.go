@@ -23,6 +23,7 @@ type Cluster interface {
 	Log(ctx context.Context, after uint64) (api.Log, error)
 	LogBase(ctx context.Context, to io.Writer) error
 	ReportArchive(ctx context.Context, report api.Archive) error
+	Archives(ctx context.Context) ([]api.ArchiveStatus, error)
 }
 
 // Options configures [Run].
@@ -123,7 +124,7 @@ func (a *archiver) begin(ctx context.Context) (*run, error) {
 		_, err := a.readAfter(ctx, f.cluster, tip.last, tip.hash)
 		if err == nil {
 			f.parent, f.fork, tip.folder = s.timeline.id(), tip.last, f
-			a.Logger.Info("continuing the archive", "cluster", f.cluster, "timeline", f.id, "index", tip.last)
+			a.Logger.Info("continuing the archive", "archive", a.Name, "cluster", f.cluster, "timeline", f.id, "index", tip.last)
 			return a.newRun(tip, a.nextBase(s)), nil
 		}
 		if !errors.Is(err, errDiscontinued) {
@@ -131,7 +132,7 @@ func (a *archiver) begin(ctx context.Context) (*run, error) {
 		}
 		a.Logger.Warn("the archive has a gap until the next base", "since", time.UnixMilli(s.until), "error", err)
 	}
-	a.Logger.Info("beginning a timeline", "cluster", f.cluster, "timeline", f.id, "index", head.Previous.Index)
+	a.Logger.Info("beginning a timeline", "archive", a.Name, "cluster", f.cluster, "timeline", f.id, "index", head.Previous.Index)
 	tip := object{folder: f, last: head.Previous.Index, hash: entryHash(head.Previous), revision: unknownRevision}
 	tip.complete(head)
 	return a.newRun(tip, time.Time{}), nil

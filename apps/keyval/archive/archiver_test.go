@@ -190,3 +190,14 @@ func TestNewKeyGetsNewBase(t *testing.T) {
 		wantRefusal(t, s.open(old), Target{}, "another key")
 	})
 }
+
+func TestFailedVerificationGetsOneBase(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		start(t, c, s, Options{})
+		c.with(func() { c.verification.Verified, c.verification.VerifyError = time.Now(), "damaged" })
+		c.write(10, 30*time.Second)
+		if got := s.names(".base"); len(got) != 2 {
+			t.Errorf("got the bases %q, want two", got)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"slices"
@@ -35,6 +36,9 @@ func (r *run) maintain(ctx context.Context) {
 	for range r.progress {
 		if ctx.Err() != nil || time.Now().Before(notBefore) {
 			continue
+		}
+		if r.status.damaged.Swap(false) {
+			r.baseDue = time.Time{}
 		}
 		var err error
 		purge := r.storedPurge.Load()
@@ -83,7 +87,7 @@ func (r *run) takeBase(ctx context.Context) (d fsm.Description, err error) {
 	if d.ClusterID != r.start.folder.cluster || d.Index < r.start.last || !r.awaitStored(d.Index) {
 		return d, errDiscontinued
 	}
-	base := object{folder: r.start.folder, base: true, last: d.Index, revision: int64(d.Revision), until: d.Time.UnixMilli(), hash: r.recipients.hash}
+	base := object{folder: r.start.folder, base: true, last: d.Index, revision: int64(d.Revision), until: d.Time.UnixMilli(), hash: r.recipients.hash, crc: spooled.crc}
 	if d.Time.IsZero() {
 		base.until = r.stored.Load().until
 	}
@@ -102,10 +106,12 @@ func (r *run) takeBase(ctx context.Context) (d fsm.Description, err error) {
 type spool struct {
 	file *os.File
 	size int64
+	crc  uint32
 }
 
 func (s *spool) Write(b []byte) (int, error) {
 	n, err := s.file.Write(b)
+	s.crc = crc32.Update(s.crc, crc32.IEEETable, b[:n])
 	if s.size += int64(n); err != nil {
 		return n, spoolError(err)
 	}

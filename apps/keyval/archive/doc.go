@@ -4,7 +4,7 @@
 //
 // # Layout
 //
-//	CLUSTER/RUN[.PARENT.INDEX]/INDEX_REVISION_TIME_RECIPIENTS.base
+//	CLUSTER/RUN[.PARENT.INDEX]/INDEX_REVISION_TIME_RECIPIENTS_CRC.base
 //	CLUSTER/RUN[.PARENT.INDEX]/AFTER_LAST_REVISION_FIRSTTIME_LASTTIME_UNTIL_HASH.log
 //
 // A .log object is a segment of the log. One that ends with a purge is named .purge instead. Names

@@ -34,18 +34,19 @@ func must[T any](v T, err error) T {
 
 // fakeCluster is a real state machine with a log, but without Raft.
 type fakeCluster struct {
-	mu      sync.Mutex
-	state   *fsm.State
-	log     []api.LogEntry // from index 1
-	sums    []fsm.Summary  // after each entry
-	times   []time.Time    // likewise
-	grown   chan struct{}
-	first   uint64        // the log is compacted before it
-	skew    time.Duration // of its clock
-	poll    time.Duration // how long Log waits for an entry
-	failure error
-	report  api.Archive
-	bases   int
+	mu           sync.Mutex
+	state        *fsm.State
+	log          []api.LogEntry // from index 1
+	sums         []fsm.Summary  // after each entry
+	times        []time.Time    // likewise
+	grown        chan struct{}
+	first        uint64        // the log is compacted before it
+	skew         time.Duration // of its clock
+	poll         time.Duration // how long Log waits for an entry
+	failure      error
+	report       api.Archive
+	verification api.Archive
+	bases        int
 }
 
 func newCluster(id string) *fakeCluster {
@@ -145,6 +146,11 @@ func (c *fakeCluster) LogBase(_ context.Context, to io.Writer) error {
 func (c *fakeCluster) ReportArchive(_ context.Context, report api.Archive) error {
 	c.with(func() { c.report = report })
 	return nil
+}
+
+func (c *fakeCluster) Archives(context.Context) (all []api.ArchiveStatus, _ error) {
+	c.with(func() { all = []api.ArchiveStatus{{Archive: c.verification}} })
+	return all, nil
 }
 
 func (c *fakeCluster) reported() (report api.Archive) {

@@ -50,6 +50,7 @@ type object struct {
 	firstTime, lastTime int64
 	until               int64  // the log up to last has all writes that were acknowledged before then
 	hash                uint64 // of a segment's entry at last, or of a base's recipients
+	crc                 uint32 // of a base as it is stored
 	base, purge         bool
 }
 
@@ -59,7 +60,7 @@ func (o *object) name() string { return o.folder.name() + "/" + o.file() }
 
 func (o *object) file() string {
 	if o.base {
-		return fmt.Sprintf("%012d_%d_%d_%016x.base", o.last, o.revision, o.until, o.hash)
+		return fmt.Sprintf("%012d_%d_%d_%016x_%08x.base", o.last, o.revision, o.until, o.hash, o.crc)
 	}
 	kind := "log"
 	if o.purge {
@@ -76,7 +77,7 @@ func parseObject(f *folder, file string) *object {
 	o := &object{folder: f, base: kind == "base", purge: kind == "purge"}
 	var err error
 	if o.base {
-		_, err = fmt.Sscanf(fields, "%d %d %d %x", &o.last, &o.revision, &o.until, &o.hash)
+		_, err = fmt.Sscanf(fields, "%d %d %d %x %x", &o.last, &o.revision, &o.until, &o.hash, &o.crc)
 		o.after = o.last
 	} else {
 		_, err = fmt.Sscanf(fields, "%d %d %d %d %d %d %x", &o.after, &o.last, &o.revision, &o.firstTime, &o.lastTime, &o.until, &o.hash)

@@ -3,7 +3,10 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"slices"
 	"time"
 
@@ -21,6 +24,7 @@ type Pruning struct {
 
 	store       Store
 	bases, rest []string
+	anchors     []object // the bases with which the remaining timelines begin
 }
 
 // PlanPruning plans to delete a cluster's past before a time. Each timeline keeps its newest base up to
@@ -29,16 +33,20 @@ type Pruning struct {
 func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 	timelines := filter(a.timelines, func(t *timeline) bool { return t.cluster == cluster })
 	anchors := make([]object, len(timelines))
-	var horizon int64
+	var horizon, newestBase int64
 	for i, t := range timelines {
 		anchors[i] = t.anchor(before)
 		horizon = max(horizon, anchors[i].until)
+		newestBase = max(newestBase, t.anchor(time.Now()).until)
 	}
 	p := &Pruning{store: a.store}
 	kept := map[*object]bool{}
 	for i, t := range timelines {
 		if i < len(timelines)-1 && !slices.ContainsFunc(t.objects, func(o *object) bool { return o.until >= horizon }) {
 			continue
+		}
+		if anchors[i].base {
+			p.anchors = append(p.anchors, anchors[i])
 		}
 		rest := *t
 		rest.objects = filter(t.objects, func(o *object) bool { return o.last >= anchors[i].last })
@@ -62,7 +70,7 @@ func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 		}
 	}
 	for name, o := range a.unfinished {
-		if o.folder.cluster == cluster && o.until < horizon {
+		if o.folder.cluster == cluster && o.until < newestBase {
 			p.rest = append(p.rest, name)
 		}
 	}
@@ -84,6 +92,24 @@ func (t *timeline) anchor(before time.Time) (base object) {
 		}
 	}
 	return base
+}
+
+// Check reads the bases that take the place of the deleted objects, and fails if one is damaged. It needs
+// no private key.
+func (p *Pruning) Check(ctx context.Context) error {
+	for _, base := range p.anchors {
+		err := readStored(ctx, p.store, &base, func(r io.Reader) error {
+			sum := crc32.NewIEEE()
+			if _, err := io.Copy(sum, r); err != nil || sum.Sum32() == base.crc {
+				return err
+			}
+			return errors.New("it is damaged: run keyval archive verify, after which the archiver stores a new base")
+		})
+		if err != nil {
+			return &objectError{&base, err}
+		}
+	}
+	return nil
 }
 
 // Apply deletes the objects. Bases go first, so that an interruption leaves no range with holes.

@@ -140,3 +140,25 @@ func countWith(t *testing.T, a *Archive, value string) (n int) {
 	}
 	return n
 }
+
+func TestPruningChecksItsBase(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		archiveWrites(t, c, s, Options{}, 3)
+		plan := s.open().PlanPruning("ONE", time.Now())
+		if err := plan.Check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.objects[s.names(".base")[0]][20] ^= 1
+		wantError(t, plan.Check(t.Context()), "damaged")
+	})
+}
+
+func TestUnfinishedBaseGoesWithNextOne(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		s.objects[(&object{folder: &folder{cluster: "ONE", id: "killed"}, base: true, until: time.Now().UnixMilli() - 1}).name()+"~1"] = nil
+		archiveWrites(t, c, s, Options{}, 3)
+		if got := s.names("~1"); got != nil {
+			t.Errorf("%q is left", got)
+		}
+	})
+}

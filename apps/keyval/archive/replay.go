@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -120,6 +118,12 @@ func (a *Archive) explain(err error) error {
 		rest.objects = filter(t.objects, func(o *object) bool { return o != bad.object })
 		spans = append(spans, rest.split()...)
 	}
+	if errors.Is(err, errRead) {
+		if len(rangesOf(spans)) == 0 {
+			return err
+		}
+		err = fmt.Errorf("%w before you settle for less", err)
+	}
 	return withRanges(err, spans)
 }
 
@@ -153,7 +157,11 @@ type replayer struct {
 
 // run loads a base, and applies the entries after it.
 func (r *replayer) run(ctx context.Context, a *Archive, s *span, base *object) error {
-	if err := a.read(ctx, base, func(plain io.Reader) error { return r.load(base, plain) }); err != nil {
+	var replayed uint64
+	if r.State != nil {
+		replayed, r.State = r.State.Summary().Checksum, nil // only one state is in memory
+	}
+	if err := a.read(ctx, base, func(plain io.Reader) error { return r.load(base, plain, replayed) }); err != nil {
 		return &objectError{base, err}
 	}
 	if r.reached() {
@@ -191,12 +199,8 @@ func (s *span) between(base *object, t Target) (segments []*object) {
 	return segments
 }
 
-// load replaces the state with a base. An existing state must equal it.
-func (r *replayer) load(base *object, plain io.Reader) (err error) {
-	var replayed uint64
-	if r.State != nil {
-		replayed, r.State = r.State.Summary().Checksum, nil // only one state is in memory
-	}
+// load replaces the state with a base, which must have the checksum of the replayed one.
+func (r *replayer) load(base *object, plain io.Reader, replayed uint64) (err error) {
 	if r.State, err = fsm.Restore(plain); err != nil {
 		return err
 	}
@@ -251,74 +255,4 @@ func (r *replayer) compare(want uint64) error {
 	}
 	r.Checksums++
 	return nil
-}
-
-// read calls use with the plain text of an object.
-func (a *Archive) read(ctx context.Context, o *object, use func(io.Reader) error) error {
-	r, err := a.store.Get(ctx, o.name())
-	if err != nil {
-		return err
-	}
-	defer r.Close() //nolint:errcheck // read-only
-	plain, err := decrypt(r, a.identities)
-	if err != nil {
-		return err
-	}
-	return use(plain)
-}
-
-type storedRecord struct {
-	record
-	segment *object
-}
-
-// readAhead is how many segments are downloaded at once. A day has thousands, and each takes a round trip.
-const readAhead = 16
-
-// records yields the records of segments. An error ends them, and comes with its segment.
-func (a *Archive) records(ctx context.Context, segments []*object) iter.Seq2[storedRecord, error] {
-	type download struct {
-		data []byte
-		err  error
-	}
-	return func(yield func(storedRecord, error) bool) {
-		var running sync.WaitGroup
-		defer running.Wait()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var started []chan download
-		var decoder segmentDecoder
-		for i, o := range segments {
-			for _, next := range segments[len(started):min(i+readAhead, len(segments))] {
-				done := make(chan download, 1)
-				started = append(started, done)
-				running.Go(func() {
-					data, err := a.download(ctx, next)
-					done <- download{data, err}
-				})
-			}
-			d := <-started[i]
-			var records []record
-			if d.err == nil {
-				records, d.err = decoder.decode(o, d.data)
-			}
-			if d.err != nil {
-				yield(storedRecord{segment: o}, d.err)
-				return
-			}
-			for _, r := range records {
-				if !yield(storedRecord{r, o}, nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (a *Archive) download(ctx context.Context, segment *object) (data []byte, err error) {
-	err = a.read(ctx, segment, func(plain io.Reader) error {
-		data, err = io.ReadAll(io.LimitReader(plain, maxSegmentBytes))
-		return err
-	})
-	return data, err
 }

@@ -207,3 +207,17 @@ func FuzzParseSegment(f *testing.F) {
 		}
 	})
 }
+
+// The new history is longer than the old one before the archiver sees it.
+func TestRollbackBehindGapIsAmbiguous(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		archiveWrites(t, c, s, Options{}, 3)
+		copied := c.copyAt(1)
+		for range c.log {
+			copied.commit(command.InitCluster("ONE"))
+		}
+		archiveWrites(t, copied, s, Options{}, 3)
+		wantRefusal(t, s.open(), Target{Revision: new(uint64(2))}, "ambiguous")
+		wantRefusal(t, s.open(), Target{}, "ambiguous")
+	})
+}

@@ -126,8 +126,11 @@ func (r *run) fetch(ctx, running context.Context) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(running, stop)()
-	for reading.Err() == nil {
+	for checked := time.Now(); reading.Err() == nil; {
 		more, err := next(reading)
+		if err == nil && time.Since(checked) >= reportEvery {
+			checked, err = time.Now(), r.checkCluster(reading)
+		}
 		if err != nil && reading.Err() == nil {
 			return err
 		}
@@ -143,6 +146,14 @@ func (r *run) fetch(ctx, running context.Context) error {
 	}
 	if err != nil && ctx.Err() == nil {
 		r.Logger.Warn("stopping without the newest entries", "index", index, "error", err)
+	}
+	return nil
+}
+
+// checkCluster ends the run if a cluster has returned that this one only seemed to replace.
+func (r *run) checkCluster(ctx context.Context) error {
+	if head, err := r.cluster.Log(ctx, 0); err == nil && head.ClusterID != r.start.folder.cluster {
+		return fmt.Errorf("%w: the cluster %s answers instead of %s", errDiscontinued, head.ClusterID, r.start.folder.cluster)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -28,6 +29,9 @@ const reportEvery = time.Minute
 type status struct {
 	log     *slog.Logger
 	changed chan struct{} // asks for a report
+
+	failedAt time.Time   // of the last failed verification; belongs to reportTo
+	damaged  atomic.Bool // that verification still needs a base
 
 	mu         sync.Mutex
 	cluster    string
@@ -136,11 +140,27 @@ func (s *status) reportTo(ctx context.Context, c Cluster) {
 		if ctx.Err() == nil {
 			s.note(taskReport, err)
 		}
+		if err == nil {
+			s.checkVerification(ctx, c)
+		}
 		sleep(ctx, time.Second)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), clusterGrace)
 	defer cancel()
 	_ = s.send(ctx, c) // the cluster notices the silence
+}
+
+// checkVerification asks for a base after each failed verification. Without one, nothing after a damaged
+// object could be restored.
+func (s *status) checkVerification(ctx context.Context, c Cluster) {
+	archives, _ := c.Archives(ctx) // the next report asks again
+	for _, a := range archives {
+		if a.Name == s.report.Name && a.VerifyError != "" && a.Verified.After(s.failedAt) {
+			s.log.Warn("taking a base, because a verification has failed", "error", a.VerifyError)
+			s.failedAt = a.Verified
+			s.damaged.Store(true)
+		}
+	}
 }
 
 func (s *status) send(ctx context.Context, c Cluster) error {

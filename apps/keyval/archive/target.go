@@ -119,7 +119,8 @@ func (a *Archive) supersedes(ctx context.Context, newer, older *span, t Target) 
 	case newer.timeline.cluster != older.timeline.cluster:
 		return false
 	case older.last <= newer.after:
-		return t.Time.IsZero() // otherwise a clock has shown that time twice
+		rolledBack := len(newer.bases) > 0 && newer.bases[0].revision < older.lastRevision()
+		return t.Time.IsZero() && !rolledBack // a time is in both only if a clock has shown it twice
 	case len(older.segments) == 0:
 		return false
 	}
@@ -144,12 +145,12 @@ func (a *Archive) supersedes(ctx context.Context, newer, older *span, t Target) 
 
 // withRanges adds to an error what can be restored instead.
 func withRanges(err error, spans []*span) error {
-	var lines strings.Builder
+	var lines []string
 	for _, r := range rangesOf(spans) {
-		fmt.Fprintf(&lines, "\n  %s to %s (r%d to r%d), timeline %s of cluster %s", formatTime(r.From), formatTime(r.To), r.FirstRevision, r.LastRevision, r.Timeline, r.Cluster)
+		lines = append(lines, fmt.Sprintf("%s to %s (r%d to r%d), timeline %s of cluster %s", formatTime(r.From), formatTime(r.To), r.FirstRevision, r.LastRevision, r.Timeline, r.Cluster))
 	}
-	if lines.Len() == 0 {
+	if len(lines) == 0 {
 		return fmt.Errorf("%w; nothing can be restored until the archiver stores a base", err)
 	}
-	return fmt.Errorf("%w; these ranges can be restored:%s", err, &lines)
+	return fmt.Errorf("%w; these ranges can be restored: %s", err, strings.Join(lines, "; "))
 }

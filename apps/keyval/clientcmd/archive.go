@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -240,10 +241,21 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all bool, 
 	if err != nil {
 		return err
 	}
+	s.noteUnverified(a, r, reported)
 	return s.result(
 		fields{"cluster_id": r.Cluster, "timeline": r.Timeline, "to": r.End.UTC(), "keys": r.State.Keys(), "revision": r.State.Revision(), "entries": r.Entries, "checksums": r.Checksums},
 		fmt.Sprintf("verified the timeline %s up to %s: %s at revision %d (entries replayed: %d, checksums compared: %d)",
 			r.Timeline, zonedTime(r.End), keyCount(r.State.Keys()), r.State.Revision(), r.Entries, r.Checksums))
+}
+
+// noteUnverified says what a successful verification does not show.
+func (s *session) noteUnverified(a *archive.Archive, r archive.Restored, reported api.Archive) {
+	if ranges := a.Ranges(); len(ranges) > 1 {
+		s.note("only one of the archive's %d ranges was verified: keyval archive list shows the others, and the gaps between them", len(ranges))
+	}
+	if behind := time.Since(r.End); behind > 5*time.Minute+time.Duration(reported.IntervalSeconds)*time.Second {
+		s.note("warning: this timeline ended %v ago: if its cluster is running, check the archiver", behind.Round(time.Second))
+	}
 }
 
 // reportedArchive returns the cluster's id and what it knows of an archive. It uses a client of its own,
@@ -319,6 +331,11 @@ func (p *archivePruner) run(ctx context.Context, s *session) error {
 	if len(plan.Ranges) == 0 || p.cluster == "" && len(clusters) > 1 {
 		return cmdline.Usagef("nothing was deleted: use -cluster to choose one of the archive's clusters: %s", strings.Join(clusters, ", "))
 	}
+	if plan.Objects > 0 {
+		if err := plan.Check(ctx); err != nil {
+			return fmt.Errorf("nothing was deleted: %w", err)
+		}
+	}
 	verb := "would delete"
 	if !p.dryRun {
 		if err := p.apply(ctx, s, plan); err != nil {
@@ -326,13 +343,24 @@ func (p *archivePruner) run(ctx context.Context, s *session) error {
 		}
 		verb = "deleted"
 	}
-	if !plan.KeptPurge.IsZero() {
-		s.note("warning: the archive still has the values that were purged at %s: once the archiver has stored a base after that, prune with -before now", zonedTime(plan.KeptPurge))
-	}
+	s.noteKeptValues(plan, len(clusters))
 	if s.format == formatJSON {
 		return s.json(fields{"deleted": plan.Objects, "ranges": plan.Ranges, "dry_run": p.dryRun})
 	}
 	return cmp.Or(s.line(verb, counted(plan.Objects, "object")+", which leaves:"), s.printRanges(plan.Ranges))
+}
+
+// noteKeptValues says which purged values may remain. The archive knows of a purge only if its archiver saw it.
+func (s *session) noteKeptValues(plan *archive.Pruning, clusters int) {
+	if plan.KeptPurge.IsZero() {
+		oldest := slices.MinFunc(plan.Ranges, func(a, b archive.Range) int { return a.From.Compare(b.From) })
+		s.note("values that were purged after %s stay in the archive", zonedTime(oldest.From))
+	} else {
+		s.note("warning: the archive still has the values that were purged at %s: once the archiver has stored a base after that, prune with -before now", zonedTime(plan.KeptPurge))
+	}
+	if clusters > 1 {
+		s.note("warning: the last state of an earlier cluster is never pruned: to remove a value from it, delete the folder with that cluster's id")
+	}
 }
 
 func (p *archivePruner) apply(ctx context.Context, s *session, plan *archive.Pruning) error {

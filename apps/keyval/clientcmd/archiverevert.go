@@ -31,6 +31,7 @@ type archiveReverter struct {
 
 	done    api.Reverted
 	changed []string // keys that were left alone, because they changed after the comparison
+	others  uint64   // keys that needed no revert at the expected revision, but do now
 }
 
 // registry is the prefix of Kubernetes' objects.
@@ -136,9 +137,13 @@ func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targ
 	}
 	all := maps.Clone(then)
 	maps.Copy(all, expected)
+	maps.Copy(all, now)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		switch d := (api.Difference{Key: key, Before: then[key], After: expected[key]}); {
 		case sameValue(d.Before, d.After):
+			if !sameValue(d.Before, now[key]) && !isLeased(api.Difference{Before: d.Before, After: now[key]}) {
+				r.others++
+			}
 		case isLeased(d), sameValue(d.After, now[key]) && modRevision(d.After) == modRevision(now[key]):
 			differences = append(differences, d)
 		case !sameValue(d.Before, now[key]): // otherwise an interrupted revert has written it
@@ -376,7 +381,10 @@ func (r *archiveReverter) interrupted(ctx context.Context, err error) error {
 }
 
 func (r *archiveReverter) finish() error {
-	r.done.Skipped += uint64(len(r.changed))
+	if r.others > 0 {
+		r.note("warning: skipped %s that changed only after the dry run: repeat it to see them", keyCount(r.others))
+	}
+	r.done.Skipped += uint64(len(r.changed)) + r.others
 	if err := r.reverted(r.cmd, r.done, r.from.at.time); err != nil || len(r.changed) == 0 {
 		return err
 	}

@@ -90,6 +90,6 @@ func (s *session) noteArchivedVersions(ctx context.Context) {
 	}
 	for _, a := range archives {
 		until := time.Now().Add(time.Duration(a.KeepSeconds)*time.Second + time.Hour)
-		s.note("the archive %s still holds the purged versions until about %s, or longer if its archiver stops: to remove them now, with every earlier restore point, run keyval archive prune URL -before now", a.Name, zonedTime(until))
+		s.note("the archive %s still holds the purged versions until about %s, or longer if its archiver stops: to remove them now, with every earlier restore point, wait until its archiver has stored a base, and run keyval archive prune URL -before now; the folders of earlier clusters stay until you delete them", a.Name, zonedTime(until))
 	}
 }

@@ -22,8 +22,9 @@ type Location struct {
 	s3  *s3Location
 }
 
-// urlPattern also matches a mistyped URL, which must not become a local directory.
-var urlPattern = regexp.MustCompile(`^(?i:[a-z][a-z0-9+.-]+:|s3//)`)
+// urlPattern also matches a mistyped URL, an address for scp, and a tilde that no shell has expanded. None
+// of them must become a local directory.
+var urlPattern = regexp.MustCompile(`^(?i:[^/\\]{2,}:|s3//|[\s~])`)
 
 // Parse reads a directory's name or an s3:// URL. Errors do not repeat the text, which may hold a secret.
 func Parse(text string) (l Location, err error) {
