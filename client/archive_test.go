@@ -52,7 +52,7 @@ func (l thinLink) RoundTrip(r *http.Request) (*http.Response, error) {
 	from, to := io.Pipe()
 	context.AfterFunc(r.Context(), func() { to.CloseWithError(r.Context().Err()) })
 	go func() {
-		defer to.Close()
+		defer to.Close() //nolint:errcheck // always returns nil
 		for i := range len(l.body) {
 			select {
 			case <-time.After(time.Second):

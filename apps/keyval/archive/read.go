@@ -41,7 +41,7 @@ type failureReader struct {
 
 func (f *failureReader) Read(b []byte) (int, error) {
 	n, err := f.r.Read(b)
-	if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a failure
+	if err != nil && err != io.EOF { // a wrapped EOF is a failure
 		f.failure = err
 	}
 	return n, err

@@ -26,7 +26,7 @@ func TestParse(t *testing.T) {
 		"s3://backups/a/b/?endpoint=127.0.0.1:9000&region=x": "s3://backups/a/b",
 		"":                               "expected a directory",
 		"me@host:/srv":                   "expected a directory",
-		" s3://backups":                  "expected a directory",
+		"\ts3://backups":                 "expected a directory",
 		"~/archive":                      "expected a directory",
 		"s3:/backups":                    "expected a directory",
 		"s3//backups":                    "expected a directory",
