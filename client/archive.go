@@ -139,10 +139,31 @@ func (p progressReader) Read(b []byte) (int, error) {
 	return p.ReadCloser.Read(b[:min(len(b), 16<<10)]) // a chunked body would fill all of b first
 }
 
+// logEndpoint returns the member whose log this client follows, or nil. Another endpoint may belong to
+// another cluster.
+func (c *Client) logEndpoint() *endpoint {
+	c.logClusters.mu.Lock()
+	defer c.logClusters.mu.Unlock()
+	if len(c.logClusters.ids) == 0 {
+		return nil
+	}
+	return c.endpoints[c.logTurn.Load()%uint64(len(c.endpoints))]
+}
+
+// doAtLog is like do for a repeatable call, but asks that member first.
+func (c *Client) doAtLog(ctx context.Context, r *call) (response, error) {
+	if e := c.logEndpoint(); e != nil {
+		if a, err := c.send(ctx, e, r, time.Now().Add(attemptTimeout)); err == nil {
+			return a, nil
+		}
+	}
+	return c.do(ctx, r)
+}
+
 // LogBase is like [Client.Backup], but writes a state on which the entries of [Client.Log] can be
 // replayed: it includes the upload of a restore in progress.
 func (c *Client) LogBase(ctx context.Context, to io.Writer) error {
-	_, err := c.download(ctx, &call{method: http.MethodGet, path: "/log/base"}, to)
+	_, err := c.download(ctx, c.logEndpoint(), &call{method: http.MethodGet, path: "/log/base"}, to)
 	return err
 }
 
@@ -151,7 +172,7 @@ func (c *Client) LogBase(ctx context.Context, to io.Writer) error {
 func (c *Client) ReportArchive(ctx context.Context, a api.Archive) error {
 	body, err := json.Marshal(a)
 	if err == nil {
-		_, err = c.do(ctx, &call{method: http.MethodPost, path: "/archives", body: body, idempotent: true})
+		_, err = c.doAtLog(ctx, &call{method: http.MethodPost, path: "/archives", body: body, idempotent: true})
 	}
 	return err
 }
@@ -159,7 +180,10 @@ func (c *Client) ReportArchive(ctx context.Context, a api.Archive) error {
 // Archives returns the archives in the status of any member, which may lag behind the newest report.
 func (c *Client) Archives(ctx context.Context) ([]api.ArchiveStatus, error) {
 	var s api.Status
-	err := c.getJSON(ctx, "/status", &s)
+	a, err := c.doAtLog(ctx, &call{method: http.MethodGet, path: "/status"})
+	if err == nil {
+		err = unmarshal(a.body, &s)
+	}
 	return s.Archives, err
 }
 

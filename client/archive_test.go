@@ -94,6 +94,11 @@ func TestLogReturnsToEarlierCluster(t *testing.T) {
 					t.Fatalf("got %+v, %v, want the log of %s", log, err, step.want)
 				}
 			}
+			asked := n.hosts(http.MethodGet)
+			err := c.ReportArchive(t.Context(), api.Archive{})
+			if got, want := n.hosts(http.MethodPost), asked[len(asked)-1:]; err != nil || !slices.Equal(got, want) {
+				t.Errorf("the report went to %v with the error %v, want %v", got, err, want)
+			}
 		}
 	})
 }

@@ -24,11 +24,11 @@ import (
 // A backup contains all keys, leases, settings and users, including password hashes. Protect
 // it as well as you protect the cluster.
 func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption) (revision uint64, err error) {
-	return c.download(ctx, c.read("/backup", url.Values{}, options), to)
+	return c.download(ctx, nil, c.read("/backup", url.Values{}, options), to)
 }
 
-// download writes the backup that r requests.
-func (c *Client) download(ctx context.Context, r *call, to io.Writer) (revision uint64, err error) {
+// download writes the backup that r requests. It begins at the endpoint e, unless that is nil.
+func (c *Client) download(ctx context.Context, e *endpoint, r *call, to io.Writer) (revision uint64, err error) {
 	r.accept = api.TypeBytes
 	end := time.Now().Add(c.timeout)
 	if r.query.Get(paramConsistency) != levelStale {
@@ -37,7 +37,9 @@ func (c *Client) download(ctx context.Context, r *call, to io.Writer) (revision 
 		_, _ = c.try(ctx, c.read("/settings", url.Values{}, []ReadOption{Strong()}), min(c.timeout/4, attemptTimeout))
 	}
 	for try := 0; ; try++ {
-		e := c.next()
+		if e == nil || try > 0 {
+			e = c.next()
+		}
 		began := time.Now()
 		revision, begun, err := c.backupFrom(ctx, e, r, to)
 		if err == nil {
