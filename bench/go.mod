@@ -3,13 +3,13 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102000722-ab1008e1b8b3
-	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3
-	github.com/forkbikash/keyval/core v0.0.0-20270102001319-505009e0f6f3
-	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3
-	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a
-	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/transport v0.0.0-20270102022651-573dc3179995
 	github.com/hashicorp/raft v1.7.3
 )
 

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102000722-ab1008e1b8b3
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
 	github.com/hashicorp/raft v1.7.3
 )
 
@@ -42,11 +42,11 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270102001319-505009e0f6f3 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102001319-505009e0f6f3 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270101155151-e0f25015aa1b // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270101200632-1226df5b946a // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270102000723-7e00d970778f // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270102022651-573dc3179995 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
