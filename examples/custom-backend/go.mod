@@ -48,7 +48,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
