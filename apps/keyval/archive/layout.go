@@ -50,7 +50,7 @@ type object struct {
 	firstTime, lastTime int64
 	until               int64  // the log up to last has all writes that were acknowledged before then
 	hash                uint64 // of a segment's entry at last, or of a base's recipients
-	crc                 uint32 // of a base as it is stored
+	crc                 uint32 // CRC-32 of a base, after encryption
 	base, purge         bool
 }
 
