@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/apps/keyval-sqlite
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102033157-3a71e24b6a84
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995

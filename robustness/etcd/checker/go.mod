@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102033157-3a71e24b6a84
 	github.com/forkbikash/keyval/robustness v0.0.0-20270102000722-ab1008e1b8b3
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
