@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -168,9 +169,11 @@ func (b *bucket) Get(_ context.Context, name string) (io.ReadCloser, error) {
 }
 
 // List implements archive.Store.
-func (b *bucket) List(_ context.Context, visit func(string)) error {
+func (b *bucket) List(_ context.Context, prefix string, visit func(string)) error {
 	for name := range b.objects.Range {
-		visit(fmt.Sprint(name))
+		if name := fmt.Sprint(name); strings.HasPrefix(name, prefix) {
+			visit(name)
+		}
 	}
 	return nil
 }

@@ -21,9 +21,9 @@ type Store interface {
 	Put(ctx context.Context, name string, r io.Reader, size int64) error
 	// Get opens an object.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List visits all objects, in any order. If an interrupted Put can leave data behind, it is listed
-	// as the object's name, a tilde, and any suffix.
-	List(ctx context.Context, visit func(name string)) error
+	// List visits the objects whose names have a prefix, in any order. If an interrupted Put can leave data
+	// behind, it is listed as the object's name, a tilde, and any suffix.
+	List(ctx context.Context, prefix string, visit func(name string)) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
 }
@@ -41,7 +41,7 @@ type Archive struct {
 // Open lists an archive. The identities are needed only to read encrypted objects.
 func Open(ctx context.Context, store Store, identities ...age.Identity) (*Archive, error) {
 	a := &Archive{store: store, identities: identities, folders: map[string]*folder{}, unfinished: map[string]*object{}}
-	if err := store.List(ctx, a.add); err != nil {
+	if err := store.List(ctx, "", a.add); err != nil {
 		return nil, fmt.Errorf("cannot list the archive: %w", err)
 	}
 	a.findTimelines()

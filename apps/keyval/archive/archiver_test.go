@@ -164,8 +164,8 @@ func TestReplacesDeletedBase(t *testing.T) {
 		start(t, c, s, Options{})
 		must(0, s.Delete(t.Context(), s.names(".base")[0]))
 		noticed := false
-		for range 130 {
-			c.write(1, 30*time.Second)
+		for range 20 {
+			c.write(1, 5*time.Second)
 			noticed = noticed || strings.Contains(c.reported().Error, "lifecycle rule")
 		}
 		if wantState(t, s.open(), Target{}, c, len(c.log)); !noticed {
@@ -198,6 +198,19 @@ func TestFailedVerificationGetsOneBase(t *testing.T) {
 		c.write(10, 30*time.Second)
 		if got := s.names(".base"); len(got) != 2 {
 			t.Errorf("got the bases %q, want two", got)
+		}
+	})
+}
+
+func TestReportsRangeAfterManualPruning(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		start(t, c, s, Options{})
+		c.purge()
+		before := c.reported().From
+		must(0, s.open().PlanPruning("ONE", time.Now()).Apply(t.Context()))
+		time.Sleep(3 * time.Minute)
+		if got, want := c.reported(), s.open().Ranges()[0].From; !got.From.Equal(want) || !want.After(before) || got.Error != "" {
+			t.Errorf("got the report %+v, want its range to begin at %v instead of %v", got, want, before)
 		}
 	})
 }

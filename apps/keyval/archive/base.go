@@ -48,7 +48,8 @@ func (r *run) maintain(ctx context.Context) {
 				r.baseDue = time.Now().Add(baseEvery)
 			}
 		}
-		if err == nil && !time.Now().Before(surveyDue) {
+		if err == nil && (!time.Now().Before(surveyDue) || r.shortened(ctx)) {
+			surveyDue = time.Time{}
 			if err = r.survey(ctx); err == nil {
 				surveyDue = time.Now().Add(surveyEvery)
 			}
@@ -148,6 +149,17 @@ func (r *run) awaitStored(index uint64) bool {
 	return true
 }
 
+// shortened reports whether the oldest base may be gone, as after keyval archive prune, so that the reported
+// range is wrong. It asks the store once per report, which is far cheaper than a survey.
+func (r *run) shortened(ctx context.Context) bool {
+	if time.Since(r.lookedAt) < reportEvery {
+		return false
+	}
+	r.lookedAt = time.Now()
+	found := false
+	return r.store.List(ctx, r.oldestBase, func(name string) { found = found || name == r.oldestBase }) != nil || !found
+}
+
 // survey checks that the newest segment can be restored, prunes, and notes what is left.
 func (r *run) survey(ctx context.Context) error {
 	newest := r.stored.Load()
@@ -164,6 +176,9 @@ func (r *run) survey(ctx context.Context) error {
 	now := time.UnixMilli(min(time.Now().UnixMilli(), newest.until))
 	plan := listed.PlanPruning(newest.folder.cluster, now.Add(-r.Keep))
 	r.status.surveyed(plan.Ranges)
+	if plan.oldest != nil {
+		r.oldestBase = plan.oldest.name()
+	}
 	if err := plan.Apply(ctx); err != nil {
 		return err
 	}

@@ -210,9 +210,11 @@ func (s *memoryStore) Get(_ context.Context, name string) (io.ReadCloser, error)
 	return nil, fs.ErrNotExist
 }
 
-func (s *memoryStore) List(_ context.Context, visit func(string)) error {
+func (s *memoryStore) List(_ context.Context, prefix string, visit func(string)) error {
 	for name := range s.clone().objects {
-		visit(name)
+		if strings.HasPrefix(name, prefix) {
+			visit(name)
+		}
 	}
 	return nil
 }

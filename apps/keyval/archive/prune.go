@@ -25,6 +25,7 @@ type Pruning struct {
 	store       Store
 	bases, rest []string
 	anchors     []object // the bases with which the remaining timelines begin
+	oldest      *object  // of the remaining bases
 }
 
 // PlanPruning plans to delete a cluster's past before a time. Each timeline keeps its newest base up to
@@ -57,6 +58,7 @@ func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 			}
 		}
 	}
+	p.oldest = oldestBase(kept)
 	var expired []*object
 	for _, f := range a.folders {
 		expired = append(expired, filter(f.objects, func(o *object) bool { return f.cluster == cluster && !kept[o] })...)
@@ -76,6 +78,15 @@ func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 	}
 	p.Objects = len(p.bases) + len(p.rest)
 	return p
+}
+
+func oldestBase(objects map[*object]bool) (oldest *object) {
+	for o := range objects {
+		if o.base && (oldest == nil || o.until < oldest.until) {
+			oldest = o
+		}
+	}
+	return oldest
 }
 
 // anchor returns the newest base that precedes all moments after a time, or the zero value. A base's own

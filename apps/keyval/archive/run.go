@@ -34,8 +34,12 @@ const (
 // store delays the other: fetch, a cutter, and upload. A fourth takes the bases.
 type run struct {
 	*archiver
-	start   object    // the end of the log before the run
-	baseDue time.Time // belongs to maintain
+	start object // the end of the log before the run
+
+	// These belong to maintain.
+	baseDue    time.Time
+	oldestBase string    // at the last survey
+	lookedAt   time.Time // for that base
 
 	batches chan api.Log
 	queue   chan segment

@@ -69,28 +69,41 @@ func (d directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(d.path(name))
 }
 
-func (d directory) List(ctx context.Context, visit func(string)) error {
+func (d directory) List(ctx context.Context, prefix string, visit func(string)) error {
 	if err := d.check(); err != nil {
 		return err
 	}
-	return fs.WalkDir(os.DirFS(string(d)), ".", func(name string, e fs.DirEntry, err error) error {
-		switch {
-		case errors.Is(err, fs.ErrNotExist): // it was pruned meanwhile
-		case err != nil:
-			return fmt.Errorf("in %s: %w", d, err)
-		case !e.IsDir():
+	return d.walk(ctx, prefix[:strings.LastIndex(prefix, "/")+1], func(name string) {
+		if strings.HasPrefix(name, prefix) {
 			visit(name)
-		case name == "lost+found" || strings.Count(name, "/") > 1: // an archive has two levels of folders
-			return fs.SkipDir
 		}
-		return ctx.Err()
 	})
+}
+
+// walk visits the objects below a folder, whose name is empty or ends with a slash. An archive has two
+// levels of folders, which may be links.
+func (d directory) walk(ctx context.Context, folder string, visit func(string)) error {
+	entries, err := os.ReadDir(d.path(folder))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise it was pruned meanwhile
+		return err
+	}
+	for _, e := range entries {
+		name := folder + e.Name()
+		if strings.Count(name, "/") > 1 {
+			visit(name)
+		} else if info, err := os.Stat(d.path(name)); name != "lost+found" && (err != nil || info.IsDir()) {
+			if err := d.walk(ctx, name+"/", visit); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
 }
 
 func (d directory) Delete(_ context.Context, name string) error {
 	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	_ = os.Remove(filepath.Dir(d.path(name))) // fails unless the folder is empty
+	_ = syscall.Rmdir(filepath.Dir(d.path(name))) // fails unless the folder is empty; os.Remove would remove a link
 	return nil
 }

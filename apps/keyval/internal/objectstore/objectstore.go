@@ -127,10 +127,10 @@ func (w watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return from, nil
 }
 
-func (w watched) List(ctx context.Context, visit func(string)) error {
+func (w watched) List(ctx context.Context, prefix string, visit func(string)) error {
 	var visiting sync.Mutex // an abandoned call must not visit after List has returned
 	err := watch(ctx, func(ctx context.Context, stall *time.Timer) error {
-		return w.store.List(ctx, func(name string) {
+		return w.store.List(ctx, prefix, func(name string) {
 			visiting.Lock()
 			defer visiting.Unlock()
 			stall.Reset(stallTimeout)

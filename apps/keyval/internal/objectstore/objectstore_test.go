@@ -83,13 +83,34 @@ func TestDirectory(t *testing.T) {
 	wantError(t, s.Put(ctx, "a/b/whole", strings.NewReader("data"), 4), "<nil>")
 	wantError(t, s.Put(ctx, "a/b/half", io.MultiReader(strings.NewReader("da"), iotest.ErrReader(syscall.ENOSPC)), 4), "is full")
 	var names []string
-	wantError(t, s.List(ctx, func(name string) { names = append(names, name) }), "<nil>")
+	wantError(t, s.List(ctx, "", func(name string) { names = append(names, name) }), "<nil>")
 	if got, err := get(ctx, s, "a/b/whole"); got != "data" || fmt.Sprint(names) != "[a/b/whole]" {
 		t.Errorf("got %q, %v in %v, want only the whole object", got, err, names)
 	}
 	wantError(t, errors.Join(s.Delete(ctx, "a/b/whole"), s.Delete(ctx, "a/b/whole"), os.Remove(filepath.Join(dir, "a")), os.Remove(dir)), "<nil>")
 	wantError(t, s.Put(ctx, "a/b/c", strings.NewReader(""), 0), "is mounted")
-	wantError(t, s.List(ctx, nil), "is mounted")
+	wantError(t, s.List(ctx, "", nil), "is mounted")
+}
+
+func TestLinkedFolder(t *testing.T) {
+	for _, folder := range []string{"a", "a/b"} {
+		dir, moved, ctx := t.TempDir(), filepath.Join(t.TempDir(), "moved"), t.Context()
+		s := open(t, dir)
+		for _, name := range []string{"a/b/1", "a/b/2", "a/b/3", "notes"} {
+			wantError(t, s.Put(ctx, name, strings.NewReader(""), 0), "<nil>")
+		}
+		wantError(t, os.Rename(filepath.Join(dir, folder), moved), "<nil>")
+		if err := os.Symlink(moved, filepath.Join(dir, folder)); err != nil {
+			t.Skip("cannot create links:", err)
+		}
+		wantError(t, s.Delete(ctx, "a/b/1"), "<nil>")
+		for prefix, want := range map[string]string{"": "[a/b/2 a/b/3]", "a/b/3": "[a/b/3]", "a/c/3": "[]"} {
+			var names []string
+			if err := s.List(ctx, prefix, func(name string) { names = append(names, name) }); err != nil || fmt.Sprint(names) != want {
+				t.Errorf("with the link %s, List(%q) = %v, %v, want %s", folder, prefix, names, err, want)
+			}
+		}
+	}
 }
 
 // slowStore takes its time for each of three steps of a call, and ignores the context.
@@ -111,7 +132,7 @@ func (s slowStore) Get(context.Context, string) (io.ReadCloser, error) {
 	return io.NopCloser(s.slow(strings.NewReader("abc"))), nil
 }
 
-func (s slowStore) List(_ context.Context, visit func(string)) error {
+func (s slowStore) List(_ context.Context, _ string, visit func(string)) error {
 	for range 3 {
 		time.Sleep(time.Duration(s))
 		visit("name")
@@ -131,7 +152,7 @@ func TestFailsOnlyWithoutProgress(t *testing.T) {
 			_, err := get(ctx, s, "name")
 			for call, err := range map[string]error{
 				"Get": err, "Put": s.Put(ctx, "name", strings.NewReader("abc"), 3),
-				"List": s.List(ctx, func(string) { visits++ }), "Delete": s.Delete(ctx, "name"),
+				"List": s.List(ctx, "", func(string) { visits++ }), "Delete": s.Delete(ctx, "name"),
 			} {
 				if !errors.Is(err, want) {
 					t.Errorf("%s with steps of %v: got %v, want %v", call, step, err, want)
@@ -171,7 +192,7 @@ func TestRetriesWhenThrottled(t *testing.T) {
 
 func TestExplainsWrongServer(t *testing.T) {
 	s := serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>\n\x1b", http.StatusBadRequest) })
-	wantError(t, s.List(t.Context(), nil), "that the endpoint is its S3 API")
+	wantError(t, s.List(t.Context(), "", nil), "that the endpoint is its S3 API")
 	s = serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html></html>") })
 	wantError(t, s.Put(t.Context(), "name", strings.NewReader("data"), 4), "check the endpoint")
 }

@@ -128,8 +128,8 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return r, b.explain(err)
 }
 
-func (b *bucket) List(ctx context.Context, visit func(string)) error {
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, Recursive: true}) {
+func (b *bucket) List(ctx context.Context, prefix string, visit func(string)) error {
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
 		if o.Err != nil {
 			return b.explain(o.Err)
 		}
