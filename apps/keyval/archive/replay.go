@@ -52,8 +52,11 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 	return s.result(), a.explain(first)
 }
 
-// Verify replays the newest range of a timeline or a cluster from its second newest base, or with all
-// from its oldest. It also checks that each later base equals the replayed state.
+// verifiedPeriod lets nightly verifications overlap, even if their times vary.
+const verifiedPeriod = 26 * time.Hour
+
+// Verify replays the last day of a timeline or a cluster, or with all its whole past. It also checks that each
+// later base equals the replayed state. After damage it continues at the next base, and reports the newest damage.
 func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restored, error) {
 	if spans := a.spansOf(timeline); len(spans) > 0 {
 		timeline = spans[len(spans)-1].timeline.id()
@@ -62,24 +65,43 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	if err != nil {
 		return Restored{}, err
 	}
-	if ranges := rangesOf(a.spansOf(timeline)); len(ranges) > 1 && (all || len(s.bases) == 1) {
+	first := len(s.bases) - 2 // at least one base is compared
+	for first >= 0 && (all || s.until-s.bases[first].until < verifiedPeriod.Milliseconds()) {
+		first--
+	}
+	intact, r, err := a.replayAll(ctx, s, s.bases[max(0, first):])
+	if err != nil {
+		return s.result(), a.explain(withIntact(err, intact))
+	}
+	if ranges := rangesOf(a.spansOf(timeline)); len(ranges) > 1 && first < 0 {
 		err := fmt.Errorf("the entries %d to %d are missing from the store, or from its listing", ranges[len(ranges)-2].LastIndex+1, s.after)
-		return s.result(), withRanges(err, a.spans)
+		return s.result(), withRanges(withIntact(err, intact), a.spans)
 	}
-	bases := s.bases
-	if !all {
-		bases = bases[max(0, len(bases)-2):]
-	}
-	r := &replayer{Restored: s.result()}
+	return r, nil
+}
+
+// replayAll replays from each base to the next. It returns the last error, and the bases that follow it.
+func (a *Archive) replayAll(ctx context.Context, s *span, bases []*object) (intact []*object, _ Restored, last error) {
+	r, intact := &replayer{Restored: s.result()}, bases
 	for i, base := range bases {
 		if r.target = (Target{}); i+1 < len(bases) {
 			r.target.Index = bases[i+1].last
 		}
-		if err := r.run(ctx, a, s, base); err != nil {
-			return s.result(), a.explain(err)
+		switch err := r.run(ctx, a, s, base); {
+		case errors.Is(err, errRead):
+			return nil, Restored{}, err
+		case err != nil:
+			r.State, intact, last = nil, bases[i+1:], err
 		}
 	}
-	return r.Restored, nil
+	return intact, r.Restored, last
+}
+
+func withIntact(err error, bases []*object) error {
+	if len(bases) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the archive is intact from %s on", err, formatTime(time.UnixMilli(bases[0].until)))
 }
 
 func (s *span) result() Restored {

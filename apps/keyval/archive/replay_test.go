@@ -221,3 +221,33 @@ func TestRollbackBehindGapIsAmbiguous(t *testing.T) {
 		wantRefusal(t, s.open(), Target{}, "ambiguous")
 	})
 }
+
+func TestVerifyCoversLastDay(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		c.poll = time.Minute
+		start(t, c, s, Options{Interval: time.Hour})
+		for range 3 { // each causes a base
+			c.purge()
+			c.write(1, time.Hour)
+		}
+		verify := func(all bool) (damaged, missing error) {
+			s, name := s.clone(), s.names(".purge")[0]
+			s.objects[name] = nil
+			_, damaged = s.open().Verify(t.Context(), "", all)
+			delete(s.objects, name)
+			_, missing = s.open().Verify(t.Context(), "", all)
+			return damaged, missing
+		}
+		damaged, missing := verify(false)
+		wantError(t, damaged, "cannot use .*purge.* is intact from")
+		wantError(t, missing, "are missing .* is intact from")
+
+		c.write(26, time.Hour)
+		if damaged, missing = verify(false); damaged != nil || missing != nil {
+			t.Errorf("a day later: got %v and %v, want no errors", damaged, missing)
+		}
+		if damaged, missing = verify(true); damaged == nil || missing == nil {
+			t.Errorf("with all: got %v and %v, want two errors", damaged, missing)
+		}
+	})
+}

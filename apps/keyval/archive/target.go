@@ -88,7 +88,7 @@ func (a *Archive) choose(ctx context.Context, t Target) (*span, error) {
 	spans := a.spansOf(t.Timeline)
 	switch {
 	case len(a.spans) == 0:
-		return nil, errors.New("the archive is empty: check its URL, or start keyval archive run")
+		return nil, errors.New("the archive is empty: start keyval archive run, or give the same URL as to that command")
 	case len(spans) == 0:
 		return nil, withRanges(fmt.Errorf("the archive has no timeline or cluster %q", t.Timeline), a.spans)
 	}

@@ -177,19 +177,21 @@ func archiveListCommand() *command {
 	}
 }
 
-var errNoBase = errors.New("the archive has no base, so nothing can be restored: check its URL, or start keyval archive run")
+var errNoBase = errors.New("the archive has no base, so nothing can be restored: start keyval archive run, or give the same URL as to that command")
+
+// exactTime formats an end of a range. A rounded time might be outside it.
+func exactTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05.000-07:00") }
 
 func (s *session) printRanges(ranges []archive.Range) error {
-	const exact = "2006-01-02T15:04:05.000-07:00" // a rounded time might be outside the range
 	rows := [][]string{{"CLUSTER", "TIMELINE", "FROM", "TO", "REVISIONS"}}
 	for _, r := range ranges {
-		rows = append(rows, []string{r.Cluster, r.Timeline, r.From.Format(exact), r.To.Format(exact), fmt.Sprintf("r%d to r%d", r.FirstRevision, r.LastRevision)})
+		rows = append(rows, []string{r.Cluster, r.Timeline, exactTime(r.From), exactTime(r.To), fmt.Sprintf("r%d to r%d", r.FirstRevision, r.LastRevision)})
 	}
 	return s.table(rows...)
 }
 
-const archiveVerifyAbout = `Proves that a restore works. It replays the archive from its second newest base to its end, and compares
-the state with the members' checksums and with the newest base. It needs memory for one copy of the data.
+const archiveVerifyAbout = `Proves that a restore works. It replays at least the last day of the archive, and compares the state
+with the members' checksums and with each later base. It needs memory for one copy of the data.
 The exit code is 1 if an object is missing or damaged.
 
 It needs no cluster. If the archived cluster is reachable, it also checks that the archive has all that the

@@ -193,9 +193,9 @@ func restorable(a api.Archive) string {
 	if a.From.IsZero() || a.To.IsZero() {
 		return "has nothing to restore yet"
 	}
-	text := "can be restored from " + zonedTime(a.From) + " to " + zonedTime(a.To)
+	text := "can be restored from " + exactTime(a.From) + " to " + exactTime(a.To)
 	if a.LastGap.After(a.From) {
-		text += ", with gaps before " + zonedTime(a.LastGap)
+		text += ", with gaps before " + exactTime(a.LastGap)
 	}
 	return text
 }
