@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -90,6 +91,9 @@ func TestArchiveCommands(t *testing.T) {
 		step{"get a", "^1\n"},
 		step{"archive prune -before now " + dir + offline, "(?s)purged after TIME stay.*\ndeleted.*r0 to r3"},
 	)
+	if runtime.GOOS != "windows" { // where reading a directory has no error of its own
+		play(t, node, step{"restore " + dir, "is a directory.*-archive.*\nexit code 1"})
+	}
 	play(t, serveInMemory(t), step{"restore -archive " + dir + identity, "(?s)ends at.*another cluster.*restored 2 keys"}, step{"get a", "^2\n"})
 
 	for line, want := range map[string]string{
@@ -151,6 +155,11 @@ func TestRevertFromArchive(t *testing.T) {
 	play(t, node, step{apply, "nothing was reverted.*app/a.*app/b.*\nexit code 3"}, step{"get app/d", "new"},
 		step{apply + " -partial", "reverted 2 keys"}, step{"get app/b", "newer"}, step{"get app/a", "exit code 3"})
 
+	damage()
+	apply = printedCommand(t, node, step{revert + " -dry-run", ""})
+	playAll(t, node, "put app/b brief", "del app/b")
+	play(t, node, step{apply, "nothing was reverted.*app/b.*\nexit code 3"})
+
 	// A client writes app/b just before the second of two transactions.
 	damage()
 	play(t, node, step{"settings max_operations=2", ""}, step{revert + " -dry-run", "not atomic: it takes 2 .*max_operations=4"})
@@ -170,6 +179,21 @@ func TestRevertFromArchive(t *testing.T) {
 
 	empty := serveInMemory(t)
 	play(t, empty, step{printedCommand(t, empty, step{revert + " -dry-run", "another cluster"}), "reverted 3 keys"})
+}
+
+func TestRevertFromArchiveChecksQuotas(t *testing.T) {
+	node, value := serveInMemory(t), strings.Repeat("v", 600)
+	revert := "revert -to r2 -prefix app/ -archive " + archived(t, node, nil, "put app/a "+value, "put app/b "+value)
+	playAll(t, node, "del -prefix app/", "settings max_operations=1")
+	for _, tt := range [][2]string{
+		{"quota set app/ 2MiB -keys 1", "prefix.* and 2 keys"},
+		{"quota set app/ 1338 -keys 2", "prefix.* 1370 bytes"},
+	} {
+		play(t, node, step{tt[0], ""}, step{revert + " -dry-run", tt[1] + ".*\nexit code 1"}, step{revert, "nothing was reverted.*\nexit code 1"})
+	}
+	playAll(t, node, "quota set app/ 1370 -keys 2", "settings quota_bytes=1KiB")
+	play(t, node, step{revert, "nothing was reverted.*quota_bytes.*\nexit code 1"}, step{"get app/a", "exit code 3"},
+		step{"settings quota_bytes=2MiB", ""}, step{revert, "reverted 2 keys"})
 }
 
 func TestRevertNamespace(t *testing.T) {

@@ -93,6 +93,9 @@ func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) e
 	if err != nil {
 		return err
 	}
+	if err := r.checkQuotas(ctx, slices.Concat(batches...)); err != nil {
+		return err
+	}
 	if len(differences) == 0 && s.meantFolder(ctx) {
 		return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
 	}
@@ -129,9 +132,12 @@ func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targ
 		return nil, err
 	}
 	r.done.Revision = revision
-	expected := now
+	expected, deleted := now, map[string]bool{}
 	if r.cmd.flag("-expect").Given() && r.ExpectedRevision != revision {
 		if expected, err = r.readExpected(ctx, scope); err != nil {
+			return nil, err
+		}
+		if deleted, err = r.readDeleted(ctx, scope); err != nil {
 			return nil, err
 		}
 	}
@@ -144,7 +150,7 @@ func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targ
 			if !sameValue(d.Before, now[key]) && !isLeased(api.Difference{Before: d.Before, After: now[key]}) {
 				r.others++
 			}
-		case isLeased(d), sameValue(d.After, now[key]) && modRevision(d.After) == modRevision(now[key]):
+		case isLeased(d), sameValue(d.After, now[key]) && modRevision(d.After) == modRevision(now[key]) && !deleted[key]:
 			differences = append(differences, d)
 		case !sameValue(d.Before, now[key]): // otherwise an interrupted revert has written it
 			r.changed = append(r.changed, key)
@@ -224,6 +230,23 @@ func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range) (ke
 	return keys, err
 }
 
+// readDeleted returns the keys that were deleted after the dry run. One that was also created since then
+// would look unchanged.
+func (r *archiveReverter) readDeleted(ctx context.Context, scope fsm.Range) (map[string]bool, error) {
+	deleted := map[string]bool{}
+	for page, err := range r.History(ctx, client.Between(scope.From, scope.To), client.Since(client.Revision(r.ExpectedRevision)), client.PageSize(pageSize), client.Linearizable()) {
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range page.Changes {
+			if c.After == nil {
+				deleted[c.Key] = true
+			}
+		}
+	}
+	return deleted, nil
+}
+
 // transactionBytes is a little less than the smallest limit on a request's body.
 const transactionBytes = 4<<20 - 4<<10
 
@@ -257,6 +280,42 @@ func (r *archiveReverter) plan(differences []api.Difference, limits map[string]u
 		r.note("warning: this revert is not atomic: it takes %d transactions; to make it one, first run keyval settings max_operations=%d", len(batches), len(writes))
 	}
 	return batches, nil
+}
+
+// checkQuotas refuses writes that a quota would stop halfway.
+func (r *archiveReverter) checkQuotas(ctx context.Context, writes []api.Difference) error {
+	quotas, _ := r.Quotas(ctx) // an older release has none
+	for _, q := range quotas {
+		if g := growth(writes, q.Prefix); exceeds(q.Keys, g.Keys, q.MaxKeys) || exceeds(q.Bytes, g.Bytes, q.MaxBytes) {
+			return fmt.Errorf("nothing was reverted, because the prefix %q needs a quota of about %d bytes and %s: raise it with keyval quota set",
+				q.Prefix, q.Bytes+g.Bytes, keyCount(uint64(q.Keys+g.Keys)))
+		}
+	}
+	if u, g := r.anyStatus(ctx).Usage, growth(writes, ""); u != nil && exceeds(int64(u.StateBytes), g.Bytes, u.QuotaBytes) {
+		return fmt.Errorf("nothing was reverted, because the cluster needs a quota of about %d bytes: raise quota_bytes with keyval settings", int64(u.StateBytes)+g.Bytes)
+	}
+	return nil
+}
+
+func exceeds(used, added int64, limit uint64) bool {
+	return limit > 0 && added > 0 && uint64(used+added) > limit
+}
+
+// growth estimates what writes add to a prefix.
+func growth(writes []api.Difference, prefix string) (g fsm.Usage) {
+	// Quotas count 64 bytes for each key, and its revisions, for which this leaves room.
+	const keyOverhead = 64 + 16
+	add := func(sign int64, kv *api.KeyValue) {
+		if kv != nil && strings.HasPrefix(kv.Key, prefix) {
+			g.Keys += sign
+			g.Bytes += sign * int64(keyOverhead+len(kv.Key)+len(kv.Value))
+		}
+	}
+	for _, d := range writes {
+		add(1, d.Before)
+		add(-1, d.After)
+	}
+	return g
 }
 
 func revertOperation(d api.Difference) api.Operation {

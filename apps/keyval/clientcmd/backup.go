@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -170,7 +171,13 @@ func describeWritten(write func(io.Writer) error) (d fsm.Description, err error)
 
 // describe reads a whole backup and returns its summary.
 func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (fsm.Description, error) {
-	opened, err := from.decrypt(ctx, s, f)
+	file := bufio.NewReader(f)
+	if _, err := file.Peek(1); errors.Is(err, syscall.EISDIR) {
+		return fsm.Description{}, errors.New("this is a directory, not a backup file: for an archive, use keyval restore -archive or keyval archive verify")
+	} else if err != nil && !errors.Is(err, io.EOF) {
+		return fsm.Description{}, err
+	}
+	opened, err := from.decrypt(ctx, s, file)
 	if err != nil {
 		return fsm.Description{}, err
 	}
