@@ -17,8 +17,8 @@ const (
 
 	pathLogBase = "/log/base"
 
-	// logPageBytes is the size of entries after which a response ends.
-	logPageBytes = 4 << 20
+	// logPageBytes is the size of entries after which a response ends. An archiver holds several copies of them.
+	logPageBytes = 2 << 20
 )
 
 // logSource is a node whose log can be archived.
