@@ -24,6 +24,8 @@ var withArchive = flag.Bool("archive", false, "run the tests of the archive, whi
 
 // The store is destroyed with its disks and its archiver, under load, and rebuilt as docs/recovery.md says.
 func TestArchiveRebuildsLostCluster(t *testing.T) {
+	listCommand := manualCommand(t, "recovery.md", "keyval archive list ")
+	restoreCommand := manualCommand(t, "recovery.md", "keyval restore -access -no-save -archive ")
 	s := startArchivedStore(t)
 	p := s.startControlPlane()
 	w := startWriters(p)
@@ -43,12 +45,12 @@ func TestArchiveRebuildsLostCluster(t *testing.T) {
 	all := <-written
 
 	s.start()
-	list := s.must(manualCommand(t, "recovery.md", "keyval archive list ", "/var/lib/keyval-archive", s.url))
+	list := s.must(listCommand("/var/lib/keyval-archive", s.url))
 	end, err := time.Parse(time.RFC3339, strings.Fields(strings.Split(list, "\n")[1])[3])
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.must(manualCommand(t, "recovery.md", "keyval restore -access -no-save -archive ", "/var/lib/keyval-archive", s.url) + " -identity archive.key")
+	s.must(restoreCommand("/var/lib/keyval-archive", s.url) + " -identity archive.key")
 	p = s.startControlPlane() // its user exists only in the archive
 	w.controlPlane = p
 	w.checkAcknowledged()
@@ -95,6 +97,7 @@ func (p *controlPlane) createUntilKilled(apiServer *fleet.Process) (all []acknow
 
 // kubectl delete namespace is undone as docs/archive.md says, while the control plane runs.
 func TestArchiveUndoesNamespaceDeletion(t *testing.T) {
+	dryRun := manualCommand(t, "archive.md", "keyval revert -archive ~/shop-archive -to r2 -prefix shop/ ")
 	s := startArchivedStore(t)
 	p := s.startControlPlane()
 	p.running[controllerManager].Kill()
@@ -120,7 +123,7 @@ func TestArchiveUndoesNamespaceDeletion(t *testing.T) {
 	s.must("kubectl delete namespace shop")
 	s.must("kubectl -n shop-2 create configmap shop && kubectl create clusterrole shop --verb=get --resource=pods")
 	s.awaitOutput(podCount, "0")
-	plan := s.awaitOutput(manualCommand(t, "archive.md", "keyval revert -archive s3://", "s3://backups/prod", s.url, "17:42", before.Format(time.RFC3339Nano)), "would revert")
+	plan := s.awaitOutput(dryRun("~/shop-archive", s.url+" -identity archive.key", "r2", before.Format(time.RFC3339Nano), "-prefix shop/", "-namespace shop"), "would revert")
 	s.must(regexp.MustCompile(`(?m)^ +keyval revert .*`).FindString(plan))
 
 	s.awaitOutput(objects, want)
@@ -129,15 +132,16 @@ func TestArchiveUndoesNamespaceDeletion(t *testing.T) {
 	s.awaitOutput(podCount, "3")
 }
 
-// manualCommand returns the line of a page that begins with prefix, after replacing pairs of strings.
-func manualCommand(t *testing.T, page, prefix string, pairs ...string) string {
+// manualCommand finds the line of a page that begins with prefix, and returns a function that replaces pairs
+// of strings in it. Tests call it before they are skipped, so that any run notices a change of the page.
+func manualCommand(t *testing.T, page, prefix string) func(pairs ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../../docs", page))
 	line := regexp.MustCompile("(?m)^" + prefix + ".*").Find(text)
 	if line == nil {
 		t.Fatalf("%s has no command %q: %v", page, prefix, err)
 	}
-	return strings.NewReplacer(pairs...).Replace(string(line))
+	return func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(string(line)) }
 }
 
 // An archivedStore is a cluster with TLS and authentication, and its encrypted archive in an S3 bucket.
