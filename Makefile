@@ -224,7 +224,7 @@ fuzz: ## run each fuzz target: FUZZTIME=10s
 go-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
 	sh -ec 'for round in 1 2 3; do $(GO) test -C $(1) -tags long -run "^$$" $(2); done'
 
-bench-commit: ## compare log stores, cluster sizes and networks, in six minutes
+bench-commit: ## compare log stores, cluster sizes and networks, in nine minutes
 	@$(call go-bench,bench,-bench Commit)
 
 STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
