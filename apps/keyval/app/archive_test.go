@@ -178,7 +178,8 @@ func TestRevertFromArchive(t *testing.T) {
 	play(t, node, step{revert + " -endpoints " + proxy.URL, "(?s)reverted 3 keys.*app/b.*exit code 3"}, step{"get app/b", "concurrent"}, step{"get app/c", ""})
 
 	empty := serveInMemory(t)
-	play(t, empty, step{printedCommand(t, empty, step{revert + " -dry-run", "another cluster"}), "reverted 3 keys"})
+	apply = printedCommand(t, empty, step{revert + " -dry-run", "another cluster"})
+	play(t, empty, step{"put other 1", ""}, step{apply, "reverted 3 keys"}, step{"del app/a", ""}, step{"purge app/a", ""}, step{apply, "no longer has.*\nexit code 3"})
 }
 
 func TestRevertFromArchiveChecksQuotas(t *testing.T) {
@@ -193,7 +194,12 @@ func TestRevertFromArchiveChecksQuotas(t *testing.T) {
 	}
 	playAll(t, node, "quota set app/ 1370 -keys 2", "settings quota_bytes=1KiB")
 	play(t, node, step{revert, "nothing was reverted.*quota_bytes.*\nexit code 1"}, step{"get app/a", "exit code 3"},
-		step{"settings quota_bytes=2MiB", ""}, step{revert, "reverted 2 keys"})
+		step{"settings quota_bytes=1370 reserve_percent=50", ""}, step{revert, "nothing was reverted.* 2741 bytes.*\nexit code 1"},
+		step{"settings quota_bytes=2741", ""}, step{revert, "reverted 2 keys"})
+
+	// The result fits, but app/a grows before app/b shrinks.
+	playAll(t, node, "put app/a ''", "put app/b "+value+value)
+	play(t, node, step{revert + " -dry-run", "nothing was reverted.*prefix.*\nexit code 1"})
 }
 
 func TestRevertNamespace(t *testing.T) {

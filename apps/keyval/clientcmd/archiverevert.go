@@ -2,9 +2,7 @@ package clientcmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -93,7 +91,7 @@ func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) e
 	if err != nil {
 		return err
 	}
-	if err := r.checkQuotas(ctx, slices.Concat(batches...)); err != nil {
+	if err := r.checkQuotas(ctx, batches, int64(limits.settings["reserve_percent"])); err != nil {
 		return err
 	}
 	if len(differences) == 0 && s.meantFolder(ctx) {
@@ -215,6 +213,8 @@ func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, opti
 	return keys, revision, nil
 }
 
+var errExpectedGone = cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster no longer has the expected revision; repeat the dry run")}
+
 // readExpected returns the keys as the dry run saw them.
 func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range) (keySet, error) {
 	switch {
@@ -225,7 +225,7 @@ func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range) (ke
 	}
 	keys, _, err := r.readCluster(ctx, scope, client.AtRevision(r.ExpectedRevision))
 	if errors.Is(err, client.ErrCompacted) || errors.Is(err, client.ErrHistoryIncomplete) {
-		err = cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster no longer has the expected revision; repeat the dry run")}
+		err = errExpectedGone
 	}
 	return keys, err
 }
@@ -238,6 +238,9 @@ func (r *archiveReverter) readDeleted(ctx context.Context, scope fsm.Range) (map
 		if err != nil {
 			return nil, err
 		}
+		if page.Complete.Revision > r.ExpectedRevision {
+			return nil, errExpectedGone
+		}
 		for _, c := range page.Changes {
 			if c.After == nil {
 				deleted[c.Key] = true
@@ -245,77 +248,6 @@ func (r *archiveReverter) readDeleted(ctx context.Context, scope fsm.Range) (map
 		}
 	}
 	return deleted, nil
-}
-
-// transactionBytes is a little less than the smallest limit on a request's body.
-const transactionBytes = 4<<20 - 4<<10
-
-// plan divides the differences into transactions. Deletions come first, because they free quota. The other
-// keys follow in the order of their creation, so that an owner returns before what depends on it.
-func (r *archiveReverter) plan(differences []api.Difference, limits map[string]uint64) (batches [][]api.Difference, err error) {
-	writes := slices.DeleteFunc(slices.Clone(differences), isLeased)
-	r.done.Skipped = uint64(len(differences) - len(writes))
-	created := func(d api.Difference) uint64 { return cmp.Or(d.Before, &api.KeyValue{}).CreateRevision }
-	slices.SortStableFunc(writes, func(a, b api.Difference) int { return cmp.Compare(created(a), created(b)) })
-	size, total := 0, 0
-	for _, d := range writes {
-		if d.Before != nil && (uint64(len(d.Key)) > limits["max_key_bytes"] || uint64(len(d.Before.Value)) > limits["max_value_bytes"]) {
-			return nil, fmt.Errorf("nothing was reverted, because %s is too large: raise max_key_bytes or max_value_bytes with keyval settings", cell(d.Key, len(d.Key)))
-		}
-		encoded, err := json.Marshal([]any{client.Unchanged(d.Key, modRevision(d.After)), revertOperation(d)})
-		if err != nil {
-			return nil, err
-		}
-		if n := len(batches); n == 0 || uint64(len(batches[n-1])) >= limits["max_operations"] || size+len(encoded) > transactionBytes {
-			batches, size = append(batches, nil), 0
-		}
-		size, total = size+len(encoded), total+len(encoded)
-		batches[len(batches)-1] = append(batches[len(batches)-1], d)
-	}
-	switch {
-	case len(batches) <= 1:
-	case total > transactionBytes:
-		r.note("warning: this revert is not atomic: it takes %d transactions, because one holds at most 4MiB", len(batches))
-	default:
-		r.note("warning: this revert is not atomic: it takes %d transactions; to make it one, first run keyval settings max_operations=%d", len(batches), len(writes))
-	}
-	return batches, nil
-}
-
-// checkQuotas refuses writes that a quota would stop halfway.
-func (r *archiveReverter) checkQuotas(ctx context.Context, writes []api.Difference) error {
-	quotas, _ := r.Quotas(ctx) // an older release has none
-	for _, q := range quotas {
-		if g := growth(writes, q.Prefix); exceeds(q.Keys, g.Keys, q.MaxKeys) || exceeds(q.Bytes, g.Bytes, q.MaxBytes) {
-			return fmt.Errorf("nothing was reverted, because the prefix %q needs a quota of about %d bytes and %s: raise it with keyval quota set",
-				q.Prefix, q.Bytes+g.Bytes, keyCount(uint64(q.Keys+g.Keys)))
-		}
-	}
-	if u, g := r.anyStatus(ctx).Usage, growth(writes, ""); u != nil && exceeds(int64(u.StateBytes), g.Bytes, u.QuotaBytes) {
-		return fmt.Errorf("nothing was reverted, because the cluster needs a quota of about %d bytes: raise quota_bytes with keyval settings", int64(u.StateBytes)+g.Bytes)
-	}
-	return nil
-}
-
-func exceeds(used, added int64, limit uint64) bool {
-	return limit > 0 && added > 0 && uint64(used+added) > limit
-}
-
-// growth estimates what writes add to a prefix.
-func growth(writes []api.Difference, prefix string) (g fsm.Usage) {
-	// Quotas count 64 bytes for each key, and its revisions, for which this leaves room.
-	const keyOverhead = 64 + 16
-	add := func(sign int64, kv *api.KeyValue) {
-		if kv != nil && strings.HasPrefix(kv.Key, prefix) {
-			g.Keys += sign
-			g.Bytes += sign * int64(keyOverhead+len(kv.Key)+len(kv.Value))
-		}
-	}
-	for _, d := range writes {
-		add(1, d.Before)
-		add(-1, d.After)
-	}
-	return g
 }
 
 func revertOperation(d api.Difference) api.Operation {
