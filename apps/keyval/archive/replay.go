@@ -35,6 +35,7 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 	}
 	var warnings []string
 	var first error
+	var damaged []*object
 	for _, base := range slices.Backward(filter(s.bases, t.follows)) {
 		r, err := a.replay(ctx, s, base, t)
 		if err == nil {
@@ -44,12 +45,16 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 		if first == nil {
 			first = err
 		}
-		if bad, ok := errors.AsType[*objectError](err); !ok || bad.object != base || ctx.Err() != nil {
+		bad, ok := errors.AsType[*objectError](err)
+		if ok && !errors.Is(err, errRead) {
+			damaged = append(damaged, bad.object)
+		}
+		if !ok || bad.object != base || ctx.Err() != nil {
 			break
 		}
 		warnings = append(warnings, fmt.Sprintf("%v; an earlier base was used instead", err))
 	}
-	return s.result(), a.explain(first)
+	return s.result(), a.explain(first, damaged...)
 }
 
 // verifiedPeriod lets nightly verifications overlap, even if their times vary.
@@ -69,32 +74,33 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	for first >= 0 && (all || s.until-s.bases[first].until < verifiedPeriod.Milliseconds()) {
 		first--
 	}
-	intact, r, err := a.replayAll(ctx, s, s.bases[max(0, first):])
+	r, err := a.replayAll(ctx, s, s.bases[max(0, first):])
 	if err != nil {
-		return s.result(), a.explain(withIntact(err, intact))
+		return s.result(), err
 	}
 	if ranges := rangesOf(a.spansOf(timeline)); len(ranges) > 1 && first < 0 {
 		err := fmt.Errorf("the entries %d to %d are missing from the store, or from its listing", ranges[len(ranges)-2].LastIndex+1, s.after)
-		return s.result(), withRanges(withIntact(err, intact), a.spans)
+		return s.result(), withRanges(withIntact(err, s.bases), a.spans)
 	}
 	return r, nil
 }
 
-// replayAll replays from each base to the next. It returns the last error, and the bases that follow it.
-func (a *Archive) replayAll(ctx context.Context, s *span, bases []*object) (intact []*object, _ Restored, last error) {
-	r, intact := &replayer{Restored: s.result()}, bases
+// replayAll replays from each base to the next, and explains the last error.
+func (a *Archive) replayAll(ctx context.Context, s *span, bases []*object) (_ Restored, last error) {
+	r := &replayer{Restored: s.result()}
+	var damaged []*object
 	for i, base := range bases {
 		if r.target = (Target{}); i+1 < len(bases) {
 			r.target.Index = bases[i+1].last
 		}
-		switch err := r.run(ctx, a, s, base); {
-		case errors.Is(err, errRead):
-			return nil, Restored{}, err
-		case err != nil:
-			r.State, intact, last = nil, bases[i+1:], err
+		err := r.run(ctx, a, s, base)
+		if bad, ok := errors.AsType[*objectError](err); ok && !errors.Is(err, errRead) {
+			r.State, damaged, last = nil, append(damaged, bad.object), withIntact(err, bases[i+1:])
+		} else if err != nil {
+			return Restored{}, a.explain(err, damaged...)
 		}
 	}
-	return intact, r.Restored, last
+	return r.Restored, a.explain(last, damaged...)
 }
 
 func withIntact(err error, bases []*object) error {
@@ -128,8 +134,8 @@ type objectError struct {
 func (e *objectError) Error() string { return fmt.Sprintf("cannot use %s: %v", e.object.name(), e.err) }
 func (e *objectError) Unwrap() error { return e.err }
 
-// explain adds what can be restored without the object that caused an error.
-func (a *Archive) explain(err error) error {
+// explain adds what can be restored without the object that caused an error, and other damaged ones.
+func (a *Archive) explain(err error, damaged ...*object) error {
 	bad, ok := errors.AsType[*objectError](err)
 	if !ok || errors.Is(err, errNoKey) || errors.Is(err, errWrongKey) {
 		return err
@@ -137,7 +143,7 @@ func (a *Archive) explain(err error) error {
 	var spans []*span
 	for _, t := range a.timelines {
 		rest := *t
-		rest.objects = filter(t.objects, func(o *object) bool { return o != bad.object })
+		rest.objects = filter(t.objects, func(o *object) bool { return o != bad.object && !slices.Contains(damaged, o) })
 		spans = append(spans, rest.split()...)
 	}
 	if errors.Is(err, errRead) {

@@ -242,6 +242,17 @@ func TestVerifyCoversLastDay(t *testing.T) {
 		wantError(t, damaged, "cannot use .*purge.* is intact from")
 		wantError(t, missing, "are missing .* is intact from")
 
+		twice := s.clone()
+		for _, name := range s.names(".purge")[:2] {
+			twice.objects[name] = nil
+		}
+		_, err := twice.open().Verify(t.Context(), "", false)
+		wantError(t, err, "(of cluster ONE.*){3}")
+		for _, name := range s.names(".base") {
+			twice.objects[name] = nil
+		}
+		wantRefusal(t, twice.open(), Target{}, "nothing can be restored")
+
 		c.write(26, time.Hour)
 		if damaged, missing = verify(false); damaged != nil || missing != nil {
 			t.Errorf("a day later: got %v and %v, want no errors", damaged, missing)

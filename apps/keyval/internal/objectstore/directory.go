@@ -91,13 +91,24 @@ func (d directory) walk(ctx context.Context, folder string, visit func(string)) 
 		name := folder + e.Name()
 		if strings.Count(name, "/") > 1 {
 			visit(name)
-		} else if info, err := os.Stat(d.path(name)); name != "lost+found" && (err != nil || info.IsDir()) {
+		} else if name != "lost+found" && (e.IsDir() || linksElsewhere(d.path(name))) {
 			if err := d.walk(ctx, name+"/", visit); err != nil {
 				return err
 			}
 		}
 	}
 	return ctx.Err()
+}
+
+// linksElsewhere reports whether a path is a link to a folder, other than a second name for one beside it.
+func linksElsewhere(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return true // reading it reports the error
+	}
+	target, _ := filepath.EvalSymlinks(path) // Stat has resolved both
+	here, _ := filepath.EvalSymlinks(filepath.Dir(path))
+	return info.IsDir() && filepath.Dir(target) != here
 }
 
 func (d directory) Delete(_ context.Context, name string) error {

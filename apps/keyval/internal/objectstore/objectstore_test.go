@@ -103,8 +103,9 @@ func TestLinkedFolder(t *testing.T) {
 		if err := os.Symlink(moved, filepath.Join(dir, folder)); err != nil {
 			t.Skip("cannot create links:", err)
 		}
-		wantError(t, s.Delete(ctx, "a/b/1"), "<nil>")
-		for prefix, want := range map[string]string{"": "[a/b/2 a/b/3]", "a/b/3": "[a/b/3]", "a/c/3": "[]"} {
+		wantError(t, s.Put(ctx, "c/d/4", strings.NewReader(""), 0), "<nil>")
+		wantError(t, errors.Join(os.Symlink("c", filepath.Join(dir, "alias")), s.Delete(ctx, "a/b/1")), "<nil>")
+		for prefix, want := range map[string]string{"": "[a/b/2 a/b/3 c/d/4]", "a/b/3": "[a/b/3]", "a/c/3": "[]"} {
 			var names []string
 			if err := s.List(ctx, prefix, func(name string) { names = append(names, name) }); err != nil || fmt.Sprint(names) != want {
 				t.Errorf("with the link %s, List(%q) = %v, %v, want %s", folder, prefix, names, err, want)
