@@ -31,6 +31,10 @@ type network struct {
 	dir     string
 	cut     atomic.Int64 // the node that is cut off, or noNode
 	running sync.WaitGroup
+
+	mu      sync.Mutex
+	scanned time.Time      // when the last scan began
+	dialers map[string]int // by the ports of a connection, in hexadecimal
 }
 
 // startRelayed starts a cluster whose nodes advertise the addresses of a network. Fleet runs them
@@ -144,35 +148,45 @@ func forward(dst io.WriteCloser, src io.Reader, passable func() bool) {
 	}
 }
 
-// dialer returns the node that has the other end of conn, or noNode. All connections come from the
-// same IP address, so it looks for the socket among the open files of each node.
+// dialer returns the node that has the other end of conn, or noNode. Connections that wait share a scan.
+// With one each, a busy machine falls behind until the nodes give up and dial again, and never recovers.
 func (n *network) dialer(conn net.Conn) int {
-	socket := remoteSocket(conn)
-	for node := range nodes {
-		pid, _ := n.process(node, "-id")
-		files, _ := filepath.Glob(filepath.Join("/proc", pid, "fd", "*")) // the pattern is valid
-		for _, file := range files {
-			if target, err := os.Readlink(file); err == nil && target == socket {
-				return node
-			}
-		}
+	accepted := time.Now()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.scanned.After(accepted) {
+		n.scanned = time.Now()
+		n.dialers = n.scan()
+	}
+	if node, ok := n.dialers[fmt.Sprintf("%04X%04X", conn.RemoteAddr().(*net.TCPAddr).Port, conn.LocalAddr().(*net.TCPAddr).Port)]; ok {
+		return node
 	}
 	return noNode
 }
 
-// remoteSocket names the other end of a loopback connection as /proc/PID/fd does. It returns "" if
-// that end is closed.
-func remoteSocket(conn net.Conn) string {
-	const local, remote, inode = 1, 2, 9 // columns in proc_net(5)
-	hasPort := func(column string, addr net.Addr) bool {
-		return strings.HasSuffix(column, fmt.Sprintf(":%04X", addr.(*net.TCPAddr).Port))
-	}
-	table, _ := os.ReadFile("/proc/net/tcp") // without it the cluster does not form
-	for line := range strings.Lines(string(table)) {
-		row := strings.Fields(line)
-		if len(row) > inode && hasPort(row[local], conn.RemoteAddr()) && hasPort(row[remote], conn.LocalAddr()) {
-			return "socket:[" + row[inode] + "]"
+// scan returns the node of each connection. All come from the same IP address, so it looks for their
+// sockets among the open files of the nodes.
+func (n *network) scan() map[string]int {
+	owners := map[string]int{}
+	for node := range nodes {
+		pid, _ := n.process(node, "-id")
+		files, _ := filepath.Glob(filepath.Join("/proc", pid, "fd", "*")) // the pattern is valid
+		for _, file := range files {
+			if target, err := os.Readlink(file); err == nil {
+				owners[target] = node
+			}
 		}
 	}
-	return ""
+	const local, remote, inode = 1, 2, 9 // columns in proc_net(5)
+	port := func(column string) string { return column[strings.Index(column, ":")+1:] }
+	dialers := map[string]int{}
+	table, _ := os.ReadFile("/proc/net/tcp") // without it the cluster does not form
+	for line := range strings.Lines(string(table)) {
+		if row := strings.Fields(line); len(row) > inode {
+			if node, ok := owners["socket:["+row[inode]+"]"]; ok {
+				dialers[port(row[local])+port(row[remote])] = node
+			}
+		}
+	}
+	return dialers
 }
