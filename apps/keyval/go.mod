@@ -6,7 +6,7 @@ require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995

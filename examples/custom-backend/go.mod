@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102033157-3a71e24b6a84
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102054609-1400c3770535
 	github.com/forkbikash/keyval/bench v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
 	github.com/gofrs/flock v0.13.2
@@ -45,7 +45,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988 // indirect

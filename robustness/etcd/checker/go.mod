@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102033157-3a71e24b6a84
-	github.com/forkbikash/keyval/robustness v0.0.0-20270102000722-ab1008e1b8b3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102054609-1400c3770535
+	github.com/forkbikash/keyval/robustness v0.0.0-20270102054609-1400c3770535
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.etcd.io/etcd/tests/v3 v3.7.4
@@ -30,7 +30,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang-jwt/jwt/v5 v5.3.1 // indirect
