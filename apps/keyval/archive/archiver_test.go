@@ -214,3 +214,14 @@ func TestReportsRangeAfterManualPruning(t *testing.T) {
 		}
 	})
 }
+
+func TestSurveyNoticesDeletedSegment(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		start(t, c, s, Options{})
+		c.write(3, 30*time.Second)
+		must(0, s.Delete(t.Context(), filter(s.open().timelines[0].objects, (*object).hasEntries)[0].name()))
+		wantRefusal(t, s.open(), Target{}, "is missing")
+		c.write(130, 30*time.Second)
+		wantState(t, s.open(), Target{}, c, len(c.log))
+	})
+}
