@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102054609-1400c3770535
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
 	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102054609-1400c3770535
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
 )
 
 require (

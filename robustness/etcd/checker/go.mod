@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102054609-1400c3770535
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
 	github.com/forkbikash/keyval/robustness v0.0.0-20270102054609-1400c3770535
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
