@@ -10,7 +10,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads every version from 1 on.
 // Package fsm documents what each version changes.
-const Version = 10
+const Version = 11
 
 // firstVersion is what every release reads.
 const firstVersion = 1

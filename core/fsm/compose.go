@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -45,7 +46,7 @@ func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rule
 // ComposeRebuild is like [ComposeWithAccess] for data that a keyval cluster once had, which may have
 // gone on to later revisions. The backup has o's quotas. A cluster that restores it skips revisions and
 // ids as for any backup of another cluster, so o.ClusterID must not be empty, or that cluster's id.
-// It ignores o.Index, o.Term and o.Revisions.
+// It ignores o.Index, o.Term, o.Revisions and o.Version.
 func ComposeRebuild(w io.Writer, o Origin) (*Composer, error) {
 	s := New()
 	if err := s.loadOrigin(o); err != nil {
@@ -83,23 +84,29 @@ type Origin struct {
 	Quotas      []*pb.Quota  // ascending by prefix
 	Access      access.Records
 	LastID      uint64 // no id in Access is higher
+	// Version is the cluster's format version, from 10 to the newest. 0 means the newest.
+	Version uint32
 }
 
 // ComposeOrigin is like [Compose], but starts the first snapshot of a new cluster. Unlike a restore,
-// that takes no revision and keeps whether access is enforced. The cluster has the newest version.
+// that takes no revision and keeps whether access is enforced.
 func ComposeOrigin(w io.Writer, o Origin) (*Composer, error) {
+	version := cmp.Or(o.Version, newest)
+	if version < version10 || version > newest {
+		return nil, fmt.Errorf("a converted cluster needs a format version from %d to %d, not %d", version10, newest, version)
+	}
 	s := New()
 	c, err := s.cluster.withExplicit(o.Settings)
 	if err != nil {
 		return nil, err
 	}
-	s.setCluster(c.changed(func(n *cluster) { n.minVersion = newest }))
+	s.setCluster(c.changed(func(n *cluster) { n.minVersion = version }))
 	if err := s.loadOrigin(o); err != nil {
 		return nil, err
 	}
 	s.index, s.term = o.Index, o.Term
 	s.revision, s.history.oldest = o.Revision, o.Revision-min(o.Revisions, o.Revision)
-	s.upgradeTo(newest)
+	s.upgradeTo(version)
 	s.history.compacted = 0         // what the other store has compacted is gone
 	for i := range s.journal.lost { // any key may have been deleted before
 		s.journal.lost[i] = o.Revision

@@ -77,3 +77,25 @@ func TestComposeOriginWithHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestComposeOriginInVersion(t *testing.T) {
+	for version, want := range map[uint32]uint32{0: newest, version9: 0, version10: version10, version11: version11, newest + 1: 0} {
+		var snapshot bytes.Buffer
+		c, err := ComposeOrigin(&snapshot, Origin{ClusterID: "new", Index: 1, Term: 1, Settings: new(pb.Settings), Version: version})
+		if (err != nil) != (want == 0) {
+			t.Fatalf("version %d: got the error %v", version, err)
+		} else if err != nil {
+			continue
+		}
+		if err := c.End(nil); err != nil {
+			t.Fatal(err)
+		}
+		s, err := Restore(&snapshot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.version != want || s.MinVersion() != want {
+			t.Errorf("version %d: the state has version %d and admits %d, want %d", version, s.version, s.MinVersion(), want)
+		}
+	}
+}

@@ -38,6 +38,8 @@ const (
 	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.
 	// Adds the reports about archives, and the right archive.
 	version10 = 10
+	// Changes nothing yet.
+	version11 = 11
 
 	newest = command.Version
 )
