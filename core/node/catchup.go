@@ -29,7 +29,7 @@ func (s neededSnapshot) Read(b []byte) (int, error) {
 	if s.node.raft.State() != raft.Leader || s.node.Term() != s.request.Term {
 		return 0, fmt.Errorf("%w: this node no longer leads in term %d", raft.ErrNotLeader, s.request.Term)
 	}
-	if s.request.LastLogIndex < s.node.replica.purges.finished.Load() {
+	if s.request.LastLogIndex < s.node.replica.purges.Finished() {
 		return 0, errors.New("a purge has replaced the snapshot")
 	}
 	n, err := s.Reader.Read(b)

@@ -10,19 +10,15 @@ import (
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/purge"
 )
 
 // ErrLogGone means that this node's log lacks a requested entry: it was deleted after a snapshot, or
 // the cluster has never committed it.
 var ErrLogGone = errors.New("this node's log does not have the entry")
 
-const (
-	// entryWait is how long a reader of the log waits for a new entry.
-	entryWait = time.Second
-	// readerGrace is how long a purge keeps entries for a reader of the log. Nothing else waits for one.
-	readerGrace = 3 * time.Second
-)
+// entryWait is how long a reader of the log waits for a new entry.
+const entryWait = time.Second
 
 // Committed is a part of the log that this node has applied.
 type Committed struct {
@@ -34,17 +30,11 @@ type Committed struct {
 	Revision, Checksum uint64
 }
 
-// logRead is the latest call of [Node.Committed].
-type logRead struct {
-	index uint64
-	at    time.Time
-}
-
 // Committed returns the entry at index and about maxBytes of the applied entries after it, for which it
 // waits up to a second. For index 0, it returns only the newest entry. The caller must have passed a
 // linearizable read barrier.
 func (n *Node) Committed(ctx context.Context, index uint64, maxBytes int) (Committed, error) {
-	n.logRead.Store(&logRead{index, time.Now()})
+	n.replica.purges.NoteReader(index)
 	waiting, cancel := context.WithTimeout(ctx, entryWait)
 	defer cancel()
 	var sum fsm.Summary
@@ -83,7 +73,7 @@ func readCommitted(log *fixedLog, index uint64, maxBytes int) (c Committed, err 
 			return Committed{}, err
 		}
 		if len(c.Entries) > 0 { // the reader has the first one, and must make progress
-			maxBytes -= entryOverhead + len(l.Data)
+			maxBytes -= purge.EntryOverhead + len(l.Data)
 		}
 		c.Entries = append(c.Entries, l)
 	}
@@ -116,17 +106,6 @@ func (n *Node) LogBase(ctx context.Context) (*fsm.Snapshot, error) {
 		return base != nil
 	})
 	return base, err
-}
-
-// awaitLogReader gives an active reader of the log some time to get past index, so that a purge leaves
-// no gap in an archive.
-func (n *Node) awaitLogReader(index uint64) {
-	for began := time.Now(); time.Since(began) < readerGrace; {
-		r := n.logRead.Load()
-		if r == nil || r.index > index || time.Since(r.at) > readerGrace || !await.Sleep(n.ctx, readerGrace/100) {
-			return
-		}
-	}
 }
 
 // Archives returns the reports about archives, as [fsm.State.Archives] does.

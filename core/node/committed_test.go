@@ -69,7 +69,7 @@ func TestPurgeWaitsBrieflyForLogReader(t *testing.T) {
 		net.put(n, "password", "leaked")
 		_, before := net.committed(n, 0, 1)
 		index := net.purge("password")
-		time.Sleep(readerGrace / 2)
+		time.Sleep(1500 * time.Millisecond)
 		net.committed(n, before, 1) // and never gets further
 		net.awaitPurged(n, index)
 		if _, err := n.Committed(t.Context(), before, 1); !errors.Is(err, ErrLogGone) {

@@ -13,6 +13,9 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
+// maxPurgePause is the longest time between two attempts to finish a purge.
+const maxPurgePause = time.Minute
+
 // purge purges a key, and returns the index of that entry.
 func (net *network) purge(key string) uint64 {
 	net.t.Helper()
@@ -215,7 +218,6 @@ func (s *rewritingStore) Scrub() error {
 	return nil
 }
 
-// The log grows while a purge waits. It is not rewritten in full, nor without space.
 func TestStatusReportsStoreWithoutScrub(t *testing.T) {
 	for _, scrubs := range []bool{false, true} {
 		bubble(t, func(t *testing.T, net *network) {
@@ -231,6 +233,7 @@ func TestStatusReportsStoreWithoutScrub(t *testing.T) {
 	}
 }
 
+// The log grows while a purge waits. It is not rewritten in full, nor without space.
 func TestPurgeShortensTheLogBeforeScrubbing(t *testing.T) {
 	for _, waitsFor := range []string{"the snapshot", "Scrub"} {
 		t.Run(waitsFor, func(t *testing.T) {
@@ -245,7 +248,7 @@ func TestPurgeShortensTheLogBeforeScrubbing(t *testing.T) {
 				n := net.start(cfg)
 				index := net.purge("token")
 				time.Sleep(5 * time.Second)
-				net.putRandom("large", maxRewrite>>20+1)
+				net.putRandom("large", 17) // a purge rewrites up to 16 MiB
 				free.Store(1 << 30)
 				logFree.Store(1 << 20)
 				time.Sleep(2 * maxPurgePause)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/purge"
 )
 
 // A restarted node has the state of its last snapshot until a leader tells it which entries of its
@@ -166,7 +167,7 @@ func (n *Node) checkMemoryForCopy(live *fsm.State, after uint64) error {
 		return nil
 	}
 	room := 2 * HistoryCapacity(memory, live.Size()+live.HistorySize()+live.JournalSize())
-	entries, err := n.logBytes(after, room)
+	entries, err := purge.LogBytes(n.ctx, n.cfg.Store, after, room)
 	if err == nil && entries >= room {
 		err = errors.New("a second state does not fit into its memory: start the other members, or stop this one and run keyval log backup")
 	}

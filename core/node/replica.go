@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/blockcache"
+	"github.com/forkbikash/keyval/core/internal/purge"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 )
 
@@ -50,7 +51,7 @@ type replica struct {
 
 	unswept     chan struct{} // holds a value when the state needs sweeping
 	checkpoints checkpoints
-	purges      purges
+	purges      *purge.Purger
 	countdowns  countdowns // of leases, while this node leads
 }
 
@@ -93,7 +94,7 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 	if r.failed.Load() == nil {
 		r.applied.Store(at)
 	}
-	r.purges.note(r.state.Load().Purged())
+	r.purges.NoteApplied(r.state.Load().Purged())
 	r.changed.Send()
 	if t := r.broadcaster.Load(); t != nil {
 		t.committed(at)
@@ -169,7 +170,7 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, *failed
 	}
 	index, _ := r.state.Load().Index()
-	r.purges.snapshotIndex.Store(index)
+	r.purges.NoteSnapshot(index)
 	return fsmSnapshot{r.state.Load().Snapshot(), r.closing, r.lags}, nil
 }
 
@@ -187,7 +188,7 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	r.replace(state)
 	index, term := state.Index()
 	r.applied.Store(&position{index, term})
-	r.purges.note(state.Purged())
+	r.purges.NoteApplied(state.Purged())
 	r.changed.Send()
 	if installed := r.onInstall.Load(); installed != nil {
 		(*installed)(index)

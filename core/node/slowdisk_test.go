@@ -164,11 +164,10 @@ func TestCommitOnFollowers(t *testing.T) {
 					t.Errorf("got the read index %d (%v), want %d", index, err, leader.raft.LastIndex())
 				}
 				net.awaitKey(nodes[tt.hung], "k", "v")
-				before := leader.replica.purges.snapshotIndex.Load()
 				snapshot := leader.raft.Snapshot()
 				time.Sleep(time.Second)
-				if got := leader.replica.purges.snapshotIndex.Load(); got != before {
-					t.Errorf("a snapshot includes entry %d, which is not stored", got)
+				if all, _ := leader.cfg.Snapshots.List(); len(all) > 0 {
+					t.Errorf("a snapshot includes entry %d, which is not stored", all[0].Index)
 				}
 				setSync(0, nodes...)
 				if err := snapshot.Error(); err != nil {
