@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/blockcache"
+	"github.com/forkbikash/keyval/core/internal/expiry"
 	"github.com/forkbikash/keyval/core/internal/purge"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 )
@@ -52,7 +53,7 @@ type replica struct {
 	unswept     chan struct{} // holds a value when the state needs sweeping
 	checkpoints checkpoints
 	purges      *purge.Purger
-	countdowns  countdowns // of leases, while this node leads
+	leases      *expiry.Timers
 }
 
 // position identifies a log entry.
@@ -126,14 +127,14 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: r.entries.Time(), Commands: commands}
 	if r.awaited.Load() == 0 {
 		r.scratch = state.ApplyEntry(entry, r.scratch)
-		r.countdowns.applied(commands, r.scratch, state)
+		r.leases.Applied(commands, r.scratch, state)
 	} else {
 		results = state.ApplyEntry(entry, nil)
-		r.countdowns.applied(commands, results, state)
+		r.leases.Applied(commands, results, state)
 	}
 	if next := state.Successor(); next != nil { // a backup was restored
 		r.checkpoints.forget()
-		r.countdowns.restart(next.Leases())
+		r.leases.Restart(next.Leases())
 		r.replace(next)
 		state = next
 	}

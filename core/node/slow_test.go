@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
@@ -370,26 +369,5 @@ func TestRenewalAtTheLastMoment(t *testing.T) {
 		}
 		time.Sleep(ttl / 2)
 		net.apply(leader, command.KeepLease(id))
-	})
-}
-
-// A renewal that is refused, or that arrives too late, does not keep a lease alive.
-func TestRenewalsThatDoNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var c countdowns
-		c.start()
-		c.add([]fsm.Lease{{ID: 1, TTL: expiryInterval}})
-		refused := c.beginRenewal(1)
-		time.Sleep(expiryInterval + 1)
-		if due := c.due(5); len(due) != 0 {
-			t.Error("the lease expired during a renewal")
-		}
-		if c.beginRenewal(1) != nil {
-			t.Error("a renewal after the deadline holds the lease")
-		}
-		c.endRenewal(refused, false)
-		if due := c.due(5); len(due) != 1 {
-			t.Error("the lease did not expire after its renewal was refused")
-		}
 	})
 }
