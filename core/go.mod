@@ -7,10 +7,8 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/hashicorp/go-immutable-radix/v2 v2.1.0
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.20.3
-	github.com/tidwall/btree v1.8.2
 	golang.org/x/crypto v0.61.0
 	golang.org/x/text v0.45.0
 	golang.org/x/time v0.16.0
@@ -24,8 +22,8 @@ require (
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect
 	github.com/hashicorp/go-metrics v0.5.4 // indirect
 	github.com/hashicorp/go-msgpack/v2 v2.1.2 // indirect
+	github.com/hashicorp/go-uuid v1.0.3 // indirect
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
-	github.com/hashicorp/golang-lru/v2 v2.0.0 // indirect
 	github.com/mattn/go-colorable v0.1.15 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
 	golang.org/x/sync v0.25.0

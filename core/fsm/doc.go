@@ -137,8 +137,7 @@
 //
 // The state serves point reads and updates, ordered listings, reads at older revisions, watches,
 // and consistent snapshots during writes. A map is unordered and must be copied under the lock for
-// a snapshot, and a persistent tree copies a path in every batch; BenchmarkStructure compares them.
-// The state therefore has four parts:
+// a snapshot, and a persistent tree copies a path in every batch. The state therefore has four parts:
 //
 //   - A record is one version of a key, with the key and its revisions, in one immutable string. It
 //     is one allocation without pointers, which readers get without copying and the checksum
