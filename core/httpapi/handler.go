@@ -347,6 +347,7 @@ type response struct {
 	body     []byte          // request body, if it is needed for the audit log
 	readOnly bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
 	route    string          // empty if no route matched
+	resource *resource       // nil if the request was not routed by its path
 	probe    *probe          // checks whether the client is still connected; may be nil
 	reserved int64           // bytes reserved from the handler's memory
 	stream   *service.Caller // of the stream that carries the request; nil if there is none

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -227,35 +228,40 @@ func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Ope
 	return result, nil
 }
 
-// dataPaths holds the first path segments under which writes change keys or related data. All other
-// changes are written to the audit log.
-var dataPaths = map[string]bool{
-	"key": true, "keys": true, "txn": true, "leases": true, "sessions": true, "stream": true, pathTokenUse[1:]: true, pathCall[1:]: true,
-}
-
-// isAdminRequest reports whether r changes something other than data.
-func isAdminRequest(r *http.Request) bool {
-	if isRead(r) || r.Method == http.MethodOptions {
+// isAdminRequest reports whether r is a write that is audited whatever its outcome. Res is nil if r
+// has no route.
+func isAdminRequest(res *resource, r *http.Request) bool {
+	if res == nil || isRead(r) {
 		return false
 	}
-	first, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
-	if first == "restore" { // the parts of a backup change nothing yet
-		return r.Method == http.MethodPost
+	handler, _ := res.method(r.Method)
+	return handler != nil && !slices.Contains(res.routine, r.Method)
+}
+
+// auditedTarget returns the path of a request. If the path of a write has no argument, the query
+// selects what it changes, so the parameters that the route accepts are included.
+func auditedTarget(res *resource, r *http.Request) string {
+	path := r.URL.EscapedPath()
+	if res == nil || isRead(r) || path != res.path {
+		return path
 	}
-	if first == pathArchives[1:] { // an archiver reports every minute
-		return r.Method == http.MethodDelete
+	query, selected := r.URL.Query(), url.Values{}
+	for _, name := range res.writeParams {
+		if given := query[name]; given != nil {
+			selected.Set(name, given[0][:min(len(given[0]), maxDetails/16)])
+		}
 	}
-	return !dataPaths[first]
+	return strings.TrimSuffix(path+"?"+selected.Encode(), "?")
 }
 
 // audit logs the outcome of a request that was refused, or that tried to change membership, access
 // rules or settings.
 func (h *Handler) audit(w *response, r *http.Request) {
-	managed := h.opts.Audit != nil && isAdminRequest(r) && !w.readOnly
+	managed := h.opts.Audit != nil && isAdminRequest(w.resource, r) && !w.readOnly
 	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed {
 		return
 	}
-	e := audit.Event{Request: r.Method + " " + auditedTarget(r), Status: w.status, Code: w.code}
+	e := audit.Event{Request: r.Method + " " + auditedTarget(w.resource, r), Status: w.status, Code: w.code}
 	switch {
 	case w.status == http.StatusUnauthorized && hasCredentials(r):
 		e.Kind = audit.LoginFailed

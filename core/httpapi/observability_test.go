@@ -255,6 +255,12 @@ func TestAudit(t *testing.T) {
 		{"anna", "POST", "/revert?key=a9", `{"to_revision":1,"dry_run":true}`, ""},
 		{"anna", "POST", "/revert?key=a9", `{"to_revision":1}`, `changed anna POST /revert?key=a9 200  {"to_revision":1}`},
 		{"anna", "DELETE", "/history?prefix=a9", "", `changed anna DELETE /history?prefix=a9 200`},
+		{"ben", "DELETE", "/keys?prefix=a9", "", `refused ben DELETE /keys?prefix=a9 403 forbidden`},
+		{"ben", "DELETE", "/quotas?prefix=a9", "", `refused ben DELETE /quotas?prefix=a9 403 forbidden`},
+		{"ben", "POST", "/archives?name=s3", "", `refused ben POST /archives?name=s3 403 forbidden`},
+		{"anna", "DELETE", "/history?key=a9&token=secret", "", `not_changed anna DELETE /history?key=a9 400 unsupported_parameter`},
+		{"anna", "POST", "/nothing", "", ""},
+		{"anna", "POST", "/status", "", ""},
 		{"anna", "DELETE", "/cluster/n3", "", `changed anna DELETE /cluster/n3 200`},
 		{"nobody", "POST", "/login", `{"name":"anna","password":"anna's secret"}`, `changed anna POST /login 200  {"name":"anna"}`},
 		{"nobody", "POST", "/login", `{"name":"anna","password":"another secret"}`, `login_failed anna POST /login 401 unauthorized`},
@@ -284,6 +290,25 @@ func TestAudit(t *testing.T) {
 				t.Errorf("a secret is in %s", got)
 			}
 		}
+	}
+}
+
+func TestOnlyRoutineWritesAreNotAudited(t *testing.T) {
+	var got []string
+	for path, res := range New(newStateNode(), Options{}).routes.named() {
+		for method := range strings.SplitSeq(res.allow, ", ") {
+			if r := httptest.NewRequest(method, path, nil); !isRead(r) && !isAdminRequest(res, r) {
+				got = append(got, path+" "+method)
+			}
+		}
+	}
+	want := []string{
+		"/archives POST", "/call POST", "/key POST", "/key/{key} DELETE", "/key/{key} PUT", "/keys DELETE",
+		"/leases POST", "/leases/{id} DELETE", "/leases/{id}/keepalive POST", "/restore/{id} DELETE", "/restore/{id} PUT",
+		"/sessions POST", "/sessions/{id} DELETE", "/stream POST", "/token-use POST", "/txn POST",
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("got\n%q, want\n%q", got, want)
 	}
 }
 
@@ -362,10 +387,10 @@ func TestAuditKnowsEachField(t *testing.T) {
 	if err := json.Unmarshal(openAPI, &d); err != nil {
 		t.Fatal(err)
 	}
-	looked := 0
+	looked, routes := 0, New(newStateNode(), Options{}).routes.named()
 	for path, calls := range d.Paths {
 		for method, c := range calls {
-			if path == "/settings" || !isAdminRequest(httptest.NewRequest(strings.ToUpper(method), path, nil)) {
+			if path == "/settings" || !isAdminRequest(routes[path], httptest.NewRequest(strings.ToUpper(method), path, nil)) {
 				continue
 			}
 			for _, content := range c.RequestBody.Content {

@@ -64,7 +64,7 @@ func (h *Handler) serve(w *response, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	w.route = res.path
+	w.route, w.resource = res.path, res
 	r = h.beginTrace(w, r)
 	if r.Method == http.MethodOptions {
 		w.Header().Set("Allow", res.allow)

@@ -255,7 +255,7 @@ func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, 
 		return nil, badRequest(codeMalformedJSON, "the body is UTF-16: send it as UTF-8")
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
-	if h.opts.Audit != nil && isAdminRequest(r) {
+	if h.opts.Audit != nil && isAdminRequest(w.resource, r) {
 		w.body = body
 	}
 	return body, nil

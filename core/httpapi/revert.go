@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -169,19 +167,4 @@ func pastFailure(err error) *failure {
 		return badRequest(codeInvalidMessage, "%v; nothing was changed", err)
 	}
 	return nil
-}
-
-// auditedTarget returns the path of a request and, if the query selects what it changes, that part of it.
-func auditedTarget(r *http.Request) string {
-	path := r.URL.EscapedPath()
-	if isRead(r) || path != pathRevert && path != pathHistory && path != "/quotas" && path != pathArchives {
-		return path
-	}
-	keys := url.Values{}
-	for _, name := range append([]string{"name"}, keyOrRangeParams...) {
-		if given := r.URL.Query()[name]; given != nil {
-			keys.Set(name, given[0][:min(len(given[0]), maxDetails/16)])
-		}
-	}
-	return strings.TrimSuffix(path+"?"+keys.Encode(), "?")
 }

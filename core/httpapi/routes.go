@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -22,16 +23,22 @@ type handlerFunc func(w *response, r *http.Request, arg string) error
 type resource struct {
 	path                          string      // with arguments in braces
 	get, put, post, patch, delete handlerFunc // get serves HEAD too
-	allow                         string
-	params                        []string // query parameters that reads accept
-	writeParams                   []string // query parameters that writes accept
-	anyQuery                      bool     // ignore unknown parameters, and the body of a read
-	headers                       []string // the unsupportedHeaders that its writes do support
+	params                        []string    // query parameters that reads accept
+	writeParams                   []string    // query parameters that writes accept
+	anyQuery                      bool        // ignore unknown parameters, and the body of a read
+	headers                       []string    // the unsupportedHeaders that its writes do support
+	data                          bool        // its writes change keys or leases, so Options.OnLostWrite counts them
+	routine                       []string    // methods that write, but are audited only when they are refused
 
+	allow  string // the Allow header
 	policy struct{ get, put, post, patch, delete service.Policy }
 }
 
-// bind sets the path of res, makes its reads refuse a body, and looks up who may call its methods.
+// methods are those that a resource can have, in the order of the Allow header.
+var methods = []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete}
+
+// bind sets the path of res, makes its reads refuse a body, lists its methods, and looks up who may
+// call them.
 func (res *resource) bind(path string) {
 	res.path = path
 	if res.get != nil && !res.anyQuery {
@@ -42,6 +49,10 @@ func (res *resource) bind(path string) {
 	res.policy.post = service.PolicyOf("POST " + path)
 	res.policy.patch = service.PolicyOf("PATCH " + path)
 	res.policy.delete = service.PolicyOf("DELETE " + path)
+	res.allow = strings.Join(slices.DeleteFunc(slices.Clone(methods), func(name string) bool {
+		handler, _ := res.method(name)
+		return handler == nil
+	}), ", ")
 }
 
 // method returns the handler and the policy of an HTTP method. The handler is nil if the
@@ -73,6 +84,7 @@ type routes struct {
 	key, member, lease, keepalive, session *resource            // paths with an argument
 	admin                                  map[string]*resource // the same, by their templates
 	fixed                                  map[string]*resource // the others
+	summary                                string               // for a client that asks for an unknown path
 }
 
 // newRoutes returns the route table. Each method names its steps in the pipeline. Package access has
@@ -81,27 +93,27 @@ func (h *Handler) newRoutes() routes {
 	keyed := []string{api.HeaderIdempotencyKey, api.HeaderAnswered}
 	idempotent := append([]string{api.HeaderSession}, keyed...)
 	described := append([]string{api.HeaderMessage}, idempotent...)
-	keys := &resource{get: emptyKey, post: write(h, pathArg, h.readJSON, h.postKeys), delete: emptyKey, allow: "POST", headers: described}
+	keys := &resource{get: emptyKey, post: write(h, pathArg, h.readJSON, h.postKeys), delete: emptyKey, headers: described, data: true, routine: methods}
 	r := routes{
 		key: &resource{
 			get:    read(h, h.parseGetKey, h.getKey),
 			put:    write(h, h.parsePutKey, h.readBody, h.putKey),
 			delete: write(h, h.parseDeleteKey, noBody, h.deleteKey),
-			allow:  "GET, HEAD, PUT, DELETE", params: slices.Concat([]string{"rev"}, atParams, readParams), writeParams: []string{"lease", "prev"},
-			headers: append([]string{ifMatch, ifNoneMatch}, described...),
+			params: slices.Concat([]string{"rev"}, atParams, readParams), writeParams: []string{"lease", "prev"},
+			headers: append([]string{ifMatch, ifNoneMatch}, described...), data: true, routine: methods,
 		},
 		member: &resource{
-			patch:  ifSupported(h.optional.members, "changing members", change(h, h.readJSON, h.patchMember)),
-			delete: change(h, noBody, h.deleteMember),
-			allow:  "PATCH, DELETE", writeParams: []string{"force"},
+			patch:       ifSupported(h.optional.members, "changing members", change(h, h.readJSON, h.patchMember)),
+			delete:      change(h, noBody, h.deleteMember),
+			writeParams: []string{"force"},
 		},
 		lease: &resource{
 			get:    read(h, h.parseGetLease, h.getLease),
 			delete: change(h, noBody, h.deleteLease),
-			allow:  "GET, HEAD, DELETE", params: readParams, headers: idempotent,
+			params: readParams, headers: idempotent, data: true, routine: methods,
 		},
-		keepalive: &resource{post: change(h, noBody, h.keepLease), allow: "POST", headers: idempotent},
-		session:   &resource{delete: change(h, noBody, h.deleteSession), allow: "DELETE", headers: keyed},
+		keepalive: &resource{post: change(h, noBody, h.keepLease), headers: idempotent, data: true, routine: methods},
+		session:   &resource{delete: change(h, noBody, h.deleteSession), headers: keyed, routine: methods},
 		admin:     h.adminRoutes(),
 		fixed: map[string]*resource{
 			"/key":  keys,
@@ -109,45 +121,46 @@ func (h *Handler) newRoutes() routes {
 			"/keys": {
 				get:    read(h, h.parseGetKeys, h.getKeys),
 				delete: write(h, parseDeleteKeys, noBody, h.deleteKeys),
-				allow:  "GET, HEAD, DELETE", params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: described,
+				params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: described, data: true, routine: methods,
 			},
 			pathHistory: {
 				get:    read(h, h.parsePast(pastChanges), h.getHistory),
 				delete: write(h, parseExplicitRange, noBody, h.deleteHistory),
-				allow:  "GET, HEAD, DELETE", params: historyParams, writeParams: keyOrRangeParams, headers: idempotent,
+				params: historyParams, writeParams: keyOrRangeParams, headers: idempotent,
 			},
 			"/leases": {
-				get:   read(h, h.parseRead, h.getLeases),
-				post:  write(h, pathArg, h.readJSON, h.postLease),
-				allow: "GET, HEAD, POST", params: readParams, headers: idempotent,
+				get:    read(h, h.parseRead, h.getLeases),
+				post:   write(h, pathArg, h.readJSON, h.postLease),
+				params: readParams, headers: idempotent, data: true, routine: methods,
 			},
 			"/settings": {
-				get:   read(h, h.parseRead, h.getSettings),
-				patch: write(h, pathArg, h.readJSON, h.patchSettings),
-				allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent,
+				get:    read(h, h.parseRead, h.getSettings),
+				patch:  write(h, pathArg, h.readJSON, h.patchSettings),
+				params: readParams, headers: idempotent,
 			},
 			"/usage": {
-				get:   ifSupported(h.optional.usage, "usage", read(h, h.parseGetUsage, h.getUsage)),
-				allow: "GET, HEAD", params: append([]string{"prefix", "limit"}, readParams...),
+				get:    ifSupported(h.optional.usage, "usage", read(h, h.parseGetUsage, h.getUsage)),
+				params: append([]string{"prefix", "limit"}, readParams...),
 			},
 			"/quotas": {
 				get:    ifSupported(h.optional.usage, "quotas", read(h, h.parseRead, h.getQuotas)),
 				put:    ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, h.readJSON, h.putQuota)),
 				delete: ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, noBody, h.deleteQuota)),
-				allow:  "GET, HEAD, PUT, DELETE", params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
+				params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
 			},
 			pathArchives: {
-				post:   ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, h.readJSON, h.postArchive)),
-				delete: ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, noBody, h.deleteArchive)),
-				allow:  "POST, DELETE", writeParams: []string{"name"}, headers: idempotent,
+				post:        ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, h.readJSON, h.postArchive)),
+				delete:      ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, noBody, h.deleteArchive)),
+				writeParams: []string{"name"}, headers: idempotent,
+				routine: []string{http.MethodPost}, // an archiver reports every minute
 			},
-			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: described},
-			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), allow: "GET, HEAD", params: historyParams},
-			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), allow: "POST", writeParams: keyOrRangeParams, headers: described},
-			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), allow: "POST", headers: idempotent},
-			"/sessions": {post: change(h, noBody, h.postSession), allow: "POST", headers: keyed},
-			pathStream:  {post: h.postStream, allow: "POST"},
-			pathWatch:   {get: h.getWatch, allow: "GET, HEAD", params: watchParams},
+			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), headers: described, data: true, routine: methods},
+			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), params: historyParams},
+			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), writeParams: keyOrRangeParams, headers: described, data: true},
+			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), headers: idempotent},
+			"/sessions": {post: change(h, noBody, h.postSession), headers: keyed, routine: methods},
+			pathStream:  {post: h.postStream, routine: methods},
+			pathWatch:   {get: h.getWatch, params: watchParams},
 		},
 	}
 	maps.Copy(r.fixed, h.clusterRoutes())
@@ -155,47 +168,49 @@ func (h *Handler) newRoutes() routes {
 	for path, res := range r.named() {
 		res.bind(path)
 	}
+	keys.allow = http.MethodPost // its other handlers only report that the key is missing
+	r.summary = summarize(r.named())
 	return r
 }
 
 // clusterRoutes returns the fixed paths for operators and for other nodes.
 func (h *Handler) clusterRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/status":       {get: h.getStatus, allow: "GET, HEAD"},
-		"/cluster":      {get: h.getCluster, allow: "GET, HEAD"},
-		"/overview":     {get: h.getOverview, allow: "GET, HEAD"},
-		"/timeline":     {get: h.getTimeline, allow: "GET, HEAD", params: timelineParams},
-		"/healthz":      {get: h.getHealth, allow: "GET, HEAD", anyQuery: true},
-		"/readyz":       {get: h.getReady, allow: "GET, HEAD", anyQuery: true},
-		"/metrics":      {get: h.getMetrics, allow: "GET, HEAD", anyQuery: true},
-		"/diagnostics":  {get: h.getDiagnostics, allow: "GET, HEAD"},
-		"/openapi.json": {get: h.getOpenAPI, allow: "GET, HEAD"},
+		"/status":       {get: h.getStatus},
+		"/cluster":      {get: h.getCluster},
+		"/overview":     {get: h.getOverview},
+		"/timeline":     {get: h.getTimeline, params: timelineParams},
+		"/healthz":      {get: h.getHealth, anyQuery: true},
+		"/readyz":       {get: h.getReady, anyQuery: true},
+		"/metrics":      {get: h.getMetrics, anyQuery: true},
+		"/diagnostics":  {get: h.getDiagnostics},
+		"/openapi.json": {get: h.getOpenAPI},
 
-		"/join":       {post: change(h, h.readJSON, h.postJoin), allow: "POST"},
-		"/leader":     {post: ifSupported(h.optional.leadership, "leadership transfer", change(h, h.readJSON, h.postLeader)), allow: "POST"},
-		"/encryption": {get: h.getEncryption, put: change(h, h.readJSON, h.putEncryption), allow: "GET, HEAD, PUT"},
-		pathBackup:    {get: ifSupported(h.optional.snapshots, "backups", read(h, parseGetBackup, h.getBackup)), allow: "GET, HEAD", params: readParams},
-		"/log":        {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLog)), allow: "GET, HEAD", params: []string{"after"}},
-		pathLogBase:   {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLogBase)), allow: "GET, HEAD"},
+		"/join":       {post: change(h, h.readJSON, h.postJoin)},
+		"/leader":     {post: ifSupported(h.optional.leadership, "leadership transfer", change(h, h.readJSON, h.postLeader))},
+		"/encryption": {get: h.getEncryption, put: change(h, h.readJSON, h.putEncryption)},
+		pathBackup:    {get: ifSupported(h.optional.snapshots, "backups", read(h, parseGetBackup, h.getBackup)), params: readParams},
+		"/log":        {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLog)), params: []string{"after"}},
+		pathLogBase:   {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLogBase))},
 
-		leaderlink.PathReadIndex: {get: h.getReadIndex, allow: "GET, HEAD"},
-		pathChecksums:            {get: h.getChecksums, allow: "GET, HEAD"},
-		pathTokenUse:             {post: h.postTokenUse, allow: "POST"},
-		pathCall:                 {post: h.postCall, allow: "POST", anyQuery: true},
+		leaderlink.PathReadIndex: {get: h.getReadIndex},
+		pathChecksums:            {get: h.getChecksums},
+		pathTokenUse:             {post: h.postTokenUse, routine: methods},
+		pathCall:                 {post: h.postCall, anyQuery: true, routine: methods},
 	}
 }
 
 // accessRoutes returns the fixed paths of access control.
 func (h *Handler) accessRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/access": {get: read(h, h.parseRead, h.getAccess), patch: change(h, h.readJSON, h.patchAccess), allow: "GET, HEAD, PATCH", params: readParams},
-		"/users":  {get: read(h, h.parseRead, h.getUsers), post: change(h, h.readJSON, h.postUser), allow: "GET, HEAD, POST", params: readParams},
-		"/roles":  {get: read(h, h.parseRead, h.getRoles), post: change(h, h.readJSON, h.postRole), allow: "GET, HEAD, POST", params: readParams},
-		"/login":  {get: h.getLogin, post: h.postLogin, delete: withoutBody(h.deleteLogin), allow: "GET, HEAD, POST, DELETE"},
+		"/access": {get: read(h, h.parseRead, h.getAccess), patch: change(h, h.readJSON, h.patchAccess), params: readParams},
+		"/users":  {get: read(h, h.parseRead, h.getUsers), post: change(h, h.readJSON, h.postUser), params: readParams},
+		"/roles":  {get: read(h, h.parseRead, h.getRoles), post: change(h, h.readJSON, h.postRole), params: readParams},
+		"/login":  {get: h.getLogin, post: h.postLogin, delete: withoutBody(h.deleteLogin)},
 		"/tokens": {
-			get:   read(h, h.parseGetTokens, h.getTokens),
-			post:  change(h, h.readJSON, h.postToken),
-			allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...),
+			get:    read(h, h.parseGetTokens, h.getTokens),
+			post:   change(h, h.readJSON, h.postToken),
+			params: append([]string{"all"}, readParams...),
 		},
 	}
 }
@@ -222,22 +237,36 @@ func (r *routes) named() map[string]*resource {
 	return all
 }
 
+// summarize lists the first segments of the paths that clients can call.
+func summarize(all map[string]*resource) string {
+	roots := map[string]bool{}
+	for path := range all {
+		forNodes := func(method string) bool { return access.RequirementOf(method+" "+path) == access.NeedsNode }
+		if !slices.ContainsFunc(methods, forNodes) {
+			first, _, _ := strings.Cut(path[1:], "/")
+			roots["/"+first] = true
+		}
+	}
+	return strings.Join(slices.Sorted(maps.Keys(roots)), ", ")
+}
+
 // adminRoutes returns the routes below /users, /roles, /restore and /tokens. A segment in braces
 // matches any name.
 func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, h.deleteUser), allow: "GET, HEAD, DELETE", params: readParams},
-		"/users/{name}/password":     {put: change(h, h.readJSON, h.putPassword), allow: "PUT"},
-		"/users/{name}/roles/{role}": {put: change(h, noBody, h.putUserRole), delete: change(h, noBody, h.deleteUserRole), allow: "PUT, DELETE"},
-		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, h.deleteRole), allow: "GET, HEAD, DELETE", params: readParams},
-		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.postGrant), allow: "POST"},
-		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.postRevoke), allow: "POST"},
-		"/tokens/{id}":               {delete: change(h, noBody, h.deleteToken), allow: "DELETE"},
+		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, h.deleteUser), params: readParams},
+		"/users/{name}/password":     {put: change(h, h.readJSON, h.putPassword)},
+		"/users/{name}/roles/{role}": {put: change(h, noBody, h.putUserRole), delete: change(h, noBody, h.deleteUserRole)},
+		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, h.deleteRole), params: readParams},
+		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.postGrant)},
+		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.postRevoke)},
+		"/tokens/{id}":               {delete: change(h, noBody, h.deleteToken)},
 		"/restore/{id}": {
-			put:    write(h, parseRestorePart, h.readBody, h.putRestorePart),
-			post:   write(h, parseRestoreID, h.readJSON, h.postRestore),
-			delete: write(h, parseRestoreID, noBody, h.deleteRestore),
-			allow:  "PUT, POST, DELETE", writeParams: []string{"offset", "exact"},
+			put:         write(h, parseRestorePart, h.readBody, h.putRestorePart),
+			post:        write(h, parseRestoreID, h.readJSON, h.postRestore),
+			delete:      write(h, parseRestoreID, noBody, h.deleteRestore),
+			writeParams: []string{"offset", "exact"},
+			routine:     []string{http.MethodPut, http.MethodDelete}, // the parts of a backup change nothing yet
 		},
 	}
 }
@@ -309,7 +338,7 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	}
 	return nil, "", &failure{
 		status: http.StatusNotFound, code: codeNotFound,
-		detail: "there is nothing at " + quote(path) + ": keyval serves /key, /keys, /txn, /history, /diff, /revert, /leases, /sessions, /watch, /stream, /settings, /encryption, /access, /users, /roles, /tokens, /login, /status, /cluster, /overview, /timeline, /join, /backup, /restore, /metrics, /diagnostics, /healthz and /readyz; /openapi.json describes each",
+		detail: "there is nothing at " + quote(path) + ": keyval serves " + h.routes.summary + "; /openapi.json describes each",
 	}
 }
 

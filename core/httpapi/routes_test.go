@@ -121,6 +121,18 @@ func TestOpenAPIListsEveryCall(t *testing.T) {
 	}
 }
 
+func TestNotFoundListsDocumentedPaths(t *testing.T) {
+	roots := map[string]bool{}
+	for path := range description().Paths {
+		roots["/"+strings.Split(path, "/")[1]] = true
+	}
+	want := "keyval serves " + strings.Join(slices.Sorted(maps.Keys(roots)), ", ") + ";"
+	w := call(New(newStateNode(), Options{}), "GET", "/nothing", "")
+	if w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), want) {
+		t.Errorf("got %d %s, want 404 with %q", w.Code, w.Body, want)
+	}
+}
+
 // Each call answers as the document says, with every parameter that it lists.
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	n := newStateNode()

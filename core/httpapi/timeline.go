@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -54,8 +53,7 @@ func parseTimeline(query string, now time.Time) (api.TimelineQuery, error) {
 
 // isClientWrite reports whether r is a write of data from a client of this node.
 func isClientWrite(w *response, r *http.Request) bool {
-	first, _, _ := strings.Cut(strings.TrimPrefix(w.route, "/"), "/")
-	return (first == "key" || first == "keys" || first == "txn" || first == "revert" || first == "leases") && !isRead(r) && !w.readOnly && !forwarded(r)
+	return w.resource != nil && w.resource.data && !isRead(r) && !w.readOnly && !forwarded(r)
 }
 
 // reportLostWrite passes the outcome of a write to Options.OnLostWrite, if the cluster could not
