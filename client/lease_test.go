@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -186,6 +187,35 @@ func TestSlowGrant(t *testing.T) {
 			t.Error("a lease of no time was granted")
 		}
 	})
+}
+
+// The cluster counts from when it gets a request. A holder that counted from the response could outlive
+// its lock.
+func TestLeaseCountsFromRequest(t *testing.T) {
+	const ttl = 30 * time.Second
+	for name, begin := range map[string]func(context.Context, *client.Client) (*client.Lease, error){
+		"GrantLease": func(ctx context.Context, c *client.Client) (*client.Lease, error) { return c.GrantLease(ctx, ttl) },
+		"KeepLease":  func(ctx context.Context, c *client.Client) (*client.Lease, error) { return c.KeepLease(ctx, "1") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var expiry atomic.Pointer[time.Time]
+			n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
+				expiry.Store(new(time.Now().Add(ttl)))
+				time.Sleep(400 * time.Millisecond)
+				says("1", api.Lease{ID: "1", TTL: uint64(ttl / time.Second)})(w, r)
+			})}}
+			l, err := begin(t.Context(), n.client(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Detach()
+			for start := time.Now(); time.Since(start) < 2*ttl; time.Sleep(time.Second) {
+				if excess := l.Until().Sub(*expiry.Load()); excess > 0 || l.Err() != nil {
+					t.Fatalf("%v after %s: the holder's lease ends %v after the cluster's; error %v", time.Since(start), name, excess, l.Err())
+				}
+			}
+		})
+	}
 }
 
 func TestShortLeaseOfDistantCluster(t *testing.T) {

@@ -61,6 +61,34 @@ func TestWatchResumes(t *testing.T) {
 	})
 }
 
+// A read may go to a node that lags behind the one that sent the event.
+func TestReadIsNotOlderThanEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got string
+		n := &network{nodes: map[string]http.HandlerFunc{"a": member("follower", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/watch" {
+				streams(event("3", "k"))(w, r)
+				return
+			}
+			got = r.URL.Query().Get("min_revision")
+			says("3", api.KeyValue{Key: "k"})(w, r)
+		})}}
+		c := n.client(t)
+		for _, err := range c.Watch(t.Context(), client.Key("k")) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := c.Get(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			break
+		}
+		if got != "3" {
+			t.Errorf("got min_revision %q, want 3", got)
+		}
+	})
+}
+
 func TestWatchEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, nodes := range []map[string]http.HandlerFunc{

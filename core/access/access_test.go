@@ -171,6 +171,28 @@ func TestTokensAreEvicted(t *testing.T) {
 	}
 }
 
+func TestLoginsDoNotEvictThoseOfOthers(t *testing.T) {
+	changes := []*pb.Command{command.AddUser(&pb.User{Name: "anna"}), command.AddUser(&pb.User{Name: "ben"}), token(1, pb.Token_KIND_LOGIN)}
+	for range MaxLogins + 1 {
+		changes = append(changes, token(2, pb.Token_KIND_LOGIN))
+	}
+	if _, found := changed(t, changes...).Token(3); !found {
+		t.Error("ben's logins evicted anna's")
+	}
+}
+
+// Open watches are authorized again only when the count of changes differs, and a backup may have any count.
+func TestRestoreCountsAsChange(t *testing.T) {
+	before := base(t)
+	after, err := base(t).After(before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if after.Changes() <= before.Changes() {
+		t.Errorf("got %d changes, want more than %d", after.Changes(), before.Changes())
+	}
+}
+
 // The merged ranges agree with a linear search of the permissions.
 func TestRanges(t *testing.T) {
 	bound := rapid.SampledFrom([]string{"", "a", "a\x00", "ab", "b", "c", "c\xff", "d"})
@@ -238,6 +260,13 @@ func TestCheck(t *testing.T) {
 		{command.Txn(nil, []*pb.Operation{command.Do(telling(command.Put(w, nil)))}, nil), `user anna may not read the key "w1"`},
 		{command.Txn(nil, []*pb.Operation{command.Do(telling(command.DeleteRange([]byte("w"), []byte("x"))))}, nil), `user anna may not read all keys from "w" to below "x"`},
 		{command.Compact(1), `user anna does not have the "settings" permission`},
+		{command.Purge([]byte("w"), []byte("x")), `user anna does not have the "settings" permission`},
+		{command.Purge([]byte("r"), []byte("s")), `user anna may not write all keys from "r" to below "s"`},
+		{command.Revert(&pb.Revert{From: []byte("w"), To: []byte("x")}), `user anna may not read all keys from "w" to below "x"`},
+		{command.Revert(&pb.Revert{From: []byte("r"), To: []byte("s")}), `user anna may not write all keys from "r" to below "s"`},
+		{command.SetQuota(w, 1, 1), `user anna does not have the "settings" permission`},
+		{command.ForgetArchive("s3"), `user anna does not have the "settings" permission`},
+		{command.ReportArchive(&pb.Archive{}), `user anna does not have the "archive" permission`},
 		{command.GrantLease(1000), ""},
 		{command.OpenSession(), ""},
 		{command.Configure(&pb.Settings{}), `user anna does not have the "settings" permission`},

@@ -36,6 +36,7 @@ func TestWriteDuringFailureMayBeLost(t *testing.T) {
 	for name, write := range map[string]func(logstore.Store) error{
 		"term":  seeTerm(9),
 		"vote":  voteIn(9),
+		"value": func(s logstore.Store) error { return s.Set([]byte("other"), []byte("v")) }, // which the mark does not cover
 		"entry": func(s logstore.Store) error { return s.StoreLogs(logs(1, 1, 1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
