@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -65,34 +66,46 @@ func historyNeedsTime(state *fsm.State, now time.Time) bool {
 	return version >= clockVersion && at.Sub(now) > fsm.ClockTolerance
 }
 
+// dateHistory proposes an entry if the history needs one for its time.
+func dateHistory(ctx context.Context, p proposer, log *slog.Logger, now time.Time) {
+	if !historyNeedsTime(p.State(), now) {
+		return
+	}
+	if err := p.Propose(ctx, command.Noop()); err != nil { // the next call tries again
+		log.Debug("failed to record the time in the history", "error", err)
+	}
+}
+
 // holdKeeper makes the decisions about a held history that the state machine cannot make, because
 // they depend on time or memory. It proposes them, so all members still discard the same revisions.
 // It lasts for one leadership: a new leader gives a hold its full time again.
 type holdKeeper struct {
-	node    *Node
+	raft    proposer
+	log     *slog.Logger
+	memory  uint64    // see [Config.MemoryBytes]
 	renewed uint64    // see [fsm.HistoryLimits]
 	since   time.Time // when that renewal was first seen; zero without a hold
 }
 
 // check begins, releases or caps the hold if necessary.
 func (k *holdKeeper) check(ctx context.Context) {
-	n, state := k.node, k.node.state()
+	state := k.raft.State()
 	if state.MinVersion() < holdVersion {
 		return
 	}
 	l := state.HistoryLimits()
 	k.observe(l)
-	switch maxBytes := historyCap(l, n.cfg.MemoryBytes, state.Size()+state.JournalSize()); {
+	switch maxBytes := historyCap(l, k.memory, state.Size()+state.JournalSize()); {
 	case announcesCompactor(state, l.Renewed):
 		k.propose(ctx, command.RenewHistoryHold())
 	case !l.Held:
 	case time.Since(k.since) >= holdTimeout:
 		if k.propose(ctx, command.ReleaseHistoryHold(l.Renewed)) {
-			n.log.Info("no client compacts the history any more: its usual limits apply again", "waited", holdTimeout)
+			k.log.Info("no client compacts the history any more: its usual limits apply again", "waited", holdTimeout)
 		}
 	case maxBytes != l.Cap:
 		if k.propose(ctx, command.CapHistoryHold(maxBytes)) && l.Cap == 0 {
-			n.log.Info("limiting the history to what fits in this node's memory", "limit_bytes", state.HistoryLimits().Bytes, "memory_bytes", n.cfg.MemoryBytes)
+			k.log.Info("limiting the history to what fits in this node's memory", "limit_bytes", state.HistoryLimits().Bytes, "memory_bytes", k.memory)
 		}
 	}
 }
@@ -109,9 +122,9 @@ func (k *holdKeeper) observe(l fsm.HistoryLimits) {
 
 // propose only logs a failure, because the next check tries again.
 func (k *holdKeeper) propose(ctx context.Context, c *pb.Command) bool {
-	err := k.node.propose(ctx, c)
+	err := k.raft.Propose(ctx, c)
 	if err != nil {
-		k.node.log.Debug("failed to change the hold on the history", "error", err)
+		k.log.Debug("failed to change the hold on the history", "error", err)
 	}
 	return err == nil
 }

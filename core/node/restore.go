@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -24,19 +25,20 @@ func (n *Node) Footprint() uint64 { return n.state().Footprint() }
 // uploadKeeper discards an upload that its client has abandoned. It lasts for one leadership: a new
 // leader gives an upload its full time again.
 type uploadKeeper struct {
-	node     *Node
+	raft     proposer
+	log      *slog.Logger
 	id, size uint64
 	since    time.Time // when the upload was first seen with that size
 }
 
 func (k *uploadKeeper) check(ctx context.Context) {
-	n, u := k.node, k.node.Upload()
+	u := k.raft.State().Upload()
 	switch {
 	case u.ID != k.id || u.Size != k.size:
 		k.id, k.size, k.since = u.ID, u.Size, time.Now()
 	case u.Size > 0 && time.Since(k.since) >= uploadTimeout:
-		if n.propose(ctx, command.StageBackup(u.ID, 0, nil)) == nil { // otherwise the next check tries again
-			n.log.Info("discarded the upload of an abandoned restore", "bytes", u.Size, "waited", uploadTimeout)
+		if k.raft.Propose(ctx, command.StageBackup(u.ID, 0, nil)) == nil { // otherwise the next check tries again
+			k.log.Info("discarded the upload of an abandoned restore", "bytes", u.Size, "waited", uploadTimeout)
 		}
 	}
 }

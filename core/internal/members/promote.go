@@ -106,9 +106,9 @@ func (mg *Manager) promoteInBackground(who admission) *attempt {
 	return a
 }
 
-// ReachTimeout is how long an admitted node may stay silent, at first or while
+// reachTimeout is how long an admitted node may stay silent, at first or while
 // it catches up, before it is removed again.
-const ReachTimeout = 10 * time.Second
+const reachTimeout = 10 * time.Second
 
 // promote makes the nonvoter a voter once it has caught up, unless it is a permanent nonvoter. It
 // removes a nonvoter that stays silent.
@@ -117,10 +117,10 @@ func (mg *Manager) promote(ctx context.Context, a admission) error {
 	if err != nil {
 		return err
 	}
-	if !mg.Lock(ctx) {
+	if !mg.lock(ctx) {
 		return a.interrupted()
 	}
-	defer mg.Unlock()
+	defer mg.unlock()
 	// The node may have been removed or have moved while we waited for the lock.
 	recorded := mg.record(string(a.id))
 	if !mg.stillAdmitted(a, recorded.GetIncarnation()) {
@@ -174,7 +174,7 @@ func (mg *Manager) awaitCatchUp(ctx context.Context, a admission) (silent bool, 
 				round, target = time.Now(), mg.raft.LastIndex()
 			}
 		}
-		if time.Since(heard) > ReachTimeout {
+		if time.Since(heard) > reachTimeout {
 			return true, nil
 		}
 		if !await.Sleep(ctx, mg.cfg.HeartbeatTimeout/20) {
