@@ -132,3 +132,22 @@ func TestServiceImportsNoProtocol(t *testing.T) {
 		}
 	}
 }
+
+// A component of the node declares what it needs. Neither it nor its tests use a node, a running Raft or
+// another component.
+func TestComponentsStandAlone(t *testing.T) {
+	components := []string{keyval + "core/internal/expiry", keyval + "core/internal/members", keyval + "core/internal/purge"}
+	banned := append([]string{keyval + "core/node", keyval + "core/internal/raftguard"}, components...)
+	all := list(t)
+	for _, component := range components {
+		i := slices.IndexFunc(all, func(p listed) bool { return p.ImportPath == component })
+		if i < 0 {
+			t.Fatalf("go list did not find %s", component)
+		}
+		for _, dep := range slices.Concat(all[i].Deps, all[i].TestImports, all[i].XTestImports) {
+			if dep != component && slices.Contains(banned, dep) {
+				t.Errorf("%s depends on %s", component, dep)
+			}
+		}
+	}
+}
