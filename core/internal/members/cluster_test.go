@@ -215,6 +215,12 @@ func announceLearner(etcdID uint64, addr string) action {
 	}
 }
 
+func setURL(id, url string) action {
+	return func(c *fakeCluster) error {
+		return c.mg.SetPeerURLs(c.t.Context(), c.mg.record(id).GetEtcdId(), []string{url})
+	}
+}
+
 // kill makes an address silent.
 func kill(addr raft.ServerAddress) action {
 	return func(c *fakeCluster) error {

@@ -45,3 +45,11 @@ func unknownOnceBegun(err error) error {
 	}
 	return fmt.Errorf("%w: the change is incomplete: %s", outcome.ErrUnknown, err)
 }
+
+// unknownIf is unknownOnceBegun for a change whose first step is optional.
+func unknownIf(begun bool, err error) error {
+	if begun {
+		return unknownOnceBegun(err)
+	}
+	return err
+}

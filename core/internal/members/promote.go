@@ -134,7 +134,7 @@ func (mg *Manager) promote(ctx context.Context, a admission) error {
 	}
 	if recorded.GetNonvoting() {
 		mg.log.Info("a node has caught up and stays a nonvoter", "id", a.id, "address", a.addr)
-		return mg.raft.Propose(ctx, command.SetMember(asJoined(recorded)))
+		return unknownOnceBegun(mg.raft.Propose(ctx, command.SetMember(asJoined(recorded))))
 	}
 	if err := mg.setServer(a.id, a.addr, raft.Voter); err != nil {
 		return unknownOnceBegun(err)
