@@ -187,7 +187,11 @@ func (mg *Manager) awaitCatchUp(ctx context.Context, a admission) (silent bool, 
 // lock.
 func (mg *Manager) evict(ctx context.Context, a admission) error {
 	mg.log.Warn("removing an admitted node that cannot be reached", "id", a.id, "address", a.addr)
-	theirs, own := mg.record(string(a.id)).GetTransport(), mg.cfg.Self().Transport
+	recorded := mg.record(string(a.id))
+	if err := mg.saveRole(ctx, recorded, recorded); err != nil {
+		return unknownOnceBegun(err)
+	}
+	theirs, own := recorded.GetTransport(), mg.cfg.Self().Transport
 	if err := mg.drop(ctx, raft.Server{ID: a.id, Suffrage: raft.Nonvoter}, a.incarnation, false); err != nil {
 		return unknownOnceBegun(err)
 	}
