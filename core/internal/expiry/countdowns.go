@@ -74,10 +74,15 @@ func (c *countdowns) tick(stopped bool) {
 	c.stopped = stopped
 }
 
-// add starts the timers of leases that predate this leadership.
+// add starts the timers of leases that predate this leadership. It leaves alone those that have a
+// timer, which comes from an entry that may be newer than the list.
 func (c *countdowns) add(leases []fsm.Lease) {
 	for _, l := range leases {
-		c.note(l.ID, withFullTTL(l), true, false)
+		c.mu.Lock()
+		if c.leases[l.ID] == nil {
+			c.noteLocked(l.ID, withFullTTL(l), true, false)
+		}
+		c.mu.Unlock()
 	}
 }
 
@@ -119,6 +124,10 @@ func (c *countdowns) applied(commands []*pb.Command, results []fsm.Result, state
 func (c *countdowns) note(id uint64, l fsm.Lease, found, begins bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.noteLocked(id, l, found, begins)
+}
+
+func (c *countdowns) noteLocked(id uint64, l fsm.Lease, found, begins bool) {
 	if c.leases == nil {
 		return
 	}
@@ -166,6 +175,17 @@ func (c *countdowns) due(limit int) (due []countdown) {
 		due = append(due, *d)
 	}
 	return due
+}
+
+// retry puts back the leases whose revocation has failed, unless they have ended since.
+func (c *countdowns) retry(due []countdown) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, failed := range due {
+		if d := c.leases[failed.id]; d != nil {
+			c.schedule(d)
+		}
+	}
 }
 
 // settled reports whether a lease can be renewed without the log.

@@ -80,7 +80,7 @@ func TestUnsettledLeases(t *testing.T) {
 			t.Fatalf("%d ran out", len(due))
 		}
 		step("while it is revoked", false)
-		c.note(l.ID, l, true, false)
+		c.retry([]countdown{{id: l.ID}})
 		step("when that has failed", false)
 		l.Generation++
 		c.note(l.ID, l, true, true)
@@ -136,6 +136,21 @@ func TestRenewalsThatDoNotCount(t *testing.T) {
 		c.endRenewal(refused, false)
 		if due := c.due(5); len(due) != 1 {
 			t.Error("the lease did not expire after its renewal was refused")
+		}
+	})
+}
+
+// A new leader lists the leases while entries are applied. One may end, and its id be granted again,
+// before the leader gets to it.
+func TestOutdatedListingLeavesTimerAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c countdowns
+		c.start()
+		c.note(7, fsm.Lease{ID: 7, TTL: expiryInterval, Generation: 1}, true, true)
+		c.add([]fsm.Lease{{ID: 7, TTL: expiryInterval, Generation: 5}})
+		time.Sleep(expiryInterval + 1)
+		if due := c.due(5); len(due) != 1 || due[0].generation != 1 {
+			t.Errorf("got the expired leases %+v, want one of generation 1, since no other can be revoked", due)
 		}
 	})
 }

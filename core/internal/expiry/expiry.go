@@ -120,10 +120,7 @@ func (t *Timers) revoke(ctx context.Context, due []countdown) bool {
 	if ctx.Err() == nil {
 		t.cfg.Logger.Debug("failed to revoke expired leases; will retry", "leases", len(due), "error", err)
 	}
-	for _, d := range due {
-		l, found := t.raft.State().FindLease(d.id)
-		t.countdowns.note(d.id, l, found, false)
-	}
+	t.countdowns.retry(due)
 	return false
 }
 

@@ -235,3 +235,22 @@ func TestRenewalNeedsConfirmation(t *testing.T) {
 		}
 	})
 }
+
+// While a revocation fails, the lease ends and a restore brings it back. The timers learn of a restore
+// before the state is replaced.
+func TestFailedRevocationLeavesNewTimerAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLog(t)
+		l.failAt, l.fault = 1, fault{hangs: true}
+		l.apply(command.GrantLeaseWithID(1, ttl))
+		backup := l.state.Leases()
+		l.lead()
+		time.Sleep(2 * ttl)
+		l.apply(command.RevokeLease(1, 0))
+		l.timers.Restart(backup)
+		time.Sleep(ttl + time.Second)
+		if left, _ := l.timers.Remaining(backup[0]); left >= ttl {
+			t.Errorf("the restored lease has %v left, want a running timer", left)
+		}
+	})
+}
