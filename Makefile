@@ -374,7 +374,7 @@ pin-check: ## check that the pins of HEAD are current, and go install and go get
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3 4ff60f14
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3 4ff60f14 b694278f
 # Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 

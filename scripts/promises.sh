@@ -36,23 +36,24 @@ modules() { # in go.work
 	"$go" work edit -json | sed -n 's|.*"DiskPath": "\./\(.*\)".*|\1|p'
 }
 
-commands() { # of a program, one per line
-	"$1" __complete ''
-	for group in lease log cert; do
-		"$1" __complete "$group" '' | sed "s/^/$group /"
+# Prints each flag and subcommand at any depth below a command, as a command line.
+command_lines() ( # PROGRAM [COMMAND...]
+	program=$1
+	shift
+	# With an invalid endpoint, no cluster is asked for keys, which would look like subcommands.
+	export KEYVAL_ENDPOINTS=https://
+	words=$("$program" __complete "$@" - && "$program" __complete "$@" '')
+	for word in $words; do
+		echo keyval "$@" "$word"
+		case $word in
+		-* | help) ;; # help is followed by all commands, including itself
+		*) command_lines "$program" "$@" "$word" ;;
+		esac
 	done
-}
-
-flags() { # commands with one flag each, and the global flags
-	"$1" __complete -
-	commands "$1" | while read -r command; do
-		# shellcheck disable=SC2086 # it may be two words
-		"$1" __complete $command - | sed -n "s/^-/$command -/p"
-	done
-}
+)
 
 "$go" build -o "$old/now" "$package"
-flags "$old/now" | sort >"$old/flags"
+command_lines "$old/now" >"$old/has"
 for commit in "$@"; do
 	echo "since $commit"
 	git clone --quiet --shared --no-checkout . "$old/$commit"
@@ -71,9 +72,9 @@ for commit in "$@"; do
 	"$tools/oasdiff" breaking --fail-on WARN "$old/$commit/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
 
 	(cd "$old/$commit" && "$go" build -o "$old/then" "$package")
-	flags "$old/then" | sort >"$old/had"
-	if comm -23 "$old/had" "$old/flags" | grep .; then
-		echo "these flags were removed, which breaks scripts" >&2
+	command_lines "$old/then" >"$old/had"
+	if grep -vxFf "$old/has" "$old/had"; then
+		echo "these commands or flags were removed, which breaks scripts" >&2
 		broken=1
 	fi
 done
