@@ -250,7 +250,7 @@ func (s *Service) checkEnforceable(secured, plainText bool) error {
 	tokens := rules.Tokens()
 	canLogIn := func(u *access.User) bool {
 		return u.IsRoot() && (u.Password() != "" || certificates || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
-			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN
+			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN && !access.Expired(t, s.cfg.Now())
 		}))
 	}
 	if slices.ContainsFunc(rules.Users(), canLogIn) {
