@@ -267,3 +267,22 @@ func TestLockIsLostWhenKeyIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// The lease of a deleted key lives on, so only a read can tell a holder whose watch missed the deletion.
+func TestLockIsLostWhenDeletionWasCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, line := connect(t, fake.New())
+		line.compacted.Store(true)
+		held := acquire(t, c)
+		defer held.Release() //nolint:errcheck // it ends with the test
+		if time.Sleep(5 * time.Second); held.Err() != nil {
+			t.Fatalf("the compaction alone ended the lock: %v", held.Err())
+		}
+		if _, err := c.Delete(t.Context(), held.Held().Key); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(5 * time.Second); !errors.Is(held.Err(), client.ErrLeaseLost) {
+			t.Errorf("got %v, want %v", held.Err(), client.ErrLeaseLost)
+		}
+	})
+}

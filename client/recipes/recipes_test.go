@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/internal/fake"
@@ -15,16 +16,22 @@ import (
 // line is one client's connection to the store, which the test can cut.
 type line struct {
 	*fake.Store
-	cut   atomic.Bool
-	older atomic.Bool  // the node's release cannot list the newest keys
-	sent  atomic.Int32 // requests
-	lists atomic.Int32 // listings of a whole queue
+	cut       atomic.Bool
+	older     atomic.Bool  // the node's release cannot list the newest keys
+	compacted atomic.Bool  // the history that watches ask for is gone
+	sent      atomic.Int32 // requests
+	lists     atomic.Int32 // listings of a whole queue
 }
 
 func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {
 	l.sent.Add(1)
 	if l.cut.Load() {
 		return nil, errors.New("connection refused")
+	}
+	if r.URL.Path == "/watch" && l.compacted.Load() {
+		time.Sleep(time.Second)
+		refusal := `{"status":410,"code":"compacted"}`
+		return &http.Response{StatusCode: http.StatusGone, Body: io.NopCloser(strings.NewReader(refusal)), Request: r}, nil
 	}
 	if r.URL.Path == "/keys" {
 		newest := r.URL.Query().Has("newest_before")

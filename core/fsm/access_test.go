@@ -78,6 +78,9 @@ func TestUsersCannotUseOthersResources(t *testing.T) {
 	}{
 		{"a key with a lease", leased, ErrNotOwner},
 		{"the same in a transaction", inTxn, ErrNotOwner},
+		{"the same in a nested transaction", func() *pb.Command {
+			return command.Txn(nil, []*pb.Operation{command.Nested(inTxn().GetTxn())}, nil)
+		}, ErrNotOwner},
 		{"renewing a lease", func() *pb.Command { return command.KeepLease(lease) }, ErrNotOwner},
 		{"renewing anybody's", func() *pb.Command { return command.KeepLease(anybodys) }, nil},
 		{"a write in a session", func() *pb.Command { return command.InSession(command.Noop(), session, 1, 0) }, ErrNotOwner},

@@ -79,3 +79,12 @@ func TestAllLeasesInChunks(t *testing.T) {
 		t.Errorf("got %v, want the 8 leases %v", got, want)
 	}
 }
+
+func TestNewLeaseSkipsChosenIDs(t *testing.T) {
+	s := New()
+	for i, chosen := range []uint64{1, 2, 0} {
+		if r := applyNewest(s, command.GrantLeaseWithID(chosen, time.Minute)); r.Err != nil || r.ID != uint64(i+1) {
+			t.Errorf("asking for the id %d: got %d, %v, want %d", chosen, r.ID, r.Err, i+1)
+		}
+	}
+}

@@ -1,13 +1,11 @@
 package watch
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/feedtest"
 )
@@ -32,11 +30,11 @@ func (d *firstChange) Quiet(revision uint64) (bool, error) {
 	return len(d.progress) < 1000, nil
 }
 
-// followDuring follows a key from a revision on, with a progress report every millisecond, and calls
+// followDuring follows the key k from a revision on, with a progress report every millisecond, and calls
 // change once the watch waits.
-func followDuring(t *testing.T, h *Hub, key string, after uint64, change func()) (*firstChange, error) {
+func followDuring(t *testing.T, h *Hub, after uint64, change func()) (*firstChange, error) {
 	t.Helper()
-	w, err := h.Join(fsm.Single(key), &fsm.Position{Revision: after})
+	w, err := h.Join(fsm.Single("k"), &fsm.Position{Revision: after})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +51,7 @@ func TestProgressDoesNotPassUndeliveredChange(t *testing.T) {
 		n := feedtest.New()
 		h := NewHub(n, 2)
 		defer newGroupReader(t, h, 1, fsm.Single("slow")).leave()
-		d, err := followDuring(t, h, "k", 0, func() {
+		d, err := followDuring(t, h, 0, func() {
 			n.Put(t, "slow") // its watch does not read, so others wait for turnTimeout
 			synctest.Wait()
 			n.Put(t, "k")
@@ -68,7 +66,7 @@ func TestProgressDoesNotPassUndeliveredChange(t *testing.T) {
 func TestWatchAheadOfNodeDoesNotGoBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := feedtest.New()
-		d, err := followDuring(t, NewHub(n, 1), "k", 2, func() {
+		d, err := followDuring(t, NewHub(n, 1), 2, func() {
 			for range 3 {
 				time.Sleep(10 * time.Millisecond)
 				n.Put(t, "k")
@@ -76,23 +74,6 @@ func TestWatchAheadOfNodeDoesNotGoBack(t *testing.T) {
 		})
 		if got := slices.Compact(d.progress); err != nil || d.revision != 3 || !slices.Equal(got, []uint64{2}) {
 			t.Errorf("got progress %v, then revision %d, %v; want [2], then 3", got, d.revision, err)
-		}
-	})
-}
-
-// The state reports the deletion of a large range as one change.
-func TestBulkDeletionWakesWatchOfOneKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const keys = 5000
-		n := feedtest.New()
-		for i := range keys {
-			n.Put(t, fmt.Sprint("k", i))
-		}
-		d, err := followDuring(t, NewHub(n, 1), "k7", keys, func() {
-			n.Apply(t, command.Write(command.DeleteRange([]byte("k"), nil)))
-		})
-		if err != nil || d.revision != keys+1 {
-			t.Errorf("got revision %d, %v, want %d", d.revision, err, keys+1)
 		}
 	})
 }

@@ -67,6 +67,23 @@ func TestDamageIsReportedWhenItIsRead(t *testing.T) {
 	}
 }
 
+// misdirected returns entry 2, with its valid checksum, in place of entry 3.
+type misdirected struct{ logstore.Store }
+
+func (s misdirected) GetLog(index uint64, log *raft.Log) error {
+	if index == 3 {
+		index = 2
+	}
+	return s.Store.GetLog(index, log)
+}
+
+func TestMisdirectedReadCountsAsDamage(t *testing.T) {
+	disk, d := used(t)
+	if _, err := open(misdirected{disk}, d, On); !contains(err, "log entry 3", "it has index 2") {
+		t.Errorf("got %v, want an error that names both indexes", err)
+	}
+}
+
 func TestPanicInStoreCountsAsDamage(t *testing.T) {
 	disk, d := used(t)
 	if _, err := open(panicking{disk}, d, On); !contains(err, "log entry 4", "page 17", "join again") {

@@ -77,6 +77,24 @@ func TestSyncAfterAnUncleanStopOnly(t *testing.T) {
 	again()
 }
 
+// unclosable is a store whose Close fails.
+type unclosable struct{ logstore.Store }
+
+func (unclosable) Close() error { return errStopped }
+
+func TestFailedCloseIsAnUncleanStop(t *testing.T) {
+	d := newFakeDisk()
+	opener := func(string, logstore.Options) (logstore.Store, error) { return unclosable{memstore.New()}, nil }
+	g, err := Opener(opener, Options{Disk: d})("dir", logstore.Options{})
+	must(t, err)
+	if g.Close() == nil {
+		t.Error("Close succeeded, want the store's error")
+	}
+	if found, err := decodeMark(d.files["dir/"+FileName]); err != nil || found.rec.clean {
+		t.Errorf("got record %+v, error %v; want one that is not clean", found.rec, err)
+	}
+}
+
 func TestMissingMarkIsDetected(t *testing.T) {
 	disk, d := used(t)
 	delete(d.files, "dir/"+FileName)

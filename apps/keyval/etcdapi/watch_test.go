@@ -20,6 +20,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/watch"
 )
 
 // A watch first confirms its creation, and then delivers each revision once and in full, from the
@@ -600,6 +601,40 @@ func TestIdleWatchGetsProgressNotifications(t *testing.T) {
 		s.want("not quiet", "0 at 3, a=1 3/3 v1", "1 at 3, a=1 3/3 v1")
 		time.Sleep(11 * time.Minute)
 		s.want("quiet again", "0 at 3")
+	})
+}
+
+// sentResponses records the responses without events.
+type sentResponses struct {
+	pb.Watch_WatchServer
+	all []string
+}
+
+func (s *sentResponses) Send(r *pb.WatchResponse) error {
+	s.all = append(s.all, formatWatch(r))
+	return nil
+}
+
+// A client that reconnects resumes after the revision of a notification, and would miss the event.
+func TestNoProgressNotificationBeforePendingEvent(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
+		n, sent := w.leader(), &sentResponses{}
+		w.await("the node has caught up", n.server.hasCaughtUp)
+		ws := &watchStream{
+			s: n.server, ctx: context.WithValue(t.Context(), callerKey{}, n.server.callerOf(t.Context())), to: sent,
+			group: n.server.HTTP.Watches().NewGroup(), all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{},
+		}
+		defer ws.leave()
+		for _, k := range []string{"changed", "idle"} {
+			if err := ws.create(&pb.WatchCreateRequest{Key: []byte(k), ProgressNotify: true}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.put(t, "changed=1")
+		want := []string{"0 at 1 created", "1 at 1 created", "1 at 2"}
+		if err := ws.notifyIdle(); err != nil || !slices.Equal(sent.all, want) {
+			t.Errorf("got %q, %v, want %q", sent.all, err, want)
+		}
 	})
 }
 

@@ -88,6 +88,35 @@ func TestLeaderLog(t *testing.T) {
 	})
 }
 
+// A deposed leader must not save a term or a vote, or truncate its log, ahead of its queued entries.
+func TestOtherWritesWaitForQueuedEntries(t *testing.T) {
+	for name, write := range map[string]func(*leaderLog) error{
+		"term":       func(l *leaderLog) error { return l.SetUint64([]byte("CurrentTerm"), 2) },
+		"vote":       func(l *leaderLog) error { return l.Set([]byte("LastVoteCand"), []byte("b")) },
+		"truncation": func(l *leaderLog) error { return l.DeleteRange(1, 1) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &leaderLog{Store: slowStore{raft.NewInmemStore()}, stopped: t.Context().Done(), leads: func() bool { return true }}
+			if err := errors.Join(l.StoreLog(logOf(1, raft.LogCommand)), write(l)); err != nil {
+				t.Fatal(err)
+			}
+			if l.lastQueued() != nil {
+				t.Errorf("the %s overtook an entry", name)
+				_ = l.flush(nil) // so that its goroutine ends
+			}
+		})
+	}
+}
+
+// The followers' responses about an entry may arrive after another has taken its index.
+func TestReplacedEntryIsNotMarkedReplicated(t *testing.T) {
+	l := &leaderLog{queue: []*raft.Log{{Index: 5, Term: 3}}}
+	l.markReplicated(&raft.Log{Index: 5, Term: 1})
+	if got, err := l.durableUpTo(); got != 4 || err != nil {
+		t.Errorf("got durable entries up to %d, %v, want 4", got, err)
+	}
+}
+
 // An in-process receiver may still be using a heartbeat when the sender reuses it. The race detector
 // reports a write to it.
 func TestHeartbeatsAreShared(t *testing.T) {
