@@ -4,7 +4,7 @@
 // of the behavior it relies on. [Store] spells that behavior out, and [Opener] is how a
 // program opens a store. A store written against this package works in any program built
 // on hashicorp/raft. Package logstoretest checks a store against the contract, including
-// under simulated power loss.
+// under simulated power loss. Package syncprobe estimates whether a store syncs.
 //
 // The module depends on hashicorp/raft and little else. keyval's own stores, and the
 // wrappers that harden any store, are in the module github.com/forkbikash/keyval/storage.

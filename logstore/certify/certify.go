@@ -33,6 +33,8 @@ Usage: %s [flags]
                  (default scorecard)
   -require       exit with code 1 unless every store passes all checks that Raft relies on;
                  advice never changes the exit code
+  -allow-unchecked
+                 with -require, accept checks that did not run, such as power cuts without FUSE
 `
 
 // Main evaluates the stores according to the command line, and exits.
@@ -42,8 +44,8 @@ func Main(stores ...Store) {
 
 type settings struct {
 	logstoretest.ScorecardOptions
-	dir, only string
-	require   bool
+	dir, only               string
+	require, allowUnchecked bool
 }
 
 func run(args []string, stdout, stderr io.Writer, stores []Store) int {
@@ -69,7 +71,12 @@ func run(args []string, stdout, stderr io.Writer, stores []Store) int {
 		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
-	if s.require && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.MeetsContract() }) {
+	switch {
+	case !s.require:
+	case slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return v.Outcome == logstoretest.Broken || v.Stopped != "" }):
+		return kit.ExitFailure
+	case !s.allowUnchecked && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.Passes }):
+		_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), kit.UncheckedHint)
 		return kit.ExitFailure
 	}
 	return 0
@@ -81,6 +88,7 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 	f.StringVar(&s.dir, "dir", "scorecard", "")
 	f.StringVar(&s.only, "stores", "", "")
 	f.BoolVar(&s.require, "require", false, "")
+	f.BoolVar(&s.allowUnchecked, "allow-unchecked", false, "")
 	f.IntVar(&s.Seeds, "seeds", 5, "")
 	f.Uint64Var(&s.First, "seed", 1, "")
 	f.IntVar(&s.Cuts, "cuts", 100, "")

@@ -49,7 +49,7 @@ func stores() []Store {
 // Child processes re-execute this program, and must reach Scorecard immediately.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEYVAL_CRASH_CHILD") != "" {
-		_, err := logstoretest.Scorecard(stores(), logstoretest.ScorecardOptions{}) // in a child, it serves and does not return
+		_, err := logstoretest.Scorecard(append(stores(), failingTruncation()), logstoretest.ScorecardOptions{}) // in a child, it serves and does not return
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -61,7 +61,7 @@ func TestRunWritesAll(t *testing.T) {
 	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
 		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
-	for _, want := range []string{"number-miss: GetUint64 of a missing key", "broken could not be checked: open: no disk", `beginning with "`, "  1.0 (", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
+	for _, want := range []string{"number-miss: GetUint64 of a missing key", "broken could not be checked: open: no disk", `beginning with "`, "time relative", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("got %s, want it to say %q", &stdout, want)
 		}
@@ -90,12 +90,12 @@ func TestRunWritesAll(t *testing.T) {
 	}
 }
 
-func TestAdviceLeavesExitCode(t *testing.T) {
+func TestAllowUncheckedIgnoresAdviceAndKeepsVerdict(t *testing.T) {
 	lenient := stores()[0]
 	lenient.Lacks = []string{"empty", "delete", "read", "many", "space", "cut", "overwrite", "restart", "stable", "close"}
 	dir := t.TempDir()
 	var out bytes.Buffer
-	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-speed", "0"}, &out, &out, []Store{lenient}); code != 0 {
+	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-allow-unchecked", "-speed", "0"}, &out, &out, []Store{lenient}); code != 0 {
 		t.Errorf("got exit code %d, want 0: %s", code, &out)
 	}
 	var c logstoretest.Card
@@ -103,13 +103,57 @@ func TestAdviceLeavesExitCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := c.Stores[0]
-	if !v.Passes || v.Headline != "passes all checks that Raft relies on" || len(v.Advice()) == 0 {
-		t.Errorf("got %+v, want a store that passes, with advice", v)
+	if v.Passes || v.Outcome != logstoretest.Unchecked || len(v.NotChecked) != 1 || len(v.Advice()) == 0 {
+		t.Errorf("got %+v, want a store that is not checked, with advice", v)
 	}
 	for _, r := range v.Rules {
 		if r.Outcome == logstoretest.Broken && !r.Advice {
 			t.Errorf("got %+v, want it marked as advice", r)
 		}
+	}
+}
+
+// undeletable is a store that fails when its log is truncated.
+type undeletable struct{ inmem }
+
+func (undeletable) DeleteRange(_, _ uint64) error { return errors.New("cannot truncate") }
+
+func failingTruncation() Store {
+	s := Store{Name: "undeletable", Volatile: true, Open: func(string, logstore.Options) (logstore.Store, error) {
+		return undeletable{inmem{raft.NewInmemStore(), io.NopCloser(nil)}}, nil
+	}}
+	for _, r := range logstoretest.Rules() {
+		if !strings.HasPrefix("delete-prefix", r.Name) {
+			s.Lacks = append(s.Lacks, r.Name)
+		}
+	}
+	return s
+}
+
+func TestRequire(t *testing.T) {
+	hidden := failingTruncation()
+	hidden.Lacks = []string{""}
+	for _, c := range []struct {
+		name        string
+		store       Store
+		flags       []string
+		badge, says string
+	}{
+		{"fault", failingTruncation(), []string{"-allow-unchecked"}, "faults found", "cannot truncate"},
+		{"fault hidden by Lacks", hidden, nil, "not checked", kit.UncheckedHint},
+		{"stopped", stores()[3], []string{"-allow-unchecked"}, "not checked", "no disk"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			var out bytes.Buffer
+			code := run(append([]string{"certify", "-dir", dir, "-require"}, c.flags...), &out, &out, []Store{c.store})
+			if code != kit.ExitFailure || !strings.Contains(out.String(), c.says) || strings.Contains(out.String(), "passes") {
+				t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, c.says)
+			}
+			if badge := string(read(t, dir, c.store.Name+".svg")); !strings.Contains(badge, c.badge) {
+				t.Errorf("got the badge %s, want %q", badge, c.badge)
+			}
+		})
 	}
 }
 

@@ -73,7 +73,7 @@ func pageOf(c *logstoretest.Card) page {
 		for _, v := range c.Stores {
 			i := slices.IndexFunc(v.Rules, func(found logstoretest.RuleResult) bool { return found.Rule == r.Name })
 			if i < 0 {
-				row.Cells = append(row.Cells, logstoretest.RuleResult{Outcome: logstoretest.Unsupported})
+				row.Cells = append(row.Cells, logstoretest.RuleResult{Outcome: logstoretest.Unchecked})
 				continue
 			}
 			row.Cells = append(row.Cells, v.Rules[i])
@@ -92,11 +92,13 @@ type badge struct {
 
 func badgeOf(v logstoretest.Verdict) badge {
 	b := badge{Says: "all checks pass", Color: "#2e7d32"}
-	if !v.MeetsContract() {
+	switch {
+	case len(v.Faults()) > 0:
 		b = badge{Says: "faults found", Color: "#b3261e"}
-	}
-	if v.Stopped != "" {
-		b.Says = "not checked"
+	case !v.MeetsContract():
+		b = badge{Says: "not checked", Color: "#8a6100"}
+	case v.Volatile:
+		b.Says = "passes, but volatile"
 	}
 	const left, character = 76, 7
 	textWidth := character*len(b.Says) + 10

@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // A Contestant is a store in a comparison, or on a [Scorecard].
@@ -28,7 +30,7 @@ type Contestant struct {
 	Volatile bool
 
 	// Lacks lists the name prefixes of rules for features the store lacks, such as
-	// read-only.
+	// read-only. A store does not pass if that leaves out a rule that Raft relies on.
 	Lacks []string
 }
 
@@ -36,7 +38,7 @@ type Contestant struct {
 // 8 and 64 entries of 128 B, 1 KiB and 16 KiB, sequential and random reads, truncating
 // the first half of the log, and opening a log. Each is a sub-benchmark that reports
 // p50-µs and p99-µs for the operation alone, per batch where there is one. Work between
-// operations, such as refilling the log, is excluded.
+// operations, such as refilling the log, is excluded. Bench logs whether the store seems to sync.
 //
 // The logs that are read and opened have 10,000 entries, or 1,000 with -short. The
 // environment variable STORAGETEST_ENTRIES overrides that; 1000000 takes minutes with
@@ -48,7 +50,8 @@ func Bench(b *testing.B, open logstore.Opener) {
 
 // BenchCompare is Bench for several stores in one run. They take turns at each operation,
 // so that background load affects them equally. Metric names start with the contestant's
-// name, and name-ratio is its p50 divided by that of the first.
+// name, and name-ratio is its p50 divided by that of the first. There is no ratio if either
+// store seems not to sync.
 func BenchCompare(b *testing.B, first Contestant, others ...Contestant) {
 	b.Helper()
 	compare(b, append([]Contestant{first}, others...))
@@ -56,8 +59,18 @@ func BenchCompare(b *testing.B, first Contestant, others ...Contestant) {
 
 func compare(b *testing.B, contestants []Contestant) {
 	b.Helper()
+	ranked := make([]bool, len(contestants))
+	for i, c := range contestants {
+		name := cmp.Or(c.Name, "the store")
+		r, err := syncprobe.Run(b.TempDir(), c.Open, logstore.Options{})
+		if err != nil {
+			b.Fatalf("%s: %v", name, err)
+		}
+		b.Log(name, r)
+		ranked[i] = r.Outcome != syncprobe.SeemsNotToSync
+	}
 	for _, c := range benchCases(logLength(b)) {
-		b.Run(c.name, func(b *testing.B) { measure(b, c, contestants) })
+		b.Run(c.name, func(b *testing.B) { report(b, contestants, ranked, measure(b, c, contestants)) })
 	}
 }
 
@@ -76,7 +89,7 @@ func logLength(b *testing.B) uint64 {
 	return 10_000
 }
 
-func measure(b *testing.B, c benchCase, contestants []Contestant) {
+func measure(b *testing.B, c benchCase, contestants []Contestant) [][]time.Duration {
 	b.Helper()
 	runners := make([]*runner, len(contestants))
 	for i, contestant := range contestants {
@@ -101,10 +114,10 @@ func measure(b *testing.B, c benchCase, contestants []Contestant) {
 			took[i] = append(took[i], d)
 		}
 	}
-	report(b, contestants, took)
+	return took
 }
 
-func report(b *testing.B, contestants []Contestant, took [][]time.Duration) {
+func report(b *testing.B, contestants []Contestant, ranked []bool, took [][]time.Duration) {
 	b.Helper()
 	b.ReportMetric(0, "ns/op") // it would include the work between operations
 	for i, c := range contestants {
@@ -115,7 +128,7 @@ func report(b *testing.B, contestants []Contestant, took [][]time.Duration) {
 		slices.Sort(took[i])
 		b.ReportMetric(microseconds(took[i], 50), prefix+"p50-µs")
 		b.ReportMetric(microseconds(took[i], 99), prefix+"p99-µs")
-		if len(contestants) > 1 {
+		if len(contestants) > 1 && ranked[0] && ranked[i] {
 			b.ReportMetric(microseconds(took[i], 50)/microseconds(took[0], 50), prefix+"ratio")
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // Card holds the results of [Scorecard], in the form written to JSON.
@@ -29,15 +31,26 @@ type Verdict struct {
 	Crashes  []CrashResult `json:"crashes,omitempty"`
 	Speeds   []Speed       `json:"speeds,omitempty"`
 
-	// Stopped says why some rules are [Unchecked], and is empty if the run was complete.
+	// Sync estimates whether the store syncs, if it was benchmarked or the power could not be
+	// cut. It decides which speeds are ranked, and never the verdict.
+	Sync *syncprobe.Result `json:"sync,omitempty"`
+
+	// Stopped says why the store ended the run early, if it did.
 	Stopped string `json:"stopped,omitempty"`
 
-	// Headline and Passes record Summary and Keeps for readers of the JSON.
+	// Headline and Passes record Summary and MeetsContract for readers of the JSON.
 	Headline string `json:"headline"`
 	Passes   bool   `json:"passes"`
+
+	// Outcome is [Broken] if the store has faults, [Passed] if it meets the contract, and
+	// otherwise [Unchecked].
+	Outcome Outcome `json:"outcome,omitempty"`
+
+	// NotChecked lists the checks that the verdict needs and that did not run, and how to run them.
+	NotChecked []string `json:"not_checked,omitempty"`
 }
 
-// Outcome is the result of checking a rule.
+// Outcome is the result of checking a rule, or a whole store.
 type Outcome string
 
 // The outcomes.
@@ -46,7 +59,7 @@ const (
 	Broken      Outcome = "broken"
 	Unsupported Outcome = "lacks" // the rule covers a feature that the store lacks
 
-	// Unchecked is for the rules that were left when the run was stopped.
+	// Unchecked is for a check that applies, but did not run.
 	Unchecked Outcome = "unchecked"
 )
 
@@ -83,9 +96,68 @@ func (c CrashResult) Passed() int { return c.Checks - c.Failures }
 
 // MeetsContract reports whether the store provides everything that hashicorp/raft relies on: it
 // passes Raft's rules, and retains acknowledged data through power cuts, torn writes,
-// disk errors and full disks. Advice and file corruption are not included.
+// disk errors and full disks. Advice and file corruption are not included. It is false
+// if any of that was not checked.
 func (v Verdict) MeetsContract() bool {
-	return v.Stopped == "" && len(v.loses()) == 0 && v.count(true, Broken) == 0
+	return v.Stopped == "" && len(v.loses()) == 0 && v.count(true, Broken) == 0 && len(v.omissions()) == 0
+}
+
+func (v Verdict) outcome() Outcome {
+	switch {
+	case len(v.Faults()) > 0:
+		return Broken
+	case v.MeetsContract():
+		return Passed
+	}
+	return Unchecked
+}
+
+// crashNeeds says where crashes can be simulated.
+const crashNeeds = "run it on Linux with FUSE (/dev/fuse), as root or with fusermount"
+
+// An omission is a group of checks that the verdict needs and that did not run.
+type omission struct{ what, remedy string }
+
+func (v Verdict) omissions() (all []omission) {
+	if v.Stopped != "" {
+		return []omission{{"the remaining rules and faults", "fix what stopped the run"}}
+	}
+	var rules, faults []string
+	for _, r := range Rules() {
+		applies := r.RequiredByRaft() && !(r.Durable && v.Volatile)
+		ran := func(found RuleResult) bool {
+			return found.Rule == r.Name && (found.Outcome == Passed || found.Outcome == Broken)
+		}
+		if applies && !slices.ContainsFunc(v.Rules, ran) {
+			rules = append(rules, r.Name)
+		}
+	}
+	if len(rules) > 0 {
+		all = append(all, omission{fmt.Sprintf("%d of Raft's rules", len(rules)), "make sure that Lacks matches none of " + strings.Join(rules, ", ")})
+	}
+	for _, name := range crashNames() {
+		if name != damagePart && v.crash(name).Checks == 0 {
+			faults = append(faults, name)
+		}
+	}
+	switch {
+	case v.Volatile:
+	case len(v.Crashes) == 0:
+		all = append(all, omission{"power cuts and disk faults", crashNeeds})
+	case len(faults) > 0:
+		all = append(all, omission{strings.Join(faults, ", "), "the store must write and sync files in the directory that Open gets"})
+	}
+	return all
+}
+
+// crash returns the result for one of crashNames, which has no checks if it did not run.
+func (v Verdict) crash(name string) CrashResult {
+	for _, c := range v.Crashes {
+		if c.Part == name {
+			return c
+		}
+	}
+	return CrashResult{}
 }
 
 // Keeps is the former name of [Verdict.MeetsContract].
@@ -142,10 +214,15 @@ func (v Verdict) Summary() string {
 	if v.Stopped != "" {
 		return "could not be checked: " + v.Stopped
 	}
-	if v.MeetsContract() {
-		return "passes all checks that Raft relies on"
-	}
 	var said []string
+	switch outcome := v.outcome(); {
+	case outcome == Passed && v.Volatile:
+		return "passes all checks that Raft relies on, except that it is volatile"
+	case outcome == Passed:
+		return "passes all checks that Raft relies on"
+	case outcome == Unchecked:
+		said = append(said, "is not certified")
+	}
 	causes, broken := v.Causes(), v.count(true, Broken)
 	if broken > 0 {
 		// The simplest rule comes first. Its cause usually breaks others too, and the checks after a crash.
@@ -163,7 +240,11 @@ func (v Verdict) Summary() string {
 	if lost := v.loses(); len(lost) > 0 && len(v.Causes()) == 0 { // results of an earlier release
 		said = append(said, "loses data or fails to open after "+strings.Join(lost, ", "))
 	}
-	if broken == 0 {
+	omissions := v.omissions()
+	for _, o := range omissions {
+		said = append(said, "not checked: "+o.what)
+	}
+	if broken == 0 && len(omissions) == 0 {
 		said = append(said, "passes all other checks that Raft relies on")
 	}
 	return strings.Join(said, "; ")
@@ -210,6 +291,9 @@ func (c *Card) Text(w io.Writer) error {
 	var verdicts strings.Builder
 	for _, v := range c.Stores {
 		fmt.Fprintf(&verdicts, "%s %s\n", v.title(), v.Summary())
+		if v.Sync != nil {
+			fmt.Fprintf(&verdicts, "%s %s\n", v.title(), v.Sync)
+		}
 	}
 	if _, err := fmt.Fprintln(w, verdicts.String()); err != nil {
 		return err
@@ -235,8 +319,15 @@ func (c *Card) Text(w io.Writer) error {
 			fmt.Fprintf(&b, "  %s: %s\n", f.Name, f.Text)
 		}
 	}
+	if c.NoCrashes != "" {
+		fmt.Fprintf(&b, "\nPower cuts could not be simulated: %s\n", c.NoCrashes)
+	}
 	for _, v := range c.Stores {
-		var causes []Finding
+		var omitted, causes []Finding
+		for _, o := range v.omissions() {
+			omitted = append(omitted, Finding{o.what, o.remedy})
+		}
+		list("Not checked in "+v.title(), omitted)
 		for _, c := range v.Causes() {
 			causes = append(causes, Finding{fmt.Sprintf("%d of the failed checks", c.Failures), c.String()})
 		}
@@ -254,7 +345,7 @@ func (v Verdict) kept(ofRaft bool) string {
 	if v.Stopped != "" {
 		return "not checked"
 	}
-	return fmt.Sprintf("%d of %d", v.count(ofRaft, Passed), v.count(ofRaft, Passed, Broken))
+	return fmt.Sprintf("%d of %d", v.count(ofRaft, Passed), v.count(ofRaft, Passed, Broken, Unchecked))
 }
 
 const damagePart = "flipped bits"
@@ -266,11 +357,11 @@ func crashNames() []string {
 // survived returns a table cell for each of crashNames.
 func (v Verdict) survived() (cells []string) {
 	for _, name := range crashNames() {
-		cell := "–"
-		for _, c := range v.Crashes {
-			if c.Part == name {
-				cell = fmt.Sprintf("%d of %d", c.Passed(), c.Checks)
-			}
+		cell := "not checked"
+		if c := v.crash(name); c.Checks > 0 {
+			cell = fmt.Sprintf("%d of %d", c.Passed(), c.Checks)
+		} else if v.Volatile {
+			cell = "–"
 		}
 		cells = append(cells, cell)
 	}

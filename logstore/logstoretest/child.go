@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/internal/kit"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // crashChildEnv names the test whose child this process is.
@@ -31,6 +32,9 @@ type crashOrder struct {
 
 	// Speed names the benchmark case to run one turn of.
 	Speed string
+
+	// Probe asks whether the store seems to sync.
+	Probe bool
 
 	// Limit is how long the store may take for one call, or for one rule.
 	Limit time.Duration
@@ -57,6 +61,7 @@ type crashReport struct {
 	Has   string // the state of a recovered store
 	Said  bool   // whether a damaged store reported the damage
 	Took  []time.Duration
+	Sync  syncprobe.Result `json:",omitzero"`
 
 	// Locked marks an Err that is errKeepsLock.
 	Locked bool
@@ -105,6 +110,8 @@ func crashChild(open logstore.Opener) {
 			err = checkOrdered(open, o)
 		case o.Speed != "":
 			report.Took, err = speedTurn(open, o, &measured)
+		case o.Probe:
+			report.Sync, err = syncprobe.Run(o.Dir, open, logstore.Options{})
 		case o.Want != "":
 			err = crashCompare(open, o.Dir, o.Want)
 		case o.Damaged:

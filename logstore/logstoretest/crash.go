@@ -143,7 +143,7 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 		t.Skip("this child process serves another test")
 	}
 	if why := crashImpossible(); why != nil {
-		t.Skipf("cannot simulate crashes here: %v", why)
+		t.Skipf("not checked: cannot simulate crashes here: %v; %s", why, crashNeeds)
 	}
 	if err := tryReopening(kit.LaunchTest(t.Name()), open, t.TempDir(), crashOrder{Limit: patience}); err != nil {
 		t.Fatalf("crashes cannot be simulated: %v", err)
@@ -190,6 +190,9 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 				break
 			}
 			t.Error(err)
+		}
+		if k.made == 0 && len(failures) == 0 {
+			t.Skip("not checked: the store wrote and synced nothing that this fault applies to")
 		}
 		t.Logf("%d of %d failed", len(failures), k.made)
 		if name != damagePart {

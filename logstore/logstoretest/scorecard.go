@@ -56,6 +56,9 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 	if child := os.Getenv(crashChildEnv); child != "" {
 		return nil, serveScorecard(stores, child)
 	}
+	if o.Seeds < 0 || o.Cuts < 0 || o.Limit < 0 {
+		return nil, errors.New("the options Seeds, Cuts and Limit must not be negative")
+	}
 	o = o.complete()
 	c := &Card{
 		Measured: time.Now().UTC().Format(time.DateOnly), Seeds: o.Seeds, Cuts: o.Cuts,
@@ -74,6 +77,9 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 	}
 	if c.Stores, err = o.judge(stores, c.NoCrashes == ""); err != nil {
 		return nil, err
+	}
+	if o.Speed > 0 || c.NoCrashes != "" {
+		o.probe(stores, c.Stores)
 	}
 	if err := o.race(stores, c.Stores); err != nil {
 		return nil, err
@@ -225,11 +231,20 @@ func (j *judgement) parts(crashes bool) (all []func()) {
 	j.verdict.Rules = make([]RuleResult, len(rules))
 	for i, r := range rules {
 		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Unsupported, Advice: !r.RequiredByRaft()}
-		if r.Durable && j.store.Volatile || slices.ContainsFunc(j.store.Lacks, func(p string) bool { return strings.HasPrefix(r.Name, p) }) {
+		if r.Durable && j.store.Volatile {
+			continue
+		}
+		if slices.ContainsFunc(j.store.Lacks, func(p string) bool { return strings.HasPrefix(r.Name, p) }) {
+			if r.RequiredByRaft() {
+				j.verdict.Rules[i].Outcome, j.verdict.Rules[i].Why = Unchecked, "Lacks excludes it, but Raft relies on it"
+			}
 			continue
 		}
 		j.verdict.Rules[i].Outcome = Unchecked
 		all = append(all, func() { j.rule(i, r) })
+	}
+	if len(all) == 0 {
+		all = append(all, func() {}) // the last part assembles the verdict
 	}
 	j.left = len(all)
 	for i, do := range all {
@@ -295,6 +310,10 @@ func (j *judgement) done() {
 	}
 	j.verdict.Seconds = int(time.Since(j.began).Seconds())
 	j.verdict.Headline, j.verdict.Passes = j.verdict.Summary(), j.verdict.MeetsContract()
+	j.verdict.Outcome = j.verdict.outcome()
+	for _, o := range j.verdict.omissions() {
+		j.verdict.NotChecked = append(j.verdict.NotChecked, o.what+": "+o.remedy)
+	}
 	j.Progress(j.store.Name + ": " + j.verdict.Headline)
 }
 

@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // Speed is a store's time for one operation, measured in turns with the other stores on
@@ -18,8 +20,12 @@ type Speed struct {
 	Operation string  `json:"operation"`
 	Median    float64 `json:"median_us"`
 
-	// Ratio is the median divided by that of the fastest store.
+	// Ratio is the median divided by that of the fastest ranked store, or of the fastest store
+	// if none is ranked.
 	Ratio float64 `json:"ratio"`
+
+	// Unranked marks the time of a store that has faults, or that seems not to sync.
+	Unranked bool `json:"unranked,omitempty"`
 }
 
 // speedCase is a case of [BenchCompare] that appears on a scorecard, with its
@@ -51,6 +57,59 @@ const (
 	minTurns = 3
 )
 
+// probe estimates whether the durable stores sync, one at a time.
+func (o ScorecardOptions) probe(stores []Contestant, verdicts []Verdict) {
+	for i, s := range stores {
+		if s.Volatile || verdicts[i].Stopped != "" {
+			continue
+		}
+		var err error
+		if verdicts[i].Sync, err = o.probeInChild(s); err != nil {
+			o.Progress(s.Name + " may or may not sync: " + oneLine(err, o.tmp))
+		}
+	}
+}
+
+func (o ScorecardOptions) probeInChild(s Contestant) (*syncprobe.Result, error) {
+	p, err := startCrashProcess(launchAgain(scorecardChild(s)))
+	if err != nil {
+		return nil, err
+	}
+	report, err := p.execute(crashOrder{Probe: true, Dir: o.tmp, Limit: o.Limit})
+	if err != nil {
+		return nil, err
+	}
+	_ = p.Kill() // it has done its work
+	if report.Err != "" {
+		return nil, errors.New(report.Err)
+	}
+	return &report.Sync, nil
+}
+
+// ranked reports whether the store's speed may count in its favor.
+func (v Verdict) ranked() bool {
+	return v.Outcome != Broken && v.Sync != nil && v.Sync.Outcome != syncprobe.SeemsNotToSync
+}
+
+// rank adds each store's median for an operation to its verdict, unless it is 0.
+func rank(operation string, medians []float64, verdicts []Verdict) {
+	var fastest, fastestRanked float64
+	for i, m := range medians {
+		if m == 0 {
+			continue
+		}
+		fastest = min(m, cmp.Or(fastest, m))
+		if verdicts[i].ranked() {
+			fastestRanked = min(m, cmp.Or(fastestRanked, m))
+		}
+	}
+	for i, m := range medians {
+		if v := &verdicts[i]; m > 0 {
+			v.Speeds = append(v.Speeds, Speed{operation, m, m / cmp.Or(fastestRanked, fastest), !v.ranked()})
+		}
+	}
+}
+
 // race benchmarks the durable stores side by side. Each runs in its own child, and they
 // take turns so that background load affects them equally. A store that fails an
 // operation gets no result for it.
@@ -64,18 +123,7 @@ func (o ScorecardOptions) race(stores []Contestant, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		medians := o.raceOnce(c, stores, verdicts, dir)
-		quickest := 0.0
-		for _, m := range medians {
-			if m > 0 && (quickest == 0 || m < quickest) {
-				quickest = m
-			}
-		}
-		for i, m := range medians {
-			if m > 0 {
-				verdicts[i].Speeds = append(verdicts[i].Speeds, Speed{c.says, m, m / quickest})
-			}
-		}
+		rank(c.says, o.raceOnce(c, stores, verdicts, dir), verdicts)
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}
@@ -206,6 +254,9 @@ func (s Speed) String() string {
 	took, unit := s.Median, "µs"
 	if took >= 1000 {
 		took, unit = took/1000, "ms"
+	}
+	if s.Unranked {
+		return fmt.Sprintf("not ranked (%.3g %s)", took, unit)
 	}
 	return fmt.Sprintf("%.1f (%.3g %s)", s.Ratio, took, unit)
 }

@@ -105,7 +105,13 @@ func run(dir string, open logstore.Opener, o logstore.Options) (_ Result, err er
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 
-	var index uint64
+	index, err := store.LastIndex()
+	if err != nil {
+		return Result{}, err
+	}
+	if index != 0 { // the entries may be a node's
+		return Result{}, errors.New("a new store is not empty, so it keeps its log outside its directory")
+	}
 	data := make([]byte, entryBytes)
 	appends, syncs, err := alternate(func() error {
 		index++

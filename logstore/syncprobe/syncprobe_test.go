@@ -105,3 +105,13 @@ func TestRunOnTmpfs(t *testing.T) {
 		t.Errorf("got %q, %v; want it to name tmpfs", got, err)
 	}
 }
+
+func TestLeavesExistingLogAlone(t *testing.T) {
+	_, err := run(t.TempDir(), func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := opener(func(*os.File) error { return errors.New("appended") })(dir, o)
+		return s, errors.Join(err, s.StoreLog(&raft.Log{Index: 7}))
+	}, logstore.Options{})
+	if err == nil || !strings.Contains(err.Error(), "not empty") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

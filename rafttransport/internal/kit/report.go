@@ -101,10 +101,16 @@ const (
 	ExitUsage   = 2
 )
 
+// UncheckedHint explains why -require fails although no check has.
+const UncheckedHint = "-require: some checks did not run: run them as described above, or accept that with -allow-unchecked"
+
 // Choose returns the elements of all that the comma-separated list only names, or all if
 // the list is empty. names has the name of each element, and kind is "store" or "transport".
 // Names must be unique, because a child finds its element by name.
 func Choose[T any](kind string, all []T, names []string, only string) (chosen []T, err error) {
+	if len(all) == 0 {
+		return nil, fmt.Errorf("no %s to check: pass one to certify.Main", kind)
+	}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
 			return nil, fmt.Errorf("each %s needs a unique name: %q is a duplicate", kind, name)

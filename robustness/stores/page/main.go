@@ -37,6 +37,9 @@ func publish(dir string) error {
 	if err != nil {
 		return err
 	}
+	if c.NoCrashes != "" {
+		return fmt.Errorf("the scorecard has no power cuts: %s", c.NoCrashes)
+	}
 	return errors.Join(
 		copyFile(filepath.Join(dir, "scorecard.json"), resultsFile),
 		os.WriteFile(pageFile, []byte(page(c)), 0o644), //nolint:gosec // docs are public

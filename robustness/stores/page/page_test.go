@@ -24,7 +24,7 @@ func TestPage(t *testing.T) {
 				t.Errorf("%s was not checked against %s: run make scorecard", s.Name, r.Name)
 			}
 		}
-		if s.Stopped != "" {
+		if s.Stopped != "" || !s.MeetsContract() && len(s.Faults()) == 0 {
 			t.Errorf("%s %s", s.Name, s.Summary())
 		}
 		for _, f := range s.Findings() {

@@ -1,0 +1,67 @@
+package logstoretest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/forkbikash/keyval/logstore/syncprobe"
+)
+
+func TestVerdict(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*Verdict)
+		want   Outcome
+		says   string
+	}{
+		{"complete", func(*Verdict) {}, Passed, "passes all checks"},
+		{"volatile", func(v *Verdict) { v.Volatile, v.Crashes = true, nil }, Passed, "it is volatile"},
+		{"suspicious timing", func(v *Verdict) { v.Sync = &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync} }, Passed, "seems not to sync"},
+		{"no FUSE", func(v *Verdict) { v.Crashes = nil }, Unchecked, crashNeeds},
+		{"no torn write", func(v *Verdict) { v.Crashes[1].Checks = 0 }, Unchecked, "not checked: torn writes"},
+		{"rule left out", func(v *Verdict) { v.Rules[0].Outcome = Unsupported }, Unchecked, "not checked: 1 of Raft's rules"},
+		{"rule missing", func(v *Verdict) { v.Rules = v.Rules[1:] }, Unchecked, "not checked: 1 of Raft's rules"},
+		{"broken rule and no FUSE", func(v *Verdict) { v.Rules[0].Outcome, v.Crashes = Broken, nil }, Broken, "not checked: power cuts"},
+		{"loss and no torn write", func(v *Verdict) { v.Crashes[0].Failures, v.Crashes[1].Checks = 1, 0 }, Broken, "loses data"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var v Verdict
+			for _, r := range Rules() {
+				if r.RequiredByRaft() {
+					v.Rules = append(v.Rules, RuleResult{Rule: r.Name, Outcome: Passed})
+				}
+			}
+			for _, name := range crashNames() {
+				v.Crashes = append(v.Crashes, CrashResult{Part: name, Checks: 1})
+			}
+			c.change(&v)
+			var b strings.Builder
+			if err := (&Card{Stores: []Verdict{v}}).Text(&b); err != nil {
+				t.Fatal(err)
+			}
+			if got := v.outcome(); got != c.want || !strings.Contains(b.String(), c.says) {
+				t.Errorf("got %s, want %s and %q in:\n%s", got, c.want, c.says, &b)
+			}
+			if passes := c.want == Passed; v.MeetsContract() != passes || strings.Contains(v.Summary(), "passes") != passes {
+				t.Errorf("got MeetsContract %t and %q for a store that is %s", v.MeetsContract(), v.Summary(), c.want)
+			}
+		})
+	}
+}
+
+func TestRankLeavesOutUnsafeStores(t *testing.T) {
+	syncs := &syncprobe.Result{Outcome: syncprobe.SeemsToSync}
+	verdicts := []Verdict{
+		{Name: "never syncs", Outcome: Unchecked, Sync: &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync}},
+		{Name: "has faults", Outcome: Broken, Sync: syncs},
+		{Name: "fails the probe", Outcome: Unchecked},
+		{Name: "slow", Outcome: Passed, Sync: syncs},
+		{Name: "fast", Outcome: Unchecked, Sync: syncs},
+	}
+	rank("append", []float64{1, 2, 3, 200, 100}, verdicts)
+	for i, want := range []string{"not ranked (1 µs)", "not ranked (2 µs)", "not ranked (3 µs)", "2.0 (200 µs)", "1.0 (100 µs)"} {
+		if got := verdicts[i].Speeds[0].String(); got != want {
+			t.Errorf("%s: got %q, want %q", verdicts[i].Name, got, want)
+		}
+	}
+}
