@@ -25,11 +25,15 @@ type Result struct {
 	Seconds int          `json:"seconds"`
 	Rules   []RuleResult `json:"rules"`
 
-	// Stopped says why some rules are [Unchecked], and is empty if the run was complete.
+	// Stopped says why the transport ended the run early, if it did.
 	Stopped string `json:"stopped,omitempty"`
 
-	// Passes is the verdict: the transport passes every rule that Raft relies on.
+	// Passes reports whether Outcome is [Passed].
 	Passes bool `json:"passes"`
+
+	// Outcome is the verdict on the rules that Raft relies on, and those about TLS: [Broken] if one
+	// is broken, or else [Unchecked] if one did not run, or else [Passed].
+	Outcome Outcome `json:"outcome,omitempty"`
 }
 
 // RuleResult is a transport's result for one rule.
@@ -40,7 +44,7 @@ type RuleResult struct {
 	Advice  bool    `json:"advice,omitempty"` // Raft does not rely on the rule
 }
 
-// Outcome is the result of checking a rule.
+// Outcome is the result of checking a rule, or a whole transport.
 type Outcome string
 
 // The outcomes.
@@ -49,7 +53,7 @@ const (
 	Broken      Outcome = "broken"
 	Unsupported Outcome = "lacks" // the rule covers a feature that the transport lacks
 
-	// Unchecked is for the rules that were left when the run was stopped.
+	// Unchecked is for a check that applies, but did not run.
 	Unchecked Outcome = "unchecked"
 )
 
@@ -70,7 +74,7 @@ func (r Result) of(rule transporttest.Rule) RuleResult {
 			return found
 		}
 	}
-	return RuleResult{Rule: rule.Name, Outcome: Unsupported}
+	return RuleResult{Rule: rule.Name, Outcome: Unchecked, Why: "the results lack this rule: run the kit again"}
 }
 
 // kept counts the passed and the applicable rules, either those of hashicorp/raft or
@@ -84,23 +88,41 @@ func (r Result) kept(ofRaft bool) (kept, asked int) {
 		case Passed:
 			kept++
 			asked++
-		case Broken:
+		case Broken, Unchecked:
 			asked++
 		}
 	}
 	return kept, asked
 }
 
-// keeps reports whether r passes every rule that hashicorp/raft relies on.
-func (r Result) keeps() bool {
-	kept, asked := r.kept(true)
-	return kept == asked && asked > 0
+// outcome computes r.Outcome, which the results of earlier releases lack.
+func (r Result) outcome() Outcome {
+	outcome := Passed
+	for _, rule := range transporttest.Rules() {
+		if !rule.RequiredByRaft() && !aboutTLS(rule.Name) {
+			continue
+		}
+		switch r.of(rule).Outcome {
+		case Broken:
+			return Broken
+		case Unchecked:
+			outcome = Unchecked
+		}
+	}
+	return outcome
 }
+
+// verdict returns the outcome in words.
+func (r Result) verdict() string {
+	return map[Outcome]string{Passed: "passed", Broken: "failed", Unchecked: "not checked"}[r.outcome()]
+}
+
+func aboutTLS(rule string) bool { return strings.HasPrefix(rule, "tls") }
 
 // brokenTLS returns the rules about Config.TLS that r breaks.
 func (r Result) brokenTLS() (rules []string) {
 	for _, found := range r.Rules {
-		if found.Outcome == Broken && strings.HasPrefix(found.Rule, "tls") {
+		if found.Outcome == Broken && aboutTLS(found.Rule) {
 			rules = append(rules, found.Rule)
 		}
 	}
@@ -117,7 +139,7 @@ func (r Result) score(ofRaft bool) string {
 	return fmt.Sprintf("%d of %d", kept, asked)
 }
 
-// finding is a rule that is broken.
+// finding is a rule that is broken or was not checked.
 type finding struct {
 	Transport string
 	Rule      transporttest.Rule
@@ -137,13 +159,25 @@ func (c Card) findings(ofRaft bool) (all []finding) {
 	return all
 }
 
+// unchecked returns the rules that did not run, except those of a run that was stopped.
+func (c Card) unchecked() (all []finding) {
+	for _, r := range c.Transports {
+		for _, rule := range transporttest.Rules() {
+			if found := r.of(rule); r.Stopped == "" && found.Outcome == Unchecked {
+				all = append(all, finding{r.Name, rule, found.Why})
+			}
+		}
+	}
+	return all
+}
+
 // text returns the table that is printed.
 func (c Card) text() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, "TRANSPORT\tRAFT'S RULES\tADVICE")
+	_, _ = fmt.Fprintln(w, "TRANSPORT\tRAFT'S RULES\tADVICE\tVERDICT")
 	for _, r := range c.Transports {
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", r.title(), r.score(true), r.score(false))
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.title(), r.score(true), r.score(false), r.verdict())
 	}
 	_ = w.Flush() // writes to a strings.Builder never fail, here and below
 	for _, r := range c.Transports {
@@ -153,6 +187,12 @@ func (c Card) text() string {
 		if rules := r.brokenTLS(); len(rules) > 0 {
 			fmt.Fprintf(&b, "\n%s accepts Config.TLS, but is not secure with it: it breaks %s. Use the configuration as given, or reject it in Open.\n", r.title(), strings.Join(rules, ", "))
 		}
+	}
+	for i, f := range c.unchecked() {
+		if i == 0 {
+			b.WriteString("\nNot checked:\n")
+		}
+		fmt.Fprintf(&b, "  %s: %s: %s\n", f.Transport, f.Rule.Name, f.Wrong)
 	}
 	for _, part := range []struct {
 		ofRaft bool

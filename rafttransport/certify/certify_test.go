@@ -55,7 +55,7 @@ func contestants() []Transport {
 // In a child, the Survey of its transport does not return.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEYVAL_TRANSPORT_CHILD") != "" {
-		_, err := judge(append(contestants(), hanging(), ignoringTLS()), 0, io.Discard)
+		_, err := judge(append(contestants(), hanging(), ignoringTLS(), withURLs()), 0, io.Discard)
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -82,7 +82,7 @@ func TestScorecard(t *testing.T) {
 	if err := json.Unmarshal([]byte(read("scorecard.json")), &c); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Transports) != 2 || !c.Transports[0].keeps() || c.Transports[1].keeps() || !c.Transports[0].Passes || c.Transports[1].Passes {
+	if len(c.Transports) != 2 || c.Transports[0].Outcome != Passed || c.Transports[1].Outcome != Broken || !c.Transports[0].Passes || c.Transports[1].Passes {
 		t.Errorf("got %s, want the first to keep all and the second not", c.text())
 	}
 	for _, rule := range transporttest.Rules() {
@@ -134,15 +134,40 @@ func ignoringTLS() Transport {
 
 func TestRequireIncludesTLS(t *testing.T) {
 	var out bytes.Buffer
-	code := run([]string{"certify", "-dir", t.TempDir(), "-require"}, &out, &out, []Transport{ignoringTLS()})
+	code := run([]string{"certify", "-dir", t.TempDir(), "-require", "-allow-unchecked"}, &out, &out, []Transport{ignoringTLS()})
 	if want := "plain accepts Config.TLS, but is not secure"; code != kit.ExitFailure || !strings.Contains(out.String(), want) {
 		t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)
 	}
 }
 
+// withURLs returns a correct transport with addresses that the kit cannot dial.
+func withURLs() Transport {
+	whole := contestants()[0]
+	return Transport{Name: "urls", Open: whole.Open, Bind: func() string { return "mem://" + whole.Bind() + ":1" }}
+}
+
+func TestUncheckedRuleDoesNotPass(t *testing.T) {
+	for flag, want := range map[string]int{"-allow-unchecked=false": kit.ExitFailure, "-allow-unchecked": 0} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			var out bytes.Buffer
+			code := run([]string{"certify", "-dir", dir, "-require", flag}, &out, &out, []Transport{withURLs()})
+			if says := "listener-silent: the kit cannot connect"; code != want || !strings.Contains(out.String(), says) {
+				t.Errorf("got exit code %d and %s, want %d and %q", code, &out, want, says)
+			}
+			for name, says := range map[string]string{"urls.svg": "not checked", "scorecard.json": `"passes": false`, "index.html": "<h2>Not checked"} {
+				if text, err := os.ReadFile(filepath.Join(dir, name)); !bytes.Contains(text, []byte(says)) {
+					t.Errorf("%s: got %s, %v; want %q", name, text, err, says)
+				}
+			}
+		})
+	}
+}
+
 func TestStopsAtCloseThatHangs(t *testing.T) {
 	var out bytes.Buffer
-	code := run([]string{"certify", "-dir", t.TempDir(), "-limit", "300ms", "-require"}, &out, &out, []Transport{hanging()})
+	code := run([]string{"certify", "-dir", t.TempDir(), "-limit", "300ms", "-require", "-allow-unchecked"}, &out, &out, []Transport{hanging()})
 	for _, want := range []string{"stuck: 1 of", "stuck could not be checked: Close returns"} {
 		if code != kit.ExitFailure || !strings.Contains(out.String(), want) {
 			t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)

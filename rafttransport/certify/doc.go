@@ -7,6 +7,7 @@
 //		)
 //	}
 //
-// The verdict covers the rules that hashicorp/raft relies on. The other rules are advice,
-// and are reported separately.
+// The verdict covers the rules that hashicorp/raft relies on, and those about TLS. It is
+// "not checked" if none is broken, but one could not run. The other rules are advice, and are
+// reported separately.
 package certify

@@ -31,6 +31,7 @@ Usage: %s [flags]
                    ` + docsBegin + ` and ` + docsEnd + `
   -require         exit with code 1 unless every transport passes all rules that Raft relies on,
                    and those about TLS; other advice never changes the exit code
+  -allow-unchecked with -require, accept rules that the kit cannot check with a transport
 `
 
 // Main evaluates the transports according to the command line, and exits.
@@ -42,9 +43,9 @@ func Main(transports ...Transport) {
 }
 
 type settings struct {
-	dir, docs, only string
-	limit           time.Duration
-	require         bool
+	dir, docs, only         string
+	limit                   time.Duration
+	require, allowUnchecked bool
 }
 
 func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
@@ -78,7 +79,12 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
-	if s.require && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.keeps() || len(r.brokenTLS()) > 0 }) {
+	switch {
+	case !s.require:
+	case slices.ContainsFunc(c.Transports, func(r Result) bool { return r.Outcome == Broken || r.Stopped != "" }):
+		return kit.ExitFailure
+	case !s.allowUnchecked && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.Passes }):
+		_, _ = fmt.Fprintf(stderr, "%s: %s\n", program, kit.UncheckedHint)
 		return kit.ExitFailure
 	}
 	return 0
@@ -92,6 +98,7 @@ func parse(args []string) (s settings, err error) {
 	f.StringVar(&s.only, "transports", "", "")
 	f.DurationVar(&s.limit, "limit", 20*time.Second, "")
 	f.BoolVar(&s.require, "require", false, "")
+	f.BoolVar(&s.allowUnchecked, "allow-unchecked", false, "")
 	switch err = f.Parse(args[1:]); {
 	case err != nil:
 	case f.NArg() > 0:
@@ -138,11 +145,15 @@ func judge(transports []Transport, limit time.Duration, progress io.Writer) (Car
 // survey checks t against all rules, and reports each broken one immediately.
 func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error) {
 	began := time.Now()
-	checked, rules := 0, len(transporttest.Rules())
+	reached, checked, rules := 0, 0, len(transporttest.Rules())
 	tell := func(what string) {
 		_, _ = fmt.Fprintf(progress, "%4.0fs  %s: %d of %d rules checked%s\n", time.Since(began).Seconds(), t.Name, checked, rules, what)
 	}
 	verdicts, err := transporttest.Survey(t, limit, func(v transporttest.Verdict) {
+		reached++
+		if v.Unchecked {
+			return
+		}
 		checked++
 		if v.Broken != "" && v.Rule.RequiredByRaft() {
 			tell(", " + v.Rule.Name + " is broken")
@@ -158,7 +169,7 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 		found := RuleResult{Rule: v.Rule.Name, Outcome: Passed, Why: v.Broken, Advice: !v.Rule.RequiredByRaft()}
 		switch {
 		case v.Unchecked:
-			found.Outcome, r.Stopped = Unchecked, verdicts[0].Rule.Description+": "+verdicts[0].Broken
+			found.Outcome = Unchecked
 		case v.Lacks:
 			found.Outcome = Unsupported
 		case v.Broken != "":
@@ -166,6 +177,10 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 		}
 		r.Rules = append(r.Rules, found)
 	}
-	r.Passes = r.keeps()
+	if reached < len(verdicts) {
+		r.Stopped = verdicts[0].Rule.Description + ": " + verdicts[0].Broken
+	}
+	r.Outcome = r.outcome()
+	r.Passes = r.Outcome == Passed
 	return r, err
 }

@@ -31,15 +31,15 @@ func (c Card) page() (string, error) {
 		}
 		rows = append(rows, r)
 	}
-	type score struct{ Name, Raft, Keyval string }
+	type score struct{ Name, Raft, Keyval, Verdict string }
 	var scores []score
 	for _, r := range c.Transports {
-		scores = append(scores, score{r.title(), r.score(true), r.score(false)})
+		scores = append(scores, score{r.title(), r.score(true), r.score(false), r.verdict()})
 	}
 	var b strings.Builder
 	err := pageTemplate.Execute(&b, map[string]any{
 		"Card": c, "Scores": scores, "Rows": rows,
-		"Raft": c.findings(true), "Keyval": c.findings(false),
+		"Raft": c.findings(true), "Keyval": c.findings(false), "Unchecked": c.unchecked(),
 	})
 	return b.String(), err
 }
@@ -54,7 +54,7 @@ func cellOf(r RuleResult) cell {
 	case Broken:
 		return cell{"✗", "broken", r.Why}
 	case Unchecked:
-		return cell{"–", "lacks", r.Why}
+		return cell{"?", "unchecked", r.Why}
 	}
 	return cell{"–", "lacks", "the transport lacks this feature"}
 }
@@ -73,14 +73,13 @@ const badgeSVG = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="
 // badge returns a README badge that shows how many of the rules that hashicorp/raft
 // relies on pass.
 func (r Result) badge() string {
-	const good, bad = "#2a7d2e", "#b3372b"
-	colour := good
-	if !r.keeps() {
-		colour = bad
-	}
+	outcome := r.outcome()
+	colour := map[Outcome]string{Passed: "#2a7d2e", Broken: "#b3372b", Unchecked: "#8a6100"}[outcome]
 	label, says := "raft transport", r.score(true)+" rules"
-	if r.Stopped != "" {
-		says = r.score(true)
+	if outcome == Unchecked || r.Stopped != "" {
+		says = r.verdict()
+	} else if len(r.brokenTLS()) > 0 {
+		says = "insecure TLS"
 	}
 	left, right := textWidth(label), textWidth(says)
 	const corner = 3
@@ -122,10 +121,16 @@ func writeDocs(file, text string, c Card) error {
 // markdown returns a table of all transports and tables of the rules they break.
 func (c Card) markdown() string {
 	var b strings.Builder
-	row(&b, "transport", "Raft's rules", "advice")
-	b.WriteString("|---|---|---|\n")
+	row(&b, "transport", "Raft's rules", "advice", "verdict")
+	b.WriteString("|---|---|---|---|\n")
 	for _, r := range c.Transports {
-		row(&b, code(r.title()), r.score(true), r.score(false))
+		row(&b, code(r.title()), r.score(true), r.score(false), r.verdict())
+	}
+	for i, f := range c.unchecked() {
+		if i == 0 {
+			b.WriteString("\n**Not checked:**\n\n")
+		}
+		fmt.Fprintf(&b, "- %s in %s: %s\n", code(f.Rule.Name), code(f.Transport), f.Wrong)
 	}
 	for _, part := range []struct {
 		ofRaft bool

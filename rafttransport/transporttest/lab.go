@@ -27,7 +27,8 @@ type lab struct {
 	patience time.Duration // time limit for the check, and again for cleanup
 	ofRaft   bool          // the rule is Raft's, which ignores the errors of Close
 	lacks    atomic.Bool   // the transport lacks the feature; see [Rule.optional]
-	panicked chan error    // receives a panic from a request handler
+	skipped  atomic.Pointer[uncheckedError]
+	panicked chan error // receives a panic from a request handler
 
 	mu    sync.Mutex
 	ended bool

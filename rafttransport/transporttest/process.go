@@ -28,6 +28,8 @@ type verdict struct {
 	Wrong string
 	Lacks bool // what the rule is about
 	Hangs bool // Wrong is errHangs
+
+	Unchecked uncheckedError
 }
 
 // reportedHangError is an errHangs that a child reported, with the child's text.
@@ -53,7 +55,7 @@ func (s subject) serve() {
 		var v verdict
 		if err := s.check(o); errors.Is(err, errLacks) {
 			v.Lacks = true
-		} else if err != nil {
+		} else if err != nil && !errors.As(err, &v.Unchecked) {
 			v.Wrong, v.Hangs = err.Error(), errors.Is(err, errHangs)
 		}
 		if err := verdicts.Encode(v); err != nil {
@@ -110,7 +112,7 @@ func (c *children) check(l kit.Launch, o order) error {
 	err := c.ask(p, o)
 	if errors.Is(err, errDied) {
 		// Leftovers from an earlier rule may have ended the process.
-		if again := c.checkAnew(l, o); again != nil && !errors.Is(again, errLacks) {
+		if again := c.checkAnew(l, o); violates(again) {
 			return again
 		}
 		return fmt.Errorf("leftover work from %s: %w", strings.Join(p.passed, ", "), err)
@@ -151,6 +153,9 @@ func (c *children) ask(p *child, o order) error {
 	}
 	p.passed = append(p.passed, o.Rule)
 	c.idle.Put(p)
+	if v.Unchecked != "" {
+		return v.Unchecked
+	}
 	if v.Lacks {
 		return errLacks
 	}

@@ -81,10 +81,11 @@ const patience = time.Minute
 
 // Check checks a transport against the rule and returns any violation. Each node listens
 // on a new address from bind, and all are closed afterwards. A panic is returned as an
-// error. So is a hang, with the stacks of the blocked goroutines.
+// error. So is a hang, with the stacks of the blocked goroutines. The error is also nil if the
+// rule does not apply or cannot be checked; [Survey] tells these cases apart.
 func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
 	err := r.within(patience, bind, open)
-	if errors.Is(err, errLacks) {
+	if !violates(err) {
 		return nil
 	}
 	return err
@@ -92,6 +93,27 @@ func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
 
 // errLacks indicates that the rule covers a feature the transport lacks.
 var errLacks = errors.New("the transport lacks this feature")
+
+// An uncheckedError says why the kit cannot check a rule that applies, and how to change that.
+type uncheckedError string
+
+func (e uncheckedError) Error() string { return string(e) }
+
+func isUnchecked(err error) bool { return errors.As(err, new(uncheckedError)) }
+
+// violates reports whether the result of a check means that the rule is broken.
+func violates(err error) bool { return err != nil && !errors.Is(err, errLacks) && !isUnchecked(err) }
+
+// The reasons why a rule cannot be checked.
+const (
+	errCannotDial      uncheckedError = "the kit cannot connect to the transport: let Bind return HOST:PORT of a TCP listener"
+	errNoRelay         uncheckedError = "no request crossed the kit's relay: advertise Config.Advertise, and dial the address that Raft passes over TCP"
+	errOwnCertificates uncheckedError = "the Opener replaces the kit's certificates: pass Config.TLS on unchanged"
+	errNoPlainText     uncheckedError = "the kit cannot find its data in the traffic: turn off compression and encryption for this run"
+)
+
+// skip marks the rule as not checked, unless the check finds a violation.
+func (l *lab) skip(why uncheckedError) { l.skipped.Store(&why) }
 
 // limit returns the time limit for this rule, given the usual one.
 func (r Rule) limit(usual time.Duration) time.Duration {
@@ -120,6 +142,9 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 	select {
 	case err := <-checked:
 		err = errors.Join(err, l.end())
+		if why := l.skipped.Load(); err == nil && why != nil {
+			return *why
+		}
 		if err == nil && r.optional && l.lacks.Load() {
 			return errLacks
 		}
@@ -160,7 +185,7 @@ const unchecked = "not checked, because the transport hangs when it is closed or
 // The rules that Raft relies on fail the test, and so do those about TLS. Advice that the
 // transport does not follow is reported as a skipped subtest, which go test -v shows;
 // [RunWith] can enforce it. If Open or Close hangs, the test fails once and skips the
-// other rules.
+// other rules. A rule that the kit cannot check with this transport is skipped too.
 //
 // The transport runs in child processes, which are this test binary re-executed with
 // -test.run for one subtest. A transport that panics or deadlocks therefore fails only
@@ -236,6 +261,8 @@ func RunWith(t *testing.T, open rafttransport.Opener, o Options) {
 			}
 			switch err := <-checked; {
 			case err == nil || errors.Is(err, errLacks):
+			case isUnchecked(err):
+				t.Skipf("not checked: %v", err)
 			case r.stops(err):
 				stopped = true
 				t.Errorf("the remaining rules cannot be checked: %s: %v", r.Description, err)
@@ -259,7 +286,8 @@ type Verdict struct {
 	// Broken says what is wrong, in one line. It is empty if the rule is kept.
 	Broken string
 
-	// Unchecked is true if the survey stopped before this rule. Broken then says why.
+	// Unchecked is true if the survey stopped before this rule, or the kit cannot check it with
+	// this transport. Broken then says why.
 	Unchecked bool
 }
 
@@ -320,7 +348,7 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 }
 
 func judged(r Rule, err error) Verdict {
-	v := Verdict{Rule: r, Lacks: errors.Is(err, errLacks)}
+	v := Verdict{Rule: r, Lacks: errors.Is(err, errLacks), Unchecked: isUnchecked(err)}
 	if err != nil && !v.Lacks {
 		v.Broken = strings.TrimSuffix(kit.FirstLine(err.Error()), " (-want +got):")
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // damagedInTransit flips a bit in a text that each kind of message carries. It cannot find that text in
-// a transport that encrypts or compresses, and then checks nothing.
+// a transport that encrypts or compresses, and then skips the rule.
 func damagedInTransit(l *lab) error {
 	const text = "amount=100"
 	var damaged atomic.Bool
@@ -48,7 +48,7 @@ func damagedInTransit(l *lab) error {
 		return err
 	}
 	if network(b.config.Bind) != "tcp" {
-		l.lacks.Store(true)
+		l.cannotReach(b.config.Bind)
 		return nil
 	}
 	relay, err := newFlipper(b.config.Bind, text)
@@ -60,7 +60,7 @@ func damagedInTransit(l *lab) error {
 	entry.Entries[0].Data = []byte(text)
 	sendEntry := func() error { return a.AppendEntries(b.id, at, entry, new(raft.AppendEntriesResponse)) }
 	if sendEntry() != nil || !relay.used.Load() {
-		l.lacks.Store(true)
+		l.skip(errNoRelay)
 		return nil
 	}
 	for _, message := range []struct {
@@ -90,6 +90,9 @@ func damagedInTransit(l *lab) error {
 		}
 		if err != nil {
 			return fmt.Errorf("after a damaged %s: %w", message.what, err)
+		}
+		if relay.armed.Load() {
+			l.skip(errNoPlainText)
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ func (l *lab) behindLink(c slowlink.Config, handle func(raft.RPC), check func(ro
 		return err
 	}
 	if network(b.config.Bind) != "tcp" {
-		l.lacks.Store(true)
+		l.cannotReach(b.config.Bind)
 		return nil
 	}
 	b.SetHeartbeatHandler(answerBeat)
@@ -46,7 +46,7 @@ func (l *lab) behindLink(c slowlink.Config, handle func(raft.RPC), check func(ro
 	defer link.Close() //nolint:errcheck // the check is over
 	r := route{link, a, b}
 	if r.beat() != nil || link.Stats().Bytes == 0 {
-		l.lacks.Store(true)
+		l.skip(errNoRelay)
 		return nil
 	}
 	if err := r.beat(); err != nil {

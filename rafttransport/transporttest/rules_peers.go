@@ -265,11 +265,21 @@ func network(addr string) string {
 	return ""
 }
 
+// cannotReach records that a rule about the network cannot use addr. The rule does not apply to a Unix
+// socket, or to a plain name as in an in-memory transport. Any other address, such as a URL, may be on a network.
+func (l *lab) cannotReach(addr string) {
+	if network(addr) == "unix" || !strings.ContainsAny(addr, ":/.@") {
+		l.lacks.Store(true)
+	} else {
+		l.skip(errCannotDial)
+	}
+}
+
 // reachable reports whether arbitrary clients can connect to n.
 func (n *node) reachable() bool {
 	yes := network(string(n.LocalAddr())) != ""
 	if !yes {
-		n.lab.lacks.Store(true)
+		n.lab.cannotReach(string(n.LocalAddr()))
 	}
 	return yes
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -133,7 +134,7 @@ func (l *tlsLab) ownCertificates() bool {
 func (l *tlsLab) rejects(from, to *node, what string) error {
 	if err := wantUnreachable(from, to, to.id); err != nil {
 		if l.ownCertificates() {
-			l.lacks.Store(true)
+			l.skip(errOwnCertificates)
 			return nil
 		}
 		return fmt.Errorf("%s: pass Config.TLS to both tls.Server and tls.Client, or return an error from Open", what)
@@ -183,7 +184,7 @@ func tlsVerifiesServer(l *tlsLab) error {
 func tlsEncrypts(l *tlsLab) error {
 	c := dial(l.b)
 	if c == nil {
-		l.lacks.Store(true)
+		l.skip(errCannotDial)
 		return nil
 	}
 	c.Close()
@@ -216,6 +217,9 @@ func tlsEncrypts(l *tlsLab) error {
 	if wire.saw(secret) {
 		return errors.New("the data crossed the network in plain text")
 	}
+	if !wire.used.Load() {
+		l.skip(errNoRelay)
+	}
 	return err
 }
 
@@ -235,12 +239,14 @@ func (l *lab) listenBeside(n *node) (listener net.Listener, err error) {
 
 // wiretap keeps the bytes that were sent to a node.
 type wiretap struct {
+	used atomic.Bool
 	mu   sync.Mutex
 	sent []byte
 }
 
 // Write implements io.Writer.
 func (w *wiretap) Write(p []byte) (int, error) {
+	w.used.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = append(w.sent, p...)

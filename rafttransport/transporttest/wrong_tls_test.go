@@ -140,3 +140,33 @@ func TestTLSRules(t *testing.T) {
 		})
 	}
 }
+
+func TestRulesThatCannotBeChecked(t *testing.T) {
+	own, err := newAuthority("own", "127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ownCertificates := func(c *rafttransport.Config) { c.TLS = own.config(own) }
+	cases := map[string]struct {
+		change func(*rafttransport.Config)
+		want   error
+	}{
+		"tls":                {ownCertificates, errOwnCertificates},
+		"tls-server":         {ownCertificates, errOwnCertificates},
+		"damaged-in-transit": {ownCertificates, errNoPlainText},
+		"tls-encrypts":       {func(c *rafttransport.Config) { c.Advertise = "" }, errNoRelay},
+	}
+	for _, r := range Rules() {
+		tc, ok := cases[r.Name]
+		if !ok {
+			continue
+		}
+		got := r.within(patience, new(ports).next, func(c rafttransport.Config) (rafttransport.Transport, error) {
+			tc.change(&c)
+			return overTCP(tlsServer, tlsClient)(c)
+		})
+		if !errors.Is(got, tc.want) {
+			t.Errorf("%s: got %v, want %v", r.Name, got, tc.want)
+		}
+	}
+}
