@@ -49,6 +49,7 @@
 //   - offline: commands for a stopped node's data directory: log and recover
 //   - archive: the continuous backup, and its replay
 //   - internal/objectstore: directories and S3 buckets, for archives
+//   - internal/storecheck: tries a log store before a command ranks or recommends it
 //   - demo: the interactive Raft demo
 //   - childprocess: runs a command while a lock is held
 //   - interchange: file formats for import and export

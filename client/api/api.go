@@ -168,6 +168,9 @@ type Shadow struct {
 	// Latency compares the two stores for each kind of call: "append", "truncate", "vote" and
 	// "read".
 	Latency map[string]ShadowLatency `json:"latency"`
+	// Sync says in words whether the shadow seems to sync its appends. If it does not, its latency is no
+	// merit. Sync is empty for the built-in stores on disk, which do.
+	Sync string `json:"sync,omitempty"`
 }
 
 // ShadowLatency holds the latencies of the primary and the shadow log store.

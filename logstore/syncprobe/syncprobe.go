@@ -60,7 +60,7 @@ const (
 
 	// Sampling ends after maxTurns, or after minTurns if it has taken longer than budget.
 	turnOps  = 8
-	minTurns = 4
+	minTurns = 2
 	maxTurns = 25
 	budget   = time.Second
 
@@ -73,12 +73,12 @@ const (
 //
 // Pass the bare store: a wrapper that syncs a file of its own would hide that the store does not.
 func Run(dir string, open logstore.Opener, o logstore.Options) (Result, error) {
-	if inMemory(dir) {
-		return Result{Outcome: CannotTell}, nil
-	}
 	r, err := run(dir, open, o)
 	if err != nil {
 		return Result{}, fmt.Errorf("probe whether the log store syncs: %w", err)
+	}
+	if inMemory(dir) {
+		r.Outcome, r.Sync = CannotTell, 0
 	}
 	return r, nil
 }

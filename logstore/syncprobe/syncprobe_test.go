@@ -82,9 +82,6 @@ func TestRun(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			if inMemory(dir) {
-				t.Skip("needs TMPDIR on a disk")
-			}
 			got, err := Run(dir, opener(c.after), logstore.Options{})
 			if got.Outcome == c.wrong || !errors.Is(err, c.err) {
 				t.Errorf("got %q, %v; want another outcome than %q, and error %v", got, err, c.wrong, c.err)
@@ -107,7 +104,7 @@ func TestRunOnTmpfs(t *testing.T) {
 }
 
 func TestLeavesExistingLogAlone(t *testing.T) {
-	_, err := run(t.TempDir(), func(dir string, o logstore.Options) (logstore.Store, error) {
+	_, err := Run(t.TempDir(), func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := opener(func(*os.File) error { return errors.New("appended") })(dir, o)
 		return s, errors.Join(err, s.StoreLog(&raft.Log{Index: 7}))
 	}, logstore.Options{})

@@ -17,10 +17,12 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/load"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 const benchAbout = `Each client has one operation in flight at a time. Without -rate, it sends the next one as soon as
@@ -29,6 +31,9 @@ intervals and latency is measured from the scheduled time, so it includes time s
 slow operation.
 
 The command uses its own keys and deletes them afterwards. Ctrl-C ends a run early.
+
+Each log store of a temporary cluster is tried first. One that seems not to sync gets no ratio, and
+one that cannot truncate its log is an error.
 `
 
 // benchFlags are the flags of keyval bench.
@@ -185,7 +190,7 @@ func fraction(to *float64) func(string) error {
 // bench measures the clusters in alternating runs and prints the results.
 func (s *session) bench(ctx context.Context, f *benchFlags) error {
 	f.Rate, f.Prefix = float64(f.rate), "bench-"+strings.ToLower(rand.Text()[:8])+"-"
-	all, err := s.benchTargets(f)
+	all, err := s.benchTargets(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -224,7 +229,11 @@ type benchTarget struct {
 	nodes   int // 0 for an existing cluster
 	start   func(ctx context.Context) (endpoints []string, end func() error, err error)
 	results []load.Result
+	sync    syncprobe.Result // zero for an existing cluster
 }
+
+// ranked reports whether t may be compared with others.
+func (t *benchTarget) ranked() bool { return t.sync.Outcome != syncprobe.SeemsNotToSync }
 
 // label returns the name, and the size if sizes are compared.
 func (t *benchTarget) label(f *benchFlags) string {
@@ -242,7 +251,7 @@ func (t *benchTarget) result() load.Result {
 	return byRate[(len(byRate)-1)/2]
 }
 
-func (s *session) benchTargets(f *benchFlags) ([]*benchTarget, error) {
+func (s *session) benchTargets(ctx context.Context, f *benchFlags) ([]*benchTarget, error) {
 	if f.stores == nil {
 		all := []*benchTarget{s.existingCluster(f, s.endpoints)}
 		if f.other != nil {
@@ -262,14 +271,49 @@ func (s *session) benchTargets(f *benchFlags) ([]*benchTarget, error) {
 	}
 	var all []*benchTarget
 	for _, store := range f.stores {
-		if err := s.plugs.ParseLogStore(new(plugs.Choice))(store); err != nil {
+		var choice plugs.Choice
+		if err := s.plugs.ParseLogStore(&choice)(store); err != nil {
 			return nil, cmdline.Usagef("-log-stores: %w", err)
 		}
+		sync, err := s.tryLogStore(ctx, f, choice)
+		if errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, storecheck.ErrTruncation) {
+			s.note("skipping %v", err)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
 		for _, nodes := range f.sizes {
-			all = append(all, temporaryCluster(f, program, store, nodes))
+			t := temporaryCluster(f, program, store, nodes)
+			t.sync = sync
+			all = append(all, t)
 		}
 	}
+	if len(all) == 0 {
+		return nil, errors.New("none of the log stores works on this system")
+	}
 	return all, nil
+}
+
+// tryLogStore checks what a short run would not show.
+func (s *session) tryLogStore(ctx context.Context, f *benchFlags, store plugs.Choice) (syncprobe.Result, error) {
+	dir, err := f.tempDir()
+	if err != nil {
+		return syncprobe.Result{}, err
+	}
+	r, err := storecheck.Run(ctx, dir, s.plugs.LogStores[store.Name], store.Arg)
+	if err != nil {
+		err = fmt.Errorf("log store %s: %w", store.Name, err)
+	}
+	return r, errors.Join(err, os.RemoveAll(dir))
+}
+
+func (f *benchFlags) tempDir() (string, error) {
+	dir, err := os.MkdirTemp(f.dir, "keyval-bench-")
+	if err != nil {
+		return "", cmdline.Usagef("-dir %q: %w", f.dir, err)
+	}
+	return dir, nil
 }
 
 // existingCluster returns a target for an existing cluster. The benchmark's keys are deleted after each
@@ -306,9 +350,9 @@ func (s *session) existingCluster(f *benchFlags, endpoints []string) *benchTarge
 // temporaryCluster returns a target that starts a new local cluster for each run.
 func temporaryCluster(f *benchFlags, program, store string, nodes int) *benchTarget {
 	return &benchTarget{name: store, nodes: nodes, start: func(ctx context.Context) ([]string, func() error, error) {
-		dir, err := os.MkdirTemp(f.dir, "keyval-bench-")
+		dir, err := f.tempDir()
 		if err != nil {
-			return nil, nil, cmdline.Usagef("-dir %q: %w", f.dir, err)
+			return nil, nil, err
 		}
 		remove := func() error { return os.RemoveAll(dir) }
 		if dir, err = filepath.Abs(dir); err != nil {
@@ -406,6 +450,8 @@ type benchReport struct {
 	Reads          *latencyReport `json:"reads,omitempty"`
 	LongestWithout float64        `json:"longest_without_writes_ms,omitempty"`
 	Failures       map[string]int `json:"failures"`
+
+	Sync syncprobe.Result `json:"sync,omitzero"` // of a temporary cluster's log store
 }
 
 type latencyReport struct {
@@ -435,7 +481,7 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 			err := s.json(benchReport{
 				Name: c.name, Nodes: c.nodes, Turns: len(c.results), Clients: f.clients, Seconds: r.Took.Seconds(),
 				Writes: newLatencyReport(r.Writes), Reads: newLatencyReport(r.Reads),
-				LongestWithout: ms(r.Silence), Failures: r.Failures,
+				LongestWithout: ms(r.Silence), Failures: r.Failures, Sync: c.sync,
 			})
 			if err != nil {
 				return err
@@ -447,9 +493,13 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 	if len(all) > 1 {
 		rows[0] = append(rows[0], "RATIO")
 	}
+	var first load.Result
+	if i := slices.IndexFunc(all, (*benchTarget).ranked); i >= 0 {
+		first = all[i].result()
+	}
 	for _, c := range all {
-		r, first := c.result(), all[0].result()
-		rows = append(rows, benchRow(c.label(f), "writes", r.Writes, first.Writes), benchRow(c.label(f), "reads", r.Reads, first.Reads))
+		r := c.result()
+		rows = append(rows, c.row(f, "writes", r.Writes, first.Writes), c.row(f, "reads", r.Reads, first.Reads))
 	}
 	rows = slices.DeleteFunc(rows, func(row []string) bool { return row == nil })
 	for i := range rows {
@@ -459,6 +509,11 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 		return err
 	}
 	for _, c := range all {
+		if c.nodes > 0 && c.sync.Outcome != syncprobe.SeemsToSync {
+			if err := s.line(c.label(f), c.sync.String()); err != nil {
+				return err
+			}
+		}
 		if r := c.result(); r.Failed() > 0 {
 			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.label(f), r.Failed(), formatFailures(r), short(r.Silence))); err != nil {
 				return err
@@ -471,14 +526,18 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 	return nil
 }
 
-// benchRow returns a table row, or nil if there were no operations of that kind.
-func benchRow(name, what string, l, first load.Latency) []string {
+// row returns a table row, or nil if there were no operations of that kind.
+func (t *benchTarget) row(f *benchFlags, what string, l, first load.Latency) []string {
 	if l.Count == 0 {
 		return nil
 	}
+	ratio := "not ranked"
+	if t.ranked() {
+		ratio = fmt.Sprintf("%.2f", l.PerSecond/first.PerSecond)
+	}
 	return []string{
-		name + " " + what, fmt.Sprintf("%.0f", l.PerSecond), short(l.P50), short(l.P90), short(l.P99), short(l.P999), short(l.Max),
-		fmt.Sprintf("%.2f", l.PerSecond/first.PerSecond),
+		t.label(f) + " " + what, fmt.Sprintf("%.0f", l.PerSecond), short(l.P50), short(l.P90), short(l.P99), short(l.P999), short(l.Max),
+		ratio,
 	}
 }
 

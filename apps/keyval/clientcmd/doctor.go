@@ -100,6 +100,11 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 		x.Diagnose(r)
 	}
 	if dir == "" {
+		for _, m := range x.Members {
+			if m.Status != nil && m.Status.LogStore != "" && !s.plugs.IsBuiltin(m.Status.LogStore) {
+				r.Unknown = append(r.Unknown, doctor.Unknown{Node: m.ID, What: "whether the log store " + m.Status.LogStore + " syncs", Why: "run keyval doctor DIR on its machine"})
+			}
+		}
 		return x, r, nil
 	}
 	x.CheckLocalClock(r)
@@ -164,7 +169,11 @@ func (s *session) printReport(r *doctor.Report) error {
 	}
 	var speeds []string
 	for _, l := range r.LogStores {
-		speeds = append(speeds, fmt.Sprintf("%s %.2f ms", l.LogStore, l.MedianMS))
+		if l.Doubt == "" {
+			speeds = append(speeds, fmt.Sprintf("%s %.2f ms", l.LogStore, l.MedianMS))
+		} else if err := s.line("not compared:", l.LogStore, l.Doubt); err != nil {
+			return err
+		}
 	}
 	if len(speeds) > 0 {
 		if err := s.line("log write latency on this disk:", strings.Join(speeds, ", ")); err != nil {

@@ -169,6 +169,7 @@ var Conditions = []Condition{
 	{"certificate-ends", Warning, "a certificate or its CA is in the last tenth of its lifetime", "issue NODE a new certificate: see keyval cert issue -h"},
 	{"clock", Warning, "clocks differ by more than a second: tokens and certificates expire early or late, and logs cannot be correlated", "run a time service, such as chrony, on every machine"},
 	{"history-ahead", Warning, "the time of the history is ahead of all members' clocks, because a leader's clock was ahead", "run a time service, such as chrony, on every machine; the history then follows the leader's clock, once all members are upgraded; until then, select changes by revision"},
+	{"unsafe-store", Warning, "a custom log store seems not to sync its appends, or fails when its log is truncated", "test the store with the conformance kits, including their power cuts, or move to another with keyval log migrate"},
 	{"slow-log", Warning, "a member's log store currently averages more than 25 ms per write", "check what else uses the disk of NODE; keyval doctor DIR measures it"},
 	{"slow-disk", Warning, "the data directory's disk takes more than 25 ms per log write", "use a disk that syncs faster; keyval bench -log-stores gives a detailed comparison"},
 	{"failing", Warning, "a member fails at least a tenth of its requests", "check the errors that clients receive, and the load and the log of NODE"},

@@ -14,8 +14,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // LogSpeed is the latency of a log store's durable writes on this machine.
@@ -25,6 +27,38 @@ type LogSpeed struct {
 	MedianMS  float64 `json:"median_ms"`
 	SlowestMS float64 `json:"slowest_ms"`
 	Writes    int     `json:"writes"`
+
+	// Doubt says why the writes of a custom store may not be durable. Such a store is never recommended.
+	Doubt string `json:"doubt,omitempty"`
+
+	unsafe bool // there is evidence for Doubt
+}
+
+// check tries a custom store. The built-in ones have passed power cuts.
+func (s *LogSpeed) check(ctx context.Context, place string, open logstore.Opener, step func()) {
+	r, err := storecheck.Run(ctx, place, func(dir string, o logstore.Options) (logstore.Store, error) {
+		store, err := open(dir, o)
+		return steppingStore{store, step}, err
+	}, "")
+	switch {
+	case errors.Is(err, storecheck.ErrTruncation):
+		s.Doubt, s.unsafe = err.Error(), true
+	case err != nil:
+		s.Doubt = "was not checked: " + err.Error()
+	case r.Outcome != syncprobe.SeemsToSync:
+		s.Doubt, s.unsafe = r.String(), r.Outcome == syncprobe.SeemsNotToSync
+	}
+}
+
+// steppingStore calls step before each append.
+type steppingStore struct {
+	logstore.Store
+	step func()
+}
+
+func (s steppingStore) StoreLogs(logs []*raft.Log) error {
+	s.step()
+	return s.Store.StoreLogs(logs)
 }
 
 func (s LogSpeed) median() time.Duration {
@@ -70,6 +104,8 @@ func measure(ctx context.Context, place string, stores map[string]logstore.Opene
 	}
 	var moved atomic.Int64 // steps so far
 	var at atomic.Value    // the log store being measured
+	step := func() { moved.Add(1) }
+	builtin := plugs.Table{LogStores: stores}.IsBuiltin
 	done := make(chan result, 1)
 	go func() {
 		var r result
@@ -78,12 +114,18 @@ func measure(ctx context.Context, place string, stores map[string]logstore.Opene
 				continue
 			}
 			at.Store(name)
-			speed, err := try(ctx, place, stores[name], func() { moved.Add(1) })
+			speed, err := try(ctx, place, stores[name], step)
+			if errors.Is(err, errors.ErrUnsupported) && builtin(name) { // wal on Windows
+				continue
+			}
 			if err != nil {
 				r.err = errors.Join(r.err, fmt.Errorf("%s: %w", name, err))
 				continue
 			}
 			speed.LogStore = name
+			if !builtin(name) {
+				speed.check(ctx, place, stores[name], step)
+			}
 			r.speeds = append(r.speeds, speed)
 		}
 		done <- r

@@ -243,24 +243,37 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	if err != nil {
 		r.missing(what, err.Error())
 	}
+	if m.LogStore != "" && m.LogStores[m.LogStore] == nil {
+		r.missing("the log store "+m.LogStore, "this program does not have it: run the doctor command of the node's program")
+	}
+	judgeSpeeds(r, m.LogStore)
+}
+
+// judgeSpeeds compares the log store in use with the others in r.
+func judgeSpeeds(r *Report, inUse string) {
 	var own, best *LogSpeed
-	for i := range speeds {
-		s := &speeds[i]
-		s.InUse = s.LogStore == m.LogStore
+	for i := range r.LogStores {
+		s := &r.LogStores[i]
+		s.InUse = s.LogStore == inUse
 		if s.InUse {
 			own = s
 		}
-		if best == nil || s.MedianMS < best.MedianMS {
+		if s.Doubt == "" && (best == nil || s.MedianMS < best.MedianMS) {
 			best = s
 		}
 	}
 	if own == nil {
 		return
 	}
+	if own.unsafe {
+		r.add("unsafe-store", ThisMachine, "with its default settings, the log store %s %s", own.LogStore, own.Doubt)
+	} else if own.Doubt != "" {
+		r.missing("the log store "+own.LogStore, "it "+own.Doubt)
+	}
 	if own.median() > slowWrite {
 		r.add("slow-disk", ThisMachine, "%s takes %v per write", own.LogStore, own.median())
 	}
-	if own.median() > minLatencyToCompare && 2*best.MedianMS <= own.MedianMS {
+	if best != nil && own.median() > minLatencyToCompare && 2*best.MedianMS <= own.MedianMS {
 		r.add("faster-store", ThisMachine, "%s takes %v per write, but %s only %v", own.LogStore, own.median(), best.LogStore, best.median())
 	}
 }

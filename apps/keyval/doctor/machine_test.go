@@ -81,19 +81,36 @@ func TestLogStoresAreCompared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		r := examineMachine(t, dir, map[string]logstore.Opener{"bolt": takes(30 * time.Millisecond), "wal": takes(time.Millisecond), "inmem": takes(time.Hour), "broken": broken})
-		if took := time.Since(began); took > time.Second {
+		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("it took %v", took)
 		}
-		if got := codes(r); !slices.Equal(got, []string{"slow-disk", "faster-store"}) {
+		// Syncs take no virtual time, so the probe cannot tell whether the faster store syncs.
+		if got := codes(r); !slices.Equal(got, []string{"slow-disk"}) {
 			t.Errorf("got %+v", r.Findings)
 		}
 		if len(r.LogStores) != 2 || !r.LogStores[0].InUse || r.LogStores[0].MedianMS != 30 || r.LogStores[1].InUse || r.LogStores[1].Writes != tryWrites {
 			t.Errorf("got %+v", r.LogStores)
 		}
-		if len(r.Unknown) != 1 || !strings.Contains(r.Unknown[0].Why, "broken: no") {
+		if len(r.Unknown) != 2 || !strings.Contains(r.Unknown[0].Why, "broken: no") || !strings.Contains(r.Unknown[1].Why, "may not sync") {
 			t.Errorf("got %+v", r.Unknown)
 		}
 	})
+}
+
+func TestOnlySafeStoresAreRecommended(t *testing.T) {
+	for inUse, want := range map[string]string{
+		"bolt": "but wal only 4ms (faster-store)",
+		"lazy": "lazy seems not to sync (unsafe-store)",
+	} {
+		r := &Report{LogStores: []LogSpeed{
+			{LogStore: "bolt", MedianMS: 10},
+			{LogStore: "lazy", MedianMS: 0.1, Doubt: "seems not to sync", unsafe: true},
+			{LogStore: "wal", MedianMS: 4},
+		}}
+		if judgeSpeeds(r, inUse); len(r.Findings) != 1 || !strings.HasSuffix(r.Findings[0].Headline(), want) {
+			t.Errorf("with %s: got %+v, want %q", inUse, r.Findings, want)
+		}
+	}
 }
 
 func TestDiskHangs(t *testing.T) {
@@ -201,7 +218,7 @@ func TestOtherClusterIsNotExamined(t *testing.T) {
 func TestEveryConditionIsTested(t *testing.T) {
 	made := []string{ // by the tests above
 		"slow-disk", "faster-store", "disk-hangs", "old-log", "data-readable", "secrets-readable", "wrong-owner", "volatile-disk", "clock-free", "network-disk",
-		"unchecked",
+		"unchecked", "unsafe-store",
 	}
 	for _, f := range faults() {
 		made = append(made, strings.Fields(f.code)...)

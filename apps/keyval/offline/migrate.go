@@ -11,9 +11,11 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 	"github.com/forkbikash/keyval/storage/migrate"
 )
 
@@ -133,6 +135,9 @@ func (m *migration) run(ctx context.Context) (err error) {
 	if draft, err = m.copyOnce(ctx, from, draft, span); err != nil {
 		return m.unchanged(err)
 	}
+	if err := m.tryTarget(ctx); err != nil {
+		return m.unchanged(err)
+	}
 	if err := m.before("switch"); err != nil {
 		return err
 	}
@@ -140,6 +145,28 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return err
 	}
 	m.PrintLine("migrated %s from %s to %s: copied and verified %s", m.dir.Path(), marker.LogStore, m.to.Name, spanText(span))
+	return nil
+}
+
+// tryTarget checks a custom store for what a correct copy does not show. It runs after the copy, so that
+// a store that keeps its log outside its directory is not empty, and gets no trial entries.
+func (m *migration) tryTarget(ctx context.Context) error {
+	if m.plugs.IsBuiltin(m.to.Name) {
+		return nil
+	}
+	r, err := storecheck.Run(ctx, m.dir.Path(), m.plugs.LogStores[m.to.Name], m.to.Arg)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, storecheck.ErrTruncation):
+		return fmt.Errorf("the log store %s %w", m.to.Name, err)
+	case err != nil:
+		_, _ = fmt.Fprintf(m.Stderr, "note: %s was not checked: %v\n", m.to.Name, err)
+	case r.Outcome == syncprobe.CannotTell:
+		_, _ = fmt.Fprintf(m.Stderr, "note: %s %s\n", m.to.Name, r)
+	case r.Outcome == syncprobe.SeemsNotToSync:
+		_, _ = fmt.Fprintf(m.Stderr, "warning: %s %s; a power failure may lose acknowledged writes, so test it with the crash kit or migrate back\n", m.to.Name, r)
+	}
 	return nil
 }
 

@@ -329,7 +329,7 @@ func TestMigrateRestartsUnresumableCopy(t *testing.T) {
 	}
 	mustDo(t, runMigration(t, path, table, nil))
 	wantMine(t, path, 1100)
-	if opened != 3 {
-		t.Errorf("the store was opened %d times, want 3: once in vain, once to write, once to compare", opened)
+	if opened != 4 {
+		t.Errorf("the store was opened %d times, want 4: in vain, to write, to compare, and on trial", opened)
 	}
 }

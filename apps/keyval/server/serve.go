@@ -178,6 +178,8 @@ type server struct {
 
 	complete atomic.Bool   // all nodes of -bootstrap-expect have joined
 	served   chan struct{} // closed after logReady
+
+	shadowSync atomic.Pointer[string] // see [api.Shadow.Sync]
 }
 
 func (s *server) onClose(f func() error) { s.closers = append(s.closers, f) }

@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/stall"
@@ -81,9 +84,34 @@ func (s *server) shadowOptions(dir string) *shadow.Options {
 			if err := datadir.Empty(dir); err != nil {
 				return nil, err
 			}
+			if err := s.tryShadow(dir); err != nil {
+				return nil, err
+			}
 			return s.plugs.LogStores[c.Name](dir, logstore.Options{Arg: c.Arg, Logger: log})
 		},
 	}
+}
+
+// tryShadow checks a shadow log store that has not passed keyval's power cuts. If it skipped syncs, it
+// would show no differences and the better latency.
+func (s *server) tryShadow(dir string) error {
+	c := s.cfg.Shadow
+	if s.plugs.IsBuiltin(c.Name) && c.Name != plugs.InMemory {
+		return nil
+	}
+	r, err := storecheck.Run(context.Background(), dir, s.plugs.LogStores[c.Name], c.Arg)
+	if errors.Is(err, storecheck.ErrTruncation) {
+		return fmt.Errorf("it %w", err)
+	}
+	text := r.String()
+	if err != nil {
+		text = "was not checked: " + err.Error()
+	}
+	s.shadowSync.Store(&text)
+	if r.Outcome != syncprobe.SeemsToSync {
+		s.log.Warn("the shadow log store may not be durable", "shadow_log_store", c.Name, "sync", text)
+	}
+	return nil
 }
 
 // shadowStatus returns nil if there is no shadow log store.
@@ -99,6 +127,9 @@ func (s *server) shadowStatus() *api.Shadow {
 		Differences: r.Differences, Examples: r.Examples,
 		Waiting: r.Waiting,
 		Latency: make(map[string]api.ShadowLatency),
+	}
+	if text := s.shadowSync.Load(); text != nil {
+		status.Sync = *text
 	}
 	for name, p := range map[string]shadow.Pair{
 		"append": r.Appends, "truncate": r.Truncations, "vote": r.Votes, "read": r.ReadTimes,

@@ -27,6 +27,8 @@ func main() {
 	p.LogStores["lying"] = openLying
 	p.LogStores["pausing"] = openPausing
 	p.LogStores["slow"] = openSlow
+	p.LogStores["undeletable"] = openUndeletable
+	p.LogStores["unsynced"] = openUnsynced
 	addTransports(p.Transports)
 	app.Main(p)
 }

@@ -8,7 +8,7 @@ import { sentence, time } from './text.js'
  * @typedef {{id: string, role: string, http_addr: string, raft_addr: string, joining?: boolean, drained?: boolean,
  *   last_contact_ms: number | null, log_store: string}} Member
  * @typedef {{count: number, p50_ms: number, p99_ms: number}} Latency
- * @typedef {{log_store: string, on: boolean, reason?: string, differences: number, waiting: number,
+ * @typedef {{log_store: string, on: boolean, reason?: string, differences: number, waiting: number, sync?: string,
  *   latency: Record<string, {primary: Latency, shadow: Latency}>}} Shadow
  * @typedef {{state_bytes: number, quota_bytes: number, history_bytes: number, log_bytes: number, snapshot_bytes: number,
  *   free_bytes?: number}} Usage
