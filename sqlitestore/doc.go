@@ -17,6 +17,7 @@
 //   - journal_mode=WAL with synchronous=FULL syncs the write-ahead log in each commit, so
 //     acknowledged writes survive a power loss. The database is created under a temporary
 //     name, and the directory synced, before it is used.
+//   - fullfsync makes commits and checkpoints flush the drive's cache on macOS too.
 //   - In read-only mode, SQLite either writes to the directory or ignores the write-ahead
 //     log (immutable=1). Here it gets a read-only file system and sees everything that
 //     was committed.

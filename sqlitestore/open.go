@@ -130,6 +130,7 @@ func connect(path string, checkpoint int64) *sql.DB {
 		"_synchronous":  {"FULL"},
 		"_pragma": {
 			"cell_size_check(1)",
+			"fullfsync(1)", // on macOS, a plain fsync leaves the data in the drive's cache
 			fmt.Sprintf("wal_autocheckpoint(%d)", checkpoint/pageSize),
 			fmt.Sprintf("journal_size_limit(%d)", checkpoint),
 		},
