@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/hashicorp/go-hclog"
 	wal "github.com/hashicorp/raft-wal"
@@ -33,8 +34,16 @@ const (
 	maxSegment     = math.MaxInt32 &^ (1<<20 - 1) // raft-wal preallocates at most MaxInt32
 )
 
-// Open opens the store in dir.
+// Open opens the store in dir. On Windows it can only read: unless o.ReadOnly is set, it leaves dir
+// alone and returns an error that wraps [errors.ErrUnsupported].
 func Open(dir string, o logstore.Options) (logstore.Store, error) {
+	return openFor(runtime.GOOS, dir, o)
+}
+
+func openFor(goos, dir string, o logstore.Options) (logstore.Store, error) {
+	if goos == "windows" && !o.ReadOnly {
+		return nil, fmt.Errorf("%w: the log store wal must sync directories, which Windows cannot do: use bolt", errors.ErrUnsupported)
+	}
 	segmentSize := int64(defaultSegment)
 	if err := settings.Parse("wal", o.Arg, settings.Size("segment", minSegment, maxSegment, &segmentSize)); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -446,6 +447,11 @@ func (c Config) joinAddrs() []string {
 // preflight checks that the backends accept their arguments, which only they can tell, before the
 // node creates anything or contacts a peer. Each backend is opened in a way that leaves no trace.
 func (s *server) preflight(context.Context) error {
+	if name := s.cfg.LogStore.Name; runtime.GOOS == "windows" && name == "wal" && s.plugs.IsBuiltin(name) {
+		// Get the store's refusal before the marker names it, which would fail a start with bolt too.
+		_, err := s.plugs.LogStores[name](s.cfg.Dir, logstore.Options{})
+		return logStoreError("-log-store", name, err)
+	}
 	if !s.cfg.InMemory() { // the in-memory store opens first anyway, and leaves no trace
 		if err := s.tryLogStore("-log-store", s.cfg.LogStore); err != nil {
 			return err
