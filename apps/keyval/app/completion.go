@@ -25,7 +25,7 @@ Usage:
   keyval completion SHELL    SHELL is bash, zsh or fish
 
 To load it in every new shell:
-  bash   echo 'source <(keyval completion bash)' >> ~/.bashrc
+  bash   echo 'eval "$(keyval completion bash)"' >> ~/.bashrc    on macOS, ~/.bash_profile
   zsh    echo 'source <(keyval completion zsh)' >> ~/.zshrc    after the line with compinit
   fish   keyval completion fish > ~/.config/fish/completions/keyval.fish
 `

@@ -19,7 +19,7 @@ import (
 // complete returns how bash completes a command line.
 func (c *cluster) complete(bash, line string) string {
 	c.t.Helper()
-	script := `source <("$1" completion bash); COMP_LINE="$1 $2"; COMP_POINT=${#COMP_LINE}; _keyval; printf '%s\n' "${COMPREPLY[@]}"`
+	script := `eval "$("$1" completion bash)"; COMP_LINE="$1 $2"; COMP_POINT=${#COMP_LINE}; _keyval; printf '%s\n' "${COMPREPLY[@]}"`
 	cmd := exec.CommandContext(c.t.Context(), bash, "-c", script, "bash", binary, line)
 	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.running()[0].haddr}
 	out, err := cmd.CombinedOutput()
