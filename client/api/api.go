@@ -59,6 +59,9 @@ type Status struct {
 	Version        string `json:"version"`
 	CommandVersion uint32 `json:"command_version"`
 	MinVersion     uint32 `json:"min_command_version"`
+	// MaxFormat is the node's -max-format, if it has one. While it is a member, MinVersion does not
+	// rise above that. It may have done so before.
+	MaxFormat uint32 `json:"max_format,omitempty"`
 	// CaughtUp reports whether the node has applied everything that was committed when it
 	// started.
 	CaughtUp bool `json:"caught_up"`

@@ -17,8 +17,9 @@ var (
 	ErrUnknownVersion = errors.New("log entry was written by a newer version of keyval: upgrade this node")
 
 	// ErrTooNew means that a command needs a version that the cluster does not use yet, because
-	// some member could not apply it.
-	ErrTooNew = errors.New("a member of the cluster runs an older release that does not support this: upgrade all nodes first")
+	// some member could not apply it, or holds the format.
+	ErrTooNew = errors.New("a member of the cluster runs an older release that does not support this, or holds that release's format: " +
+		"upgrade all nodes first, and restart them without -max-format, which makes the upgrade final")
 
 	// ErrCorrupt means that an entry is not one that keyval wrote.
 	ErrCorrupt = errors.New("log entry is not a keyval command")

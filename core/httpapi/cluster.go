@@ -39,6 +39,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		Version:        h.opts.Version,
 		CommandVersion: s.CommandVersion,
 		MinVersion:     s.MinVersion,
+		MaxFormat:      s.MaxFormat,
 		CaughtUp:       s.CaughtUp,
 		HistoryTime:    s.HistoryTime.UTC(), //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 		PurgePending:   s.PurgePending,

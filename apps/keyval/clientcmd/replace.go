@@ -151,7 +151,7 @@ func (g *gate) losses(ctx context.Context, backup fsm.Description, checked api.R
 	case err != nil || target.ClusterID != backup.ClusterID:
 		replaced = fmt.Sprintf("%s, and discards its whole history, up to revision %d", replaced, h.revision)
 		if !backup.Time.IsZero() && !g.upgraded(ctx) {
-			replaced += "; while a member runs an older release, the cluster cannot record that, and reads of that past will give the other cluster's values"
+			replaced += "; while a member runs an older release or has -max-format, the cluster cannot record that, and reads of that past will give the other cluster's values"
 		}
 	case h.revision > backup.Revision:
 		return fmt.Sprintf("%s, and discards its history after revision %d, up to %d", replaced, backup.Revision, h.revision)
@@ -200,7 +200,7 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
 	if !g.upgraded(ctx) {
-		g.note("warning: until all members are upgraded, that command leaves settings and quotas that only the new state has")
+		g.note("warning: until all members are upgraded and run without -max-format, that command leaves settings and quotas that only the new state has")
 	}
 	return d, nil
 }

@@ -57,7 +57,7 @@ func (l clusterLimits) after(backup fsm.Description, exact bool) clusterLimits {
 // noteInexact names what an exact restore would reset, and an ordinary one keeps.
 func (r *restorer) noteInexact() {
 	exact, ordinary := r.limits.after(r.backup, true), r.limits.after(r.backup, false)
-	const why = "warning: -exact has no effect while a member runs an older release"
+	const why = "warning: -exact has no effect while a member runs an older release or has -max-format"
 	for _, name := range settingNames() {
 		if kept, known := ordinary.settings[name]; known && kept != exact.settings[name] {
 			r.note("%s, so the setting %s stays %s: reset it with keyval settings %[2]s=%[4]d", why, name, shownSetting(name, kept), exact.settings[name])

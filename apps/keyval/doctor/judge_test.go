@@ -96,6 +96,17 @@ func check(reason string, name string) *api.Readiness {
 	return &api.Readiness{Checks: []api.Check{{Name: name, Reason: reason}}}
 }
 
+// holdFormat gives node1 -max-format 10. Only the leader knows yet that the cluster uses format.
+func holdFormat(format uint32) func(*Examination) {
+	return func(x *Examination) {
+		for i, limit := range []uint32{0, 10, 11} {
+			s := x.Members[i].Status
+			s.CommandVersion, s.MinVersion, s.MaxFormat = 11, 10, limit
+		}
+		x.Members[0].Status.MinVersion = format
+	}
+}
+
 func faults() []fault {
 	silent := func(m *Member) {
 		long := int64(300_000)
@@ -211,6 +222,8 @@ func faults() []fault {
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
+		{"format-held", 3, holdFormat(10), "held at 10 by -max-format on node1"},
+		{"format-newer", 3, holdFormat(11), "already uses format 11"},
 		{"etcd-files", 3, func(x *Examination) { x.Members[2].Status.Usage.EtcdBytes = 1 << 30 }, "take 1GiB"},
 		{"set-aside", 3, func(x *Examination) { x.Members[2].Status.Usage.SetAsideBytes = 1 << 30 }, "take 1GiB"},
 		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "is only 1024"},

@@ -99,7 +99,7 @@ func (s *Server) Downgrade(_ context.Context, r *pb.DowngradeRequest) (*pb.Downg
 	if r.Action == pb.DowngradeRequest_CANCEL {
 		return nil, rpctypes.ErrGRPCNoInflightDowngrade
 	}
-	return nil, status.Error(codes.Unimplemented, "a cluster automatically stays readable by its oldest member: to go back to an older release, restore a backup from that release with keyval restore FILE")
+	return nil, status.Error(codes.Unimplemented, "a format is never lowered: while -max-format holds it, restart each node with the older release; otherwise restore a backup from that release with keyval restore FILE")
 }
 
 // usedUp is the fraction of the quota at which the space alarm is always raised.

@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -96,9 +97,21 @@ func badClusterID(id string) string {
 	return ""
 }
 
-// Join sends one request to addr to admit the node that r describes. A follower forwards it to the
+// Join asks the node at addr to admit the node that r describes. A follower forwards it to the
 // leader. Unless r is an announcement, Join returns once the new node votes.
 func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) error {
+	for {
+		err := c.join(ctx, addr, r)
+		var refused *Refusal
+		tooOld := errors.As(err, &refused) && node.RefusalCode(refused.code) == node.RefusedTooOld
+		if !tooOld || !r.Held || r.CommandVersion >= command.Version {
+			return err
+		}
+		r.CommandVersion++ // the cluster is past the hold; offer no more than it needs
+	}
+}
+
+func (c *Client) join(ctx context.Context, addr string, r node.JoinRequest) error {
 	timeout := joinTimeout
 	if r.Announce {
 		timeout = 3 * RequestTimeout

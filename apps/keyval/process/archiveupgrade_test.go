@@ -16,11 +16,11 @@ import (
 )
 
 // An archiver starts as soon as one member can serve it. Its one timeline reproduces the checksums of
-// the last release, and those after the cluster has changed its format.
+// an old release, and those after the cluster has changed its format.
 func TestArchiveAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
-	c.program = buildRelease(t, lastRelease)
+	c.program = buildRelease(t, releaseOfFormat9)
 	c.found()
 	c.join(c.nodes[0])
 	c.join(c.nodes[0])

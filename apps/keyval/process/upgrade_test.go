@@ -19,15 +19,18 @@ import (
 
 // A cluster of any release from the first to the last must be able to upgrade to this one.
 const (
-	firstRelease = "d1b1f53"
-	lastRelease  = "4ff60f14"
+	firstRelease     = "d1b1f53"
+	releaseOfFormat9 = "4ff60f14" // the last without archives and exact restores
+	lastRelease      = "b694278f"
+	lastFormat       = 10 // of lastRelease
 )
 
 const root = "../../.."
 
 var oldPrograms = map[string]func() (string, error){
-	firstRelease: sync.OnceValues(func() (string, error) { return buildCommit(firstRelease) }),
-	lastRelease:  sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) }),
+	firstRelease:     sync.OnceValues(func() (string, error) { return buildCommit(firstRelease) }),
+	releaseOfFormat9: sync.OnceValues(func() (string, error) { return buildCommit(releaseOfFormat9) }),
+	lastRelease:      sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) }),
 }
 
 func buildFirstRelease(t *testing.T) string {
@@ -148,22 +151,15 @@ func testRollingUpgrade(t *testing.T, release string) {
 		replace(first, binary) // the first node, still on the old release, is the leader
 		replace(c.nodes[0], binary)
 		replace(last, c.program) // an upgraded node is now the leader, and sends what this one missed
-		if release == firstRelease {
+		switch release {
+		case firstRelease:
 			c.expectNoHistory()
-		} else {
+		case releaseOfFormat9:
 			c.expectMixedRestore(first, last)
 		}
 		upgraded := time.Now()
 		replace(last, binary)
-		for _, n := range c.nodes {
-			await(t, "the newest formats", func() error {
-				s, err := n.status()
-				if err == nil && s.MinVersion != command.Version {
-					err = fmt.Errorf("%s may write version %d of %d", n.id, s.MinVersion, command.Version)
-				}
-				return err
-			})
-		}
+		c.awaitFormat(command.Version)
 		if release == firstRelease {
 			c.expectHistorySince(t.Context(), upgraded)
 		}
@@ -171,17 +167,36 @@ func testRollingUpgrade(t *testing.T, release string) {
 			kill9(c.nodes...)
 			c.startAll(c.nodes...)
 		})
-
-		old := c.nodes[0]
-		kill9(old)
-		old.program = c.program
-		if err := old.launch(); err != nil {
-			t.Fatal(err)
-		}
-		if code := old.code(t); code == 0 || !strings.Contains(old.stderr.String(), "newer version of keyval: upgrade this node") {
-			t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, old.tail())
-		}
+		c.nodes[0].expectTooNewFor(c.program)
 	})
+}
+
+// awaitFormat waits until all nodes write the given format.
+func (c *cluster) awaitFormat(want uint32) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		await(c.t, fmt.Sprint("format ", want), func() error {
+			s, err := n.status()
+			if err == nil && s.MinVersion != want {
+				err = fmt.Errorf("%s has format %d", n.id, s.MinVersion)
+			}
+			return err
+		})
+	}
+}
+
+// expectTooNewFor kills n, and checks that an old program refuses its directory.
+func (n *node) expectTooNewFor(program string) {
+	t := n.c.t
+	t.Helper()
+	kill9(n)
+	n.program = program
+	if err := n.launch(); err != nil {
+		t.Fatal(err)
+	}
+	if code := n.code(t); code == 0 || !strings.Contains(n.stderr.String(), "newer version of keyval: upgrade this node") {
+		t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, n.tail())
+	}
 }
 
 // expectMixedRestore checks that an old member neither prevents a restore, nor applies it differently.

@@ -137,6 +137,9 @@ type Config struct {
 	KeepSlowLeader   bool
 	NoEarlyElections bool
 
+	// MaxFormat is as in [node.Config].
+	MaxFormat uint32
+
 	Forward     httpapi.Forward
 	Consistency node.Consistency // default for reads that specify none
 	Raft        node.Timing      // all fields are set; a LogCache of 0 disables the cache

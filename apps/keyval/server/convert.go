@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -242,6 +243,9 @@ func (s *server) convert(ctx context.Context) error {
 		return c.close()
 	}
 	c.origin.ClusterID = s.id.clusterID
+	if s.cfg.holdsBelow(command.Version) {
+		c.origin.Version = max(s.cfg.MaxFormat, etcdFormat)
+	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.id.nodeID), Address: raft.ServerAddress(s.cfg.peerRaftAddr())}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
 	sink, err := s.id.snapshots.Create(raft.SnapshotVersionMax, c.origin.Index, c.origin.Term, alone, c.origin.Index, trans)

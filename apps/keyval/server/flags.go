@@ -140,6 +140,11 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 			Parse: cmdline.Bool(&f.cfg.AutoRejoin),
 		},
 		{
+			Name: "max-format", Arg: "N",
+			Usage: "keep the cluster's data at this format, so that an upgrade can be undone; restart without it to complete the upgrade",
+			Parse: parseMaxFormat(&f.cfg.MaxFormat),
+		},
+		{
 			Name: "haddr-adv", Arg: "HOST:PORT",
 			Usage: "HTTP address to advertise to other nodes", Shown: "-haddr",
 			Parse: cmdline.Text(&f.cfg.HTTPAdvertise, address.CheckReachable),

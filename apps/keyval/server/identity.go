@@ -362,6 +362,7 @@ func (s *server) nodeConfig() node.Config {
 		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
 		KeepSlowLeader:   s.cfg.KeepSlowLeader,
 		NoEarlyElections: s.cfg.NoEarlyElections,
+		MaxFormat:        s.cfg.MaxFormat,
 
 		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 
@@ -381,13 +382,17 @@ func (s *server) nodeConfig() node.Config {
 // configure applies the configured settings to a cluster that this node founds. No requests are
 // served until it returns.
 func (s *server) configure(ctx context.Context) error {
-	if s.foundingSettings() == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
+	settings := s.foundingSettings()
+	if s.cfg.holdsBelow(etcdFormat) {
+		settings = s.cfg.Settings
+	}
+	if settings == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
 		return nil
 	}
 	if !s.await(ctx, s.node.CaughtUp) {
 		return ctx.Err()
 	}
-	r, err := s.node.Propose(ctx, command.Configure(s.foundingSettings()))
+	r, err := s.node.Propose(ctx, command.Configure(settings))
 	if err == nil {
 		err = r.Err
 	}

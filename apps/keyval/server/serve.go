@@ -417,6 +417,7 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { membership.CompareStates(asMember, s.node, s.peers) })
 	running.Go(func() { s.keepRecord(asMember) })
 	running.Go(func() { s.logConnected(ctx) })
+	running.Go(func() { s.logFormatHold(asMember) })
 	running.Go(func() { s.watchConversion(asMember) })
 	running.Go(func() { s.watchClaims(asMember) })
 	running.Go(func() { s.watchUsage(asMember) })

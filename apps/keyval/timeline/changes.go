@@ -125,7 +125,7 @@ func memberChanges(was, is *pb.Member) (what []string) {
 	say(was.GetRaftAddr() != is.GetRaftAddr(), "has the Raft address "+is.GetRaftAddr())
 	say(was.GetLogStore() != is.GetLogStore(), "uses the log store "+is.GetLogStore())
 	say(was.GetTransport() != is.GetTransport(), "uses the transport "+is.GetTransport())
-	say(was.GetCommandVersion() != is.GetCommandVersion(), fmt.Sprintf("runs a release with format version %d", is.GetCommandVersion()))
+	say(was.GetCommandVersion() != is.GetCommandVersion(), fmt.Sprintf("accepts formats up to %d", is.GetCommandVersion()))
 	return what
 }
 
