@@ -38,7 +38,8 @@ type Contestant struct {
 // 8 and 64 entries of 128 B, 1 KiB and 16 KiB, sequential and random reads, truncating
 // the first half of the log, and opening a log. Each is a sub-benchmark that reports
 // p50-µs and p99-µs for the operation alone, per batch where there is one. Work between
-// operations, such as refilling the log, is excluded. Bench logs whether the store seems to sync.
+// operations, such as refilling the log, is excluded. Bench prints a line unless the store
+// seems to sync.
 //
 // The logs that are read and opened have 10,000 entries, or 1,000 with -short. The
 // environment variable STORAGETEST_ENTRIES overrides that; 1000000 takes minutes with
@@ -66,7 +67,9 @@ func compare(b *testing.B, contestants []Contestant) {
 		if err != nil {
 			b.Fatalf("%s: %v", name, err)
 		}
-		b.Log(name, r)
+		if r.Outcome != syncprobe.SeemsToSync {
+			fmt.Println(name, r) // b.Log would need -v
+		}
 		ranked[i] = r.Outcome != syncprobe.SeemsNotToSync
 	}
 	for _, c := range benchCases(logLength(b)) {
