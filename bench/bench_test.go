@@ -22,6 +22,13 @@ import (
 // BenchmarkCommit compares the built-in log stores.
 func BenchmarkCommit(b *testing.B) { Run(b, app.Plugs{LogStores: app.Builtin().LogStores}) }
 
+// BenchmarkSteady compares the durable built-in log stores.
+func BenchmarkSteady(b *testing.B) {
+	stores := app.Builtin().LogStores
+	delete(stores, inMemory)
+	RunSteady(b, app.Plugs{LogStores: stores})
+}
+
 func TestWritesAreCounted(t *testing.T) {
 	for _, s := range []setup{
 		{"wal", "tls", 3, 8, 128, zones},

@@ -6,17 +6,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -41,7 +41,9 @@ type cluster struct {
 	plugs   app.Plugs
 	addrs   []string
 	certs   *tls.Config
+	timing  node.Timing
 	members []*node.Node
+	logs    []*auditedLog    // of the members
 	links   []*slowlink.Link // to each follower, if the network has distances
 	random  []byte           // values are slices of this
 	closers []func() error
@@ -53,17 +55,19 @@ type cluster struct {
 }
 
 // start starts the cluster that s describes, with its data in dir, as keyval would run it.
-func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
-	c := &cluster{setup: s, dir: dir, plugs: plugs, random: make([]byte, s.value+64<<10)}
+func start(dir string, plugs app.Plugs, s setup) (*cluster, error) {
+	return startWith(dir, plugs, s, node.Timing{})
+}
+
+func startWith(dir string, plugs app.Plugs, s setup, timing node.Timing) (_ *cluster, err error) {
+	c := &cluster{setup: s, dir: dir, plugs: plugs, timing: timing, random: make([]byte, s.value+2<<20)}
 	c.healthy, c.fail = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
 			err = errors.Join(cmp.Or(context.Cause(c.healthy), err), c.close())
 		}
 	}()
-	for i := range c.random {
-		c.random[i] = byte(rand.Uint32())
-	}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(c.random) // never fails
 	if c.addrs, err = fleet.FreeAddrs(s.nodes); err != nil {
 		return nil, err
 	}
@@ -93,12 +97,23 @@ func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 // stored it, so that those writes are not measured.
 func (c *cluster) settle(ctx context.Context) error {
 	for _, m := range c.members {
-		for !m.Recorded() || m.Status().MinVersion < command.Version || m.Time().IsZero() || m.Status().CommitIndex < c.leader().Status().CommitIndex {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(time.Millisecond):
-			}
+		err := poll(ctx, func() bool {
+			return m.Recorded() && m.Status().MinVersion >= command.Version && !m.Time().IsZero() && m.Status().CommitIndex >= c.leader().Status().CommitIndex
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// poll waits until done returns true.
+func poll(ctx context.Context, done func() bool) error {
+	for !done() {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Millisecond):
 		}
 	}
 	return nil
@@ -121,6 +136,7 @@ func openStore(open logstore.Opener, dir string, durable bool, onFail func(error
 		Guard:        guard.Options{AlsoSync: []string{filepath.Dir(dir)}, OnFail: onFail},
 		StallTimeout: stallTimeout,
 		OnStall:      onFail,
+		CheckFiles:   true,
 	})
 	return store, err
 }
@@ -138,7 +154,9 @@ func (c *cluster) open(i int) (*node.Node, error) {
 		return nil, err
 	}
 	c.closers = append(c.closers, store.Close)
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(home, 2, node.RaftLogger(nil))
+	log := &auditedLog{Store: store, dir: logs, fail: onFail}
+	c.logs = append(c.logs, log)
+	snaps, err := snapshots.Open(home, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +167,10 @@ func (c *cluster) open(i int) (*node.Node, error) {
 	}
 	n, err := node.Open(node.Config{
 		ID: t.ID, RaftAddr: string(trans.LocalAddr()), HTTPAddr: t.Bind, ClusterID: t.ClusterID,
-		Store: store, Snapshots: snapshots, Transport: trans,
+		Store: log, Snapshots: timedSnapshots{snaps, log}, Transport: trans,
 		Incarnation: rand.Uint64(), LogStoreName: c.store, TransportName: c.transport,
-		Bootstrap: i == 0, OnFail: onFail,
+		Bootstrap: i == 0, OnFail: onFail, Timing: c.timing,
+		KeepSlowLeader: true, NoEarlyElections: true, // a stall is to be measured, and the first node must stay the leader
 	})
 	if err != nil {
 		return nil, err
@@ -163,27 +182,46 @@ func (c *cluster) open(i int) (*node.Node, error) {
 
 // lead waits until the first node is the leader.
 func (c *cluster) lead(ctx context.Context) error {
-	for {
-		if _, err := c.leader().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Millisecond):
-		}
-	}
+	return poll(ctx, func() bool {
+		_, err := c.leader().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+		return err == nil
+	})
 }
 
-// close stops the cluster. After a node has failed, it reports no errors, and leaves behind the
-// parts that a hung store blocks.
+// eachLog calls check for the log of each node, until it fails.
+func (c *cluster) eachLog(check func(*auditedLog) error) error {
+	return c.runBackward(func() error {
+		for i, l := range c.logs {
+			if err := check(l); err != nil {
+				return fmt.Errorf("node %d: %w", i, err)
+			}
+		}
+		return nil
+	})
+}
+
+// stopNodes stops the nodes, and leaves their stores open.
+func (c *cluster) stopNodes() error {
+	return c.runBackward(figures(c.members, func(n *node.Node) func() error { return n.Close })...)
+}
+
+// close stops the cluster. After a node has failed, it reports no errors.
 func (c *cluster) close() error {
-	errs := make([]error, len(c.closers))
-	for i, f := range slices.Backward(c.closers) {
+	if err := c.runBackward(c.closers...); c.healthy.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// runBackward runs steps from the last to the first. After a node has failed, it returns that failure,
+// and leaves behind the steps that a hung store blocks.
+func (c *cluster) runBackward(steps ...func() error) error {
+	errs := make([]error, len(steps))
+	for i, f := range slices.Backward(steps) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			errs[i] = f()
+			errs[i] = recovered(f)
 		}()
 		select {
 		case <-done:
@@ -194,8 +232,8 @@ func (c *cluster) close() error {
 			}
 		}
 	}
-	if c.healthy.Err() != nil {
-		return nil
+	if err := context.Cause(c.healthy); err != nil {
+		return err
 	}
 	return errors.Join(errs...)
 }

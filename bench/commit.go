@@ -30,37 +30,35 @@ import (
 // first network. With -short, Run measures 64 clients on the first network and one client on the
 // second.
 //
+// Each log store is vetted first. One that fails when a node truncates its log fails the benchmark,
+// and one that seems not to sync is marked in the table. One whose opener returns
+// [errors.ErrUnsupported] is left out.
+//
 // The benchmark lines report p50-µs, p99-µs and writes/s. Their names have the form
 // store=wal/nodes=3/clients=1/net=zones, with transport=tcp after the store if plugs has several.
 func Run(b *testing.B, plugs app.Plugs) {
 	b.Helper()
-	plugs = withDefaults(plugs)
+	plugs = supported(b, plugs)
 	all := matrix(plugs, testing.Short())
 	name := func(s setup) string { return s.name(len(plugs.Transports) > 1) }
-	chosen := slices.DeleteFunc(slices.Clone(all), func(s setup) bool { return !selected(b.Name() + "/" + name(s)) })
-	if len(chosen) == 0 {
-		_, _ = fmt.Fprintf(os.Stderr, "No cluster matches. The parts of -bench apply in order to names such as %s/%s\n", b.Name(), name(all[0]))
-		if testing.Short() {
-			_, _ = fmt.Fprintln(os.Stderr, "-short leaves out most clusters.")
-		}
-	} else {
-		announce(chosen)
-	}
+	announce(b, all, name, func(s setup) time.Duration { return s.estimate(benchtime()) })
 	var results []result
+	vetted := verdicts{}
 	for _, s := range all {
-		if cpus := firstCPUs(); cpus > 0 {
-			runtime.GOMAXPROCS(cpus) // package testing sets it only after the first run of b.Loop
-		}
+		useFirstCPUs()
 		b.Run(name(s), func(b *testing.B) {
 			l, err := measureLimit(b.TempDir(), s)
 			if err != nil {
 				b.Fatal(err)
 			}
-			r := result{setup: s, cpus: runtime.GOMAXPROCS(0), limit: l}
+			r := result{setup: s, cpus: runtime.GOMAXPROCS(0), limit: l, verdict: vetted.of(b, plugs, s.store)}
 			defer func() { // b.Skip and b.Fatal do not return
 				r.skipped, r.failed = b.Skipped(), b.Failed()
 				results = append(results, r)
 			}()
+			if r.verdict.err != nil {
+				b.Fatal(r.verdict.err)
+			}
 			measure(b, plugs, &r)
 		})
 	}
@@ -82,10 +80,8 @@ func only[O any](openers map[string]O, name string) map[string]O {
 	return map[string]O{name: openers[name]}
 }
 
-// matrix returns the cells of the table, row by row, so that the backends of a row are measured
-// close together.
-func matrix(plugs app.Plugs, short bool) (all []setup) {
-	var columns []setup
+// backends returns the pairs of a log store and a transport that are compared.
+func backends(plugs app.Plugs) (columns []setup) {
 	baseStore, baseTransport := baseline(plugs.LogStores, "wal"), baseline(plugs.Transports, "tcp")
 	for _, store := range slices.Sorted(maps.Keys(plugs.LogStores)) {
 		columns = append(columns, setup{store: store, transport: baseTransport})
@@ -95,13 +91,19 @@ func matrix(plugs app.Plugs, short bool) (all []setup) {
 			columns = append(columns, setup{store: baseStore, transport: transport})
 		}
 	}
+	return columns
+}
+
+// matrix returns the cells of the table, row by row, so that the backends of a row are measured
+// close together.
+func matrix(plugs app.Plugs, short bool) (all []setup) {
 	for _, network := range []network{local, zones, regions} {
 		for _, clients := range []int{1, 64} {
 			if inShort := network == local && clients == 64 || network == zones && clients == 1; short && !inShort {
 				continue
 			}
 			for _, nodes := range []int{3, 5} {
-				for _, c := range columns {
+				for _, c := range backends(plugs) {
 					all = append(all, setup{c.store, c.transport, nodes, clients, 128, network})
 				}
 			}
@@ -119,31 +121,48 @@ func baseline[O any](openers map[string]O, preferred string) string {
 }
 
 func (s setup) name(withTransport bool) string {
+	return fmt.Sprintf("%s/clients=%d/net=%s", s.clusterName(withTransport), s.clients, s.network.name)
+}
+
+func (s setup) clusterName(withTransport bool) string {
 	name := "store=" + s.store
 	if withTransport {
 		name += "/transport=" + s.transport
 	}
-	return fmt.Sprintf("%s/nodes=%d/clients=%d/net=%s", name, s.nodes, s.clients, s.network.name)
+	return fmt.Sprintf("%s/nodes=%d", name, s.nodes)
 }
 
 // minWrites is the number of writes that a 99th percentile needs. One client of a distant quorum
 // makes fewer in a second, so a measurement goes on until it has them, unless -benchtime is a count.
 const minWrites = 100
 
-// announce prints an estimate of the total time. After that, the result lines show progress.
-func announce(setups []setup) {
-	var total time.Duration
-	for _, s := range setups {
-		total += s.estimate(benchtime())
+// announce prints an estimate of the time that the selected clusters take. After that, the result
+// lines show progress.
+func announce[S any](b *testing.B, all []S, name func(S) string, estimate func(S) time.Duration) {
+	b.Helper()
+	clusters, total := 0, time.Duration(0)
+	for _, s := range all {
+		if selected(b.Name() + "/" + name(s)) {
+			clusters, total = clusters+1, total+estimate(s)
+		}
+	}
+	if clusters == 0 {
+		_, _ = fmt.Fprintf(os.Stderr, "No cluster matches. The parts of -bench apply in order to names such as %s/%s\n", b.Name(), name(all[0]))
+		if testing.Short() {
+			_, _ = fmt.Fprintln(os.Stderr, "-short leaves out most clusters.")
+		}
+		return
 	}
 	n := repetitions()
-	_, _ = fmt.Fprintf(os.Stderr, "clusters to measure: %d, in about %v\n", n*len(setups), (time.Duration(n) * total).Round(time.Second))
+	_, _ = fmt.Fprintf(os.Stderr, "clusters to measure: %d, in about %v\n", n*clusters, (time.Duration(n) * total).Round(time.Second))
 }
+
+// startAndStop is about how long a cluster takes beside its measurement.
+const startAndStop = 900 * ms
 
 // estimate returns about how long it takes to measure s for a duration, or else for a number of
 // writes.
 func (s setup) estimate(d time.Duration, writes int) time.Duration {
-	const startAndStop = 900 * ms
 	commit := s.network.toQuorum(s.nodes) + ms
 	if d > 0 {
 		writes = minWrites
@@ -157,6 +176,7 @@ type result struct {
 	setup
 	cpus            int
 	skipped, failed bool
+	verdict         verdict
 
 	p50, p99 time.Duration
 	busy     float64       // the fraction of the CPUs that the cluster used

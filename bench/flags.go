@@ -3,6 +3,7 @@ package bench
 import (
 	"flag"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -30,11 +31,11 @@ func repetitions() int {
 	return max(count, 1) * len(strings.Split(testFlag("cpu"), ","))
 }
 
-// firstCPUs returns the first value of -cpu, or 0.
-func firstCPUs() int {
+// useFirstCPUs applies the first value of -cpu. Package testing does so only after the first run of b.Loop.
+func useFirstCPUs() {
 	first, _, _ := strings.Cut(testFlag("cpu"), ",")
 	n, _ := strconv.Atoi(first)
-	return n
+	runtime.GOMAXPROCS(n) // 0 changes nothing
 }
 
 // selected reports whether -bench and -skip let the benchmark with that full name run.

@@ -11,6 +11,7 @@ require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
 	github.com/hashicorp/raft v1.7.3
+	golang.org/x/sys v0.51.0
 )
 
 require (
@@ -110,7 +111,6 @@ require (
 	golang.org/x/exp v0.0.0-20261113113407-e3970619a1a4 // indirect
 	golang.org/x/net v0.64.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
-	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972 // indirect
 	google.golang.org/grpc v1.86.0 // indirect

@@ -17,7 +17,7 @@ func (rs results) where(keep func(result) bool) results {
 }
 
 // groupBy returns the results with equal keys, in the order in which the keys first appear.
-func groupBy[K comparable](rs results, key func(result) K) (groups []results) {
+func groupBy[S ~[]R, R any, K comparable](rs S, key func(R) K) (groups []S) {
 	index := make(map[K]int)
 	for _, r := range rs {
 		i, ok := index[key(r)]
@@ -30,7 +30,7 @@ func groupBy[K comparable](rs results, key func(result) K) (groups []results) {
 	return groups
 }
 
-func figures[T any](rs results, figure func(result) T) []T {
+func figures[R, T any](rs []R, figure func(R) T) []T {
 	values := make([]T, len(rs))
 	for i, r := range rs {
 		values[i] = figure(r)
@@ -38,11 +38,19 @@ func figures[T any](rs results, figure func(result) T) []T {
 	return values
 }
 
-func medianOf[T cmp.Ordered](rs results, figure func(result) T) T { return median(figures(rs, figure)) }
+func medianOf[R any, T cmp.Ordered](rs []R, figure func(R) T) T { return median(figures(rs, figure)) }
 
 // row identifies the line of the table that r belongs to, and column its backends.
 func (r result) row() setup    { return setup{nodes: r.nodes, clients: r.clients, network: r.network} }
 func (r result) column() setup { return setup{store: r.store, transport: r.transport} }
+
+// backend names the log store, and the transport unless it is the default.
+func (s setup) backend() string {
+	if s.transport == "tcp" {
+		return s.store
+	}
+	return s.store + "+" + s.transport
+}
 
 // limit returns the limit of s, from all measurements that apply to it. The disk counts at its best,
 // since the write-back of an earlier cluster may slow it down.
@@ -66,10 +74,7 @@ func report(all results) string {
 		}
 		table := rs.table()
 		fmt.Fprintf(&b, "\nCommit latency in ms as p50 / p99, with GOMAXPROCS=%d\n\n%s\n", rs[0].cpus, markdown(table))
-		for _, note := range rs.notes(table) {
-			b.WriteString(wrap(note, 100) + "\n")
-		}
-		b.WriteString("\n")
+		b.WriteString(list(rs.notes(table)))
 	}
 	return b.String()
 }
@@ -77,6 +82,7 @@ func report(all results) string {
 // Markers in the cells of the table.
 const (
 	markShared  = "*"
+	markUnsafe  = "!"
 	markSkipped = "n/a"
 )
 
@@ -85,11 +91,7 @@ func (rs results) table() [][]string {
 	columns := groupBy(rs, result.column)
 	header := []string{"network", "nodes", "clients", "limit"}
 	for _, c := range columns {
-		name := c[0].store
-		if c[0].transport != "tcp" {
-			name += "+" + c[0].transport
-		}
-		header = append(header, name)
+		header = append(header, c[0].backend())
 	}
 	table := [][]string{header}
 	for _, row := range groupBy(rs, result.row) {
@@ -122,6 +124,9 @@ func (rs results) cell(l limit) string {
 	if sharingDominates(p50, rs[0].clients, medianOf(rs, func(r result) float64 { return r.busy }), l) {
 		mark = markShared
 	}
+	if rs[0].store != inMemory && rs[0].verdict.unsafe() {
+		mark = markUnsafe
+	}
 	return fmt.Sprintf("%s / %4s %s", millis(p50), millis(p99), mark)
 }
 
@@ -147,8 +152,13 @@ func (rs results) notes(table [][]string) (notes []string) {
 	if sync < 10*time.Microsecond {
 		notes = append(notes, "No disk syncs that fast. Set TMPDIR to a directory on the disk that you want to measure.")
 	}
-	if slices.ContainsFunc(rs, func(r result) bool { return r.store != inMemory && r.p50 > 0 && r.p50 < sync }) {
-		notes = append(notes, "Some commits were faster than a sync. Either the disk's speed varied, or a store does not sync.")
+	for _, store := range groupBy(rs, func(r result) string { return r.store }) {
+		if r := store[0]; r.store != inMemory && r.verdict.doubt() != "" {
+			notes = append(notes, fmt.Sprintf("The store %s %s.", r.store, r.verdict.doubt()))
+		}
+	}
+	if has(markUnsafe) {
+		notes = append(notes, "Do not compare cells with a "+markUnsafe+" with the others: such a store can lose acknowledged writes.")
 	}
 	if has(markShared) {
 		notes = append(notes, "In cells with a "+markShared+", sharing this machine's CPUs and disk dominates. "+
@@ -185,7 +195,7 @@ func (rs results) networkNotes() (notes []string) {
 
 // millis formats d in milliseconds, with three digits.
 func millis(d time.Duration) string {
-	v, decimals := float64(d)/float64(ms), 0
+	v, decimals := milliseconds(d), 0
 	if v < 9.995 {
 		decimals = 2
 	} else if v < 99.95 {
@@ -217,6 +227,15 @@ func markdown(table [][]string) string {
 		b.WriteString("\n")
 	}
 	return b.String()
+}
+
+// list formats items as a list, and ends it with an empty line.
+func list(items []string) string {
+	var b strings.Builder
+	for _, item := range items {
+		b.WriteString(wrap(item, 100) + "\n")
+	}
+	return b.String() + "\n"
 }
 
 // wrap formats text as an item of a list, in lines of at most width bytes.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // keys is the number of distinct keys that are written.
@@ -29,6 +30,8 @@ func (m measured) percentile(thousandths int) time.Duration {
 func (m measured) perSecond() float64 { return float64(len(m.latencies)) / m.took.Seconds() }
 
 func microseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(ms) }
 
 // times returns a function that returns true n times.
 func times(n int) func() bool {
@@ -82,13 +85,20 @@ func (c *cluster) write(more func() bool) (m measured, err error) {
 }
 
 func (c *cluster) put(n int) error {
-	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, to spread consecutive writes
-	r, err := c.leader().Propose(c.healthy, command.Write(command.Put(key, c.text(n))))
-	return cmp.Or(context.Cause(c.healthy), err, r.Err)
+	_, err := c.propose(command.Write(command.Put(key(n*7919%keys), c.text(n)))) // a prime, to spread consecutive writes
+	return err
 }
 
-// text returns value number n, a slice of incompressible data.
+func (c *cluster) propose(cmd *pb.Command) (revision uint64, err error) {
+	r, err := c.leader().Propose(c.healthy, cmd)
+	return r.Revision, cmp.Or(context.Cause(c.healthy), err, r.Err)
+}
+
+func key(n int) []byte { return fmt.Appendf(nil, "bench-%08d", n) }
+
+// text returns value number n, a slice of incompressible data. Consecutive values do not overlap, or
+// a store could compress them together.
 func (c *cluster) text(n int) []byte {
-	at := n * 31 % (len(c.random) - c.value)
+	at := int(int64(n) * int64(c.value+31) % int64(len(c.random)-c.value))
 	return c.random[at : at+c.value]
 }
