@@ -26,11 +26,16 @@ type Files struct {
 	mu      sync.Mutex
 	dir     string
 	dirInfo fs.FileInfo
-	files   map[string]fs.FileInfo // by path
-	changed time.Time              // when dirInfo was first seen
-	checked time.Time              // when the last check of all files began
-	watched bool                   // Check has been called
+	files   map[string]*file // by name
+	changed time.Time        // when dirInfo was first seen
+	checked time.Time        // when the last check of all files began
+	watched bool             // Check has been called
 	lost    error
+}
+
+type file struct {
+	info      fs.FileInfo
+	confirmed bool // by the directory's entry, during a check
 }
 
 // Scan replaces the list with the files in dir that keep accepts by name. The store must not change the
@@ -45,7 +50,7 @@ func (f *Files) Scan(dir string, keep func(name string) bool) error {
 		return err
 	}
 	f.mu.Lock()
-	f.dir, f.dirInfo, f.files, f.changed = dir, info, map[string]fs.FileInfo{}, time.Now()
+	f.dir, f.dirInfo, f.files, f.changed = dir, info, map[string]*file{}, time.Now()
 	f.mu.Unlock()
 	for _, e := range entries {
 		if keep(e.Name()) {
@@ -61,7 +66,7 @@ func (f *Files) Add(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err == nil && f.files != nil {
-		f.files[filepath.Clean(path)] = info
+		f.files[filepath.Base(path)] = &file{info: info}
 	} else if f.lost == nil {
 		f.lost = compare(path, nil, nil, err)
 	}
@@ -71,11 +76,11 @@ func (f *Files) Add(path string) {
 func (f *Files) Drop(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.files, filepath.Clean(path))
+	delete(f.files, filepath.Base(path))
 }
 
 // Check returns an error once the directory or a listed file is no longer at its path, and from then on.
-// It costs one system call while the directory does not change.
+// It costs one system call while the directory does not change, and on Linux a few when it does.
 func (f *Files) Check() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,13 +113,31 @@ func (f *Files) check() error {
 		return nil
 	}
 	f.checked = now
-	for path, was := range f.files {
+	for _, name := range f.unconfirmed() {
+		path := filepath.Join(f.dir, name)
 		is, err := os.Stat(path)
-		if lost := compare(path, was, is, err); lost != nil {
+		if lost := compare(path, f.files[name].info, is, err); lost != nil {
 			return lost
 		}
 	}
 	return nil
+}
+
+// unconfirmed returns the files that the directory does not list with their inode numbers. That proves
+// no loss: a file may be a link, and some file systems list other numbers.
+func (f *Files) unconfirmed() (names []string) {
+	readInodes(f.dir, func(name []byte, inode uint64) {
+		if listed := f.files[string(name)]; listed != nil {
+			listed.confirmed = hasInode(listed.info, inode)
+		}
+	})
+	for name, listed := range f.files {
+		if !listed.confirmed {
+			names = append(names, name)
+		}
+		listed.confirmed = false
+	}
+	return names
 }
 
 // compare returns an error if the result of os.Stat proves that path no longer names the file was. Other
