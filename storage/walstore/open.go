@@ -68,7 +68,7 @@ func openOn(vfs types.VFS, dir string, o logstore.Options, segmentSize int64) (l
 		gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock,
 		files: new(inventory.Files), dir: dir, segmentSize: int(segmentSize), logger: hclogOf(o.Logger),
 	}
-	s.vfs = listedFS{vfs, s.files}
+	s.vfs = &deferringFS{VFS: listedFS{vfs, s.files}}
 	if err := s.files.Scan(dir, isSegment); err != nil {
 		return nil, errors.Join(fmt.Errorf("open wal log store in %s: %w", dir, err), lock.Release())
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/segment"
-	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
@@ -41,7 +40,7 @@ type Store struct {
 	writing   sync.Mutex // held during appends and deletions
 	deleteErr error
 
-	vfs         types.VFS
+	vfs         *deferringFS
 	files       *inventory.Files
 	dir         string
 	segmentSize int
@@ -133,19 +132,30 @@ func (s *Store) DeleteRange(low, high uint64) error {
 		return err
 	}
 	defer s.gate.Leave()
+	unlisted, err := s.truncate(low, high)
+	for _, name := range unlisted {
+		if err := s.vfs.Delete(s.dir, name); err != nil { // the next open tries again
+			s.logger.Error("failed to delete old segment", "file", name, "err", err)
+		}
+	}
+	return err
+}
+
+// truncate deletes entries, and returns the segments whose files remain to be removed.
+func (s *Store) truncate(low, high uint64) (unlisted []string, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	first, firstErr := s.wal.FirstIndex()
 	last, lastErr := s.wal.LastIndex()
 	if err := errors.Join(s.deleteErr, firstErr, lastErr); err != nil || low > high || low > last {
-		return err
+		return nil, err
 	}
 	// raft-wal adds one to the upper end, which must not overflow.
-	err := s.wal.DeleteRange(low, min(high, last))
+	unlisted, err = s.vfs.collect(func() error { return s.wal.DeleteRange(low, min(high, last)) })
 	if valid := low <= first || high >= last; err != nil && valid {
 		s.deleteErr = fmt.Errorf("the log must be opened again after a failed deletion: %w", err)
 	}
-	return err
+	return unlisted, err
 }
 
 // Set stores a value.
