@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -34,6 +36,8 @@ type Store struct {
 	gate lifecycle.Gate
 	lock *dirlock.Lock
 	db   *raftboltdb.BoltStore
+
+	deleting sync.Mutex // held across the steps of a deletion
 
 	dir     string
 	options *bbolt.Options
@@ -86,7 +90,12 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return s.db.StoreLogs(logs)
 }
 
-// DeleteRange removes the entries from low to high, inclusive.
+// deleteStep is how many entries one transaction deletes from the head of the log. Appends wait for
+// a transaction, and a busy node deletes hundreds of thousands of entries after a snapshot.
+const deleteStep = 4096
+
+// DeleteRange removes the entries from low to high, inclusive. It removes the head of the log in steps,
+// oldest first, so a crash may leave the rest of the range, but no hole.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -95,7 +104,23 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	if low > high {
 		return nil
 	}
-	return s.db.DeleteRange(low, high)
+	s.deleting.Lock()
+	defer s.deleting.Unlock()
+	for {
+		first, firstErr := s.db.FirstIndex()
+		last, lastErr := s.db.LastIndex()
+		if err := errors.Join(firstErr, lastErr); err != nil {
+			return err
+		}
+		isHead := low <= first && first <= high && high < last
+		if !isHead || high-first < deleteStep {
+			return s.db.DeleteRange(low, high)
+		}
+		if err := s.db.DeleteRange(first, first+deleteStep-1); err != nil {
+			return err
+		}
+		runtime.Gosched() // or this goroutine would get bbolt's lock again before a waiting append
+	}
 }
 
 // Set stores a value.
