@@ -111,9 +111,9 @@ func (w *highWaterMark) set(change func(*record)) error {
 	w.mu.Lock()
 	change(&w.rec)
 	rec := w.rec
-	w.pending = time.Time{}
+	w.writes, w.pending = w.pending, time.Time{}
 	w.mu.Unlock()
-	return w.mark.write(rec)
+	return w.write(rec)
 }
 
 // flush brings the file up to date, waiting for any write in progress.
@@ -127,6 +127,11 @@ func (w *highWaterMark) flush() error {
 	if !behind {
 		return w.mark.broken
 	}
+	return w.write(rec)
+}
+
+// write writes rec to the file. The caller holds writing, and has set writes.
+func (w *highWaterMark) write(rec record) error {
 	err := w.mark.write(rec)
 	w.mu.Lock()
 	w.writes = time.Time{}

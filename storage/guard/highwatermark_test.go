@@ -7,6 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/storage/memstore"
 )
 
 // clockedFile is a file with slow syncs. It records when each ended and what it made durable.
@@ -200,6 +204,34 @@ func TestMarkThatCannotBeWrittenIsReported(t *testing.T) {
 		synctest.Wait()
 		if !errors.Is(reported, broken) {
 			t.Errorf("got %v reported, want the error of the disk", reported)
+		}
+	})
+}
+
+// While a truncation of the head writes the mark, appends continue until the mark lags too far.
+func TestAppendsDuringHeadTruncation(t *testing.T) {
+	inBubble(t, &clockedFile{takes: 3 * window}, false, func(t *testing.T, w *highWaterMark) {
+		l := &checkedLog{Store: memstore.New(), deleting: newDiskMutex(), mu: newDiskMutex(), highWater: w, trailer: plainTrailer}
+		l.sums.Store(new(spans))
+		waits := func(index uint64) bool {
+			began := time.Now()
+			if err := l.StoreLog(&raft.Log{Index: index, Term: 1}); err != nil {
+				t.Error(err)
+			}
+			return time.Since(began) > 0
+		}
+		waits(1)
+		waits(2)
+		deleted := make(chan error)
+		go func() { deleted <- l.DeleteRange(1, 1) }()
+		if time.Sleep(window / 2); waits(3) {
+			t.Error("an append waited for the truncation")
+		}
+		if time.Sleep(window / 2); !waits(4) {
+			t.Error("an append was acknowledged while the mark lacked an entry from before the window")
+		}
+		if err := <-deleted; err != nil {
+			t.Error(err)
 		}
 	})
 }

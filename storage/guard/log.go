@@ -28,6 +28,7 @@ type checkedLog struct {
 	// reader loads it before the entry.
 	sums atomic.Pointer[spans]
 
+	deleting  diskMutex      // held while a deletion changes the mark; acquired before mu
 	mu        diskMutex      // serializes writes to the tail of the log
 	last      uint64         // last index; maintained only with a mark
 	highWater *highWaterMark // nil if the guard is off or the store is read-only
@@ -183,32 +184,32 @@ func (l *checkedLog) DeleteRange(low, high uint64) error {
 	if l.highWater == nil || low > high {
 		return l.Store.DeleteRange(low, high)
 	}
-	l.mu.Lock()
-	first, last, err := bounds(l.Store)
-	if err == nil && low <= last && high >= last {
-		defer l.mu.Unlock()
-		return l.truncateTail(low, high, first)
-	}
-	if err == nil && high >= first && high < last {
-		err = l.prepareDelete(low, high, first)
-	}
-	// Release the lock so that appends can continue: Raft truncates the head in the
-	// background.
-	l.mu.Unlock()
-	if err != nil {
+	if done, err := l.prepareDelete(low, high); done || err != nil {
 		return err
 	}
 	return l.Store.DeleteRange(low, high)
 }
 
-// prepareDelete prepares the mark for removing the entries from low to high, when later
-// entries remain.
-func (l *checkedLog) prepareDelete(low, high, first uint64) error {
-	if low > first {
+// prepareDelete prepares the mark for removing the entries from low to high. If they are the tail of
+// the log, it also removes them.
+func (l *checkedLog) prepareDelete(low, high uint64) (done bool, err error) {
+	l.deleting.Lock()
+	defer l.deleting.Unlock()
+	l.mu.Lock()
+	unlock := sync.OnceFunc(l.mu.Unlock)
+	defer unlock()
+	first, last, err := bounds(l.Store)
+	switch {
+	case err != nil, low > last, high < first:
+		return false, err
+	case high >= last:
+		return true, l.truncateTail(low, high, first)
+	case low > first:
 		sums := append(l.sums.Load().below(low), l.sums.Load().above(high)...)
-		return l.change(func(r *record) { r.sums = sums })
+		return false, l.change(func(r *record) { r.sums = sums })
 	}
-	return l.change(func(r *record) { r.low = max(r.low, high+1) })
+	unlock() // Raft truncates the head in the background, and appends need not wait for that
+	return false, l.change(func(r *record) { r.low = max(r.low, high+1) })
 }
 
 // truncateTail removes the entries from low on. The mark stays accurate throughout: it is
@@ -262,6 +263,8 @@ func (l *checkedLog) endBelow(low, first uint64) (index, term uint64, err error)
 // state of the disk unknown.
 func (l *checkedLog) Close() error {
 	l.closing.Do(func() {
+		l.deleting.Lock()
+		defer l.deleting.Unlock()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.highWater != nil {

@@ -130,7 +130,7 @@ func (o *opening) syncAfterCrash() error {
 
 // wrap guards s, and closes s if that fails.
 func (o *opening) wrap(s logstore.Store) (logstore.Store, error) {
-	l := &checkedLog{mu: newDiskMutex(), Store: s, dir: o.dir, logger: o.logger, stop: o.stop}
+	l := &checkedLog{deleting: newDiskMutex(), mu: newDiskMutex(), Store: s, dir: o.dir, logger: o.logger, stop: o.stop}
 	l.sums.Store(&spans{})
 	err := catchPanic(o.logger, func() error { return o.prepare(l) })
 	if err == nil {
