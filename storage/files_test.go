@@ -24,7 +24,7 @@ var checkedStores = []struct {
 }{
 	{"bolt", "", "raft.db", boltstore.Open},
 	{"wal", "segment=64KiB", "*.wal", walstore.Open},
-	{"pebble", "", "pebble/*.log", pebblestore.Open},
+	{"pebble", "memtable=1MiB", "pebble/*.log", pebblestore.Open},
 }
 
 // openChecked opens a store in a new directory, and returns that.
@@ -129,7 +129,7 @@ func TestPebbleSurvivesWithoutItsDirectory(t *testing.T) {
 	if err := errors.Join(files.CheckFiles(), os.RemoveAll(dir)); err != nil {
 		t.Fatal(err)
 	}
-	_ = s.StoreLog(&raft.Log{Index: 1, Term: 1, Data: make([]byte, 2<<20)}) // fills the memtable; only CheckFiles must fail
+	_ = s.StoreLog(&raft.Log{Index: 1, Term: 1, Data: make([]byte, 4<<20)}) // fills the memtable; only CheckFiles must fail
 	if err := files.CheckFiles(); err == nil {
 		t.Error("CheckFiles: got no error")
 	}

@@ -1,16 +1,16 @@
 // Package pebblestore is a Raft log store on CockroachDB's pebble, a log-structured merge
 // tree.
 //
-// Choose it when the log is long or its entries large: an append is one synced write to
-// pebble's own log, a truncated head costs one range tombstone, and every block is
-// checksummed. Its log may have gaps.
+// An append is one synced write to pebble's own log, a truncated head costs one range
+// tombstone, and every block is checksummed. Its log may have gaps. Each entry is written
+// a second time, to a table, so large entries cost twice the disk bandwidth of walstore.
 //
 // Settings, as in -log-store=pebble:memtable=32MiB,cache=16MiB:
 //
-//   - memtable=SIZE (default 1MiB): how much is held in memory before it is written to a
+//   - memtable=SIZE (default 4MiB): how much is held in memory before it is written to a
 //     table. pebble keeps up to four write-ahead logs of that size for reuse, regardless
-//     of the log's size: with 16MiB a log of 3 MiB took 50 MiB on disk, with 1MiB 4.6,
-//     and the median append was 1.07 times as long.
+//     of the log's size. Keep it above twice the size of an append, or each one costs a
+//     table, a new write-ahead log and their syncs.
 //   - cache=SIZE (default 8MiB): the cache of table blocks. Raft reads old entries only
 //     for followers that lag.
 //

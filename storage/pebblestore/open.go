@@ -26,7 +26,9 @@ const (
 	treeName  = "pebble"
 	draftName = "pebble.new"
 
-	defaultMemtable = 1 << 20
+	// A batch of over half a memtable gets a table and a write-ahead log of its own. This size keeps
+	// that from happening to values of up to 1 MiB.
+	defaultMemtable = 4 << 20
 	defaultCache    = 8 << 20
 
 	// retryPause slows the retries of background work whose files are gone or damaged, until the store is closed.
@@ -40,6 +42,8 @@ type opener struct {
 	memtable, cache int64
 	files           inventory.Files
 
+	// first is the first index of the log, for tableEnd.
+	first atomic.Uint64
 	// notRemoved is why pebble last failed to remove an obsolete file. It tries again when it is opened.
 	notRemoved atomic.Pointer[error]
 	// damaged is the corruption that background work has met.
@@ -57,6 +61,7 @@ func (o *opener) open() (*pebble.DB, error) {
 		}
 	}
 	opts := treeOptions(o.options, o.memtable, o.cache)
+	opts.Experimental.SpanPolicyFunc = o.tableEnd
 	opts.EventListener.TableDeleted = func(i pebble.TableDeleteInfo) { o.removed(i.Err) }
 	opts.EventListener.WALDeleted = func(i pebble.WALDeleteInfo) { o.removed(i.Err) }
 	opts.EventListener.DataCorruption = func(pebble.DataCorruptionInfo) {} // the read fails too; the default panics
@@ -135,6 +140,9 @@ func treeOptions(o logstore.Options, memtable, cache int64) *pebble.Options {
 		EventListener:      &pebble.EventListener{BackgroundError: fatalOnError(logger)},
 		ReadOnly:           o.ReadOnly,
 	}
+	// A flush writes one table, which leaves level 0 at once. pebble moves a single table without
+	// rewriting it, but rewrites all that have gathered there when it compacts any of them.
+	opts.TargetFileSizes[0], opts.L0CompactionFileThreshold = 2*memtable, 1
 	if o.ReadOnly {
 		opts.FS = unlockedFS{vfs.Default}
 	}

@@ -86,6 +86,7 @@ func (s *Store) setBounds(b bounds) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bounds = b
+	s.tree.first.Store(b.first)
 }
 
 // GetLog reads the entry at index into log.

@@ -1,6 +1,7 @@
 package pebblestore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"time"
@@ -60,8 +61,9 @@ func (r *reclaimer) run(ctx context.Context) {
 		case <-r.wake:
 		}
 		worked := false
-		for _, dead := range r.store.loadBounds().outside() {
-			did, err := reclaim(ctx, r.store.db, dead)
+		for _, dead := range []func(bounds) keyRange{bounds.before, bounds.after} {
+			// The log grows during a compaction, so each needs the current bounds.
+			did, err := reclaim(ctx, r.store.db, dead(r.store.loadBounds()))
 			if err != nil && !errors.Is(err, context.Canceled) {
 				r.store.logger.Errorf("reclaim the space of truncated entries: %v", err)
 			}
@@ -81,13 +83,20 @@ func (r *reclaimer) run(ctx context.Context) {
 // keyRange is the half-open range [from, to).
 type keyRange struct{ from, to []byte }
 
-// outside returns the key ranges outside the log's bounds.
-func (b bounds) outside() []keyRange {
-	lowest, end := []byte{logPrefix}, []byte{logPrefix + 1}
-	if b.first == 0 {
-		return []keyRange{{lowest, end}}
+// before and after return the key ranges outside the log's bounds. All entries come after an empty log.
+func (b bounds) before() keyRange { return keyRange{[]byte{logPrefix}, logKey(b.first)} }
+func (b bounds) after() keyRange  { return keyRange{afterLogKey(b.last), []byte{logPrefix + 1}} }
+
+// tableEnd tells pebble where a table that begins at start must end, so that deleted entries, the
+// log and the votes never share one. A table with a truncation's tombstone and the newest entries
+// would span the whole log, and compacting it would rewrite every entry.
+func (o *opener) tableEnd(start []byte) (pebble.SpanPolicy, []byte, error) {
+	for _, end := range [][]byte{logKey(o.first.Load()), {logPrefix + 1}} {
+		if bytes.Compare(start, end) < 0 {
+			return pebble.SpanPolicy{}, end, nil
+		}
 	}
-	return []keyRange{{lowest, logKey(b.first)}, {afterLogKey(b.last), end}}
+	return pebble.SpanPolicy{}, nil, nil
 }
 
 // reclaim compacts dead if it holds enough data, and reports whether it did.

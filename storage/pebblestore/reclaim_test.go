@@ -22,8 +22,8 @@ func TestSpaceIsReclaimed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			s := openStore(t, dir, logstore.Options{})
-			random := rand.NewChaCha8([32]byte{}) // incompressible data
+			s := openStore(t, dir, logstore.Options{Arg: "memtable=1MiB"}) // the write-ahead logs stay small
+			random := rand.NewChaCha8([32]byte{})                          // incompressible data
 			for next := uint64(1); next <= most; {
 				logs := make([]*raft.Log, 50)
 				for i := range logs {
@@ -49,6 +49,54 @@ func TestSpaceIsReclaimed(t *testing.T) {
 				time.Sleep(20 * time.Millisecond)
 			}
 		})
+	}
+}
+
+// storeLarge stores incompressible entries of 512 KiB.
+func storeLarge(t *testing.T, s *Store, first, last uint64) {
+	t.Helper()
+	data := make([]byte, 512<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
+	for index := first; index <= last; index++ {
+		if err := s.StoreLog(&raft.Log{Index: index, Term: 1, Data: data}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLargeEntriesShareTables(t *testing.T) {
+	s := openStore(t, t.TempDir(), logstore.Options{})
+	storeLarge(t, s, 1, 20)
+	if got := s.db.Metrics().Flush.Count; got > 10 {
+		t.Errorf("20 entries took %d flushes, want at most 10", got)
+	}
+}
+
+func TestTruncationDoesNotRewriteTheLog(t *testing.T) {
+	s := openStore(t, t.TempDir(), logstore.Options{})
+	s.reclaimer.close() // the test takes its place
+	for first := uint64(1); first <= 40; first += 2 {
+		storeLarge(t, s, first, first+1)
+		if err := s.db.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		for s.db.Metrics().Compact.NumInProgress > 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	if err := s.DeleteRange(1, 10); err != nil {
+		t.Fatal(err)
+	}
+	storeLarge(t, s, 41, 41)
+	if did, err := reclaim(t.Context(), s.db, s.loadBounds().before()); err != nil || !did {
+		t.Fatalf("reclaim: got %v, %v", did, err)
+	}
+	var rewritten uint64
+	for _, level := range s.db.Metrics().Levels {
+		rewritten += level.TableBytesCompacted
+	}
+	if rewritten > defaultMemtable {
+		t.Errorf("compactions rewrote %d bytes, want at most a memtable", rewritten)
 	}
 }
 
