@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway etcd-archive fuzz bench-commit bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-pods bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway etcd-archive fuzz bench-commit bench-steady bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-pods bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -228,6 +228,13 @@ go-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
 
 bench-commit: ## compare log stores, cluster sizes and networks, in nine minutes
 	@$(call go-bench,bench,-bench Commit)
+
+STEADY_FLAGS ?=
+
+# This benchmark has its own rounds.
+bench-steady: ## measure the log stores' tail latency across truncations, in ten minutes: STEADY_FLAGS=-steady.duration=1m
+	@sh scripts/measured.sh docs/bench/steady.txt 'make $@$(if $(STEADY_FLAGS), STEADY_FLAGS="$(STEADY_FLAGS)")' \
+		$(GO) test -C bench -run '^$$' -bench Steady -timeout 0 -steady.value=128,16KiB,512KiB -steady.duration=10s -steady.series $(STEADY_FLAGS)
 
 STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
 

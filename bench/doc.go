@@ -3,9 +3,14 @@
 //
 //	go test -bench .
 //
-// It takes under three minutes and ends with a table. With -short it measures a third of the table,
-// and a pattern such as -bench Commit/store=wal/nodes=5 selects a part. [Run] puts your own log
-// store or transport into the same table.
+// It takes about four minutes. BenchmarkCommit prints a table of latencies on a fresh store.
+// BenchmarkSteady measures the tail latency at a fixed rate, across snapshots and truncations, and
+// ends with a conclusion. Flags set its load:
+//
+//	go test -bench Steady -steady.rate=500 -steady.value=16KiB -steady.duration=20s
+//
+// With -short they measure a third, and a pattern such as -bench Commit/store=wal/nodes=5 selects a
+// part. [Run] and [RunSteady] put your own log store or transport into the same tables.
 //
 // The clusters run in this process, and talk over real TCP connections with a delay. Their data is
 // written to TMPDIR, which should be on the disk to be measured, not in memory.

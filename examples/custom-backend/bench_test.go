@@ -14,3 +14,9 @@ func BenchmarkCommit(b *testing.B) {
 	plugs.LogStores["mine"] = filelog.Open
 	bench.Run(b, plugs)
 }
+
+func BenchmarkSteady(b *testing.B) {
+	plugs := app.Plugs{LogStores: app.Builtin().LogStores}
+	plugs.LogStores["mine"] = filelog.Open
+	bench.RunSteady(b, plugs)
+}

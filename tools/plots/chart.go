@@ -1,14 +1,39 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
+	"image/color"
+	"os"
 	"strconv"
 
 	"gonum.org/v1/plot"
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/plotutil"
 	"gonum.org/v1/plot/vg"
+	"gonum.org/v1/plot/vg/draw"
+	"gonum.org/v1/plot/vg/vgsvg"
 )
+
+// savePanels writes rows of panels as one chart.
+func savePanels(panels [][]*plot.Plot, height vg.Length, to string) error {
+	image := vgsvg.New(22*vg.Centimeter, height)
+	whole := draw.New(image)
+	whole.SetColor(color.White)
+	whole.Fill(whole.Rectangle.Path())
+	const pad = 4 * vg.Millimeter
+	tiles := draw.Tiles{Rows: len(panels), Cols: len(panels[0]), PadX: pad, PadY: pad, PadTop: pad, PadBottom: pad, PadLeft: pad, PadRight: pad}
+	for i, row := range plot.Align(panels, tiles, whole) {
+		for j, canvas := range row {
+			panels[i][j].Draw(canvas)
+		}
+	}
+	var svg bytes.Buffer
+	if _, err := image.WriteTo(&svg); err != nil {
+		return err
+	}
+	return os.WriteFile(to, svg.Bytes(), 0o644)
+}
 
 // drawPeers draws the write throughput of each peer by the number of clients.
 func drawPeers(f *results, to string) error {

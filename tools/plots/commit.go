@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"image/color"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,8 +11,6 @@ import (
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/plotutil"
 	"gonum.org/v1/plot/vg"
-	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
 )
 
 // commitTable is the table that ends the commit benchmark, with the figures of all rounds.
@@ -144,22 +139,7 @@ func (t commitTable) draw(to string) error {
 		}
 		panels[i%2] = append(panels[i%2], p)
 	}
-	image := vgsvg.New(22*vg.Centimeter, 13*vg.Centimeter)
-	whole := draw.New(image)
-	whole.SetColor(color.White)
-	whole.Fill(whole.Rectangle.Path())
-	const pad = 4 * vg.Millimeter
-	tiles := draw.Tiles{Rows: 2, Cols: len(panels[0]), PadX: pad, PadY: pad, PadTop: pad, PadBottom: pad, PadLeft: pad, PadRight: pad}
-	for i, row := range plot.Align(panels, tiles, whole) {
-		for j, canvas := range row {
-			panels[i][j].Draw(canvas)
-		}
-	}
-	var svg bytes.Buffer
-	if _, err := image.WriteTo(&svg); err != nil {
-		return err
-	}
-	return os.WriteFile(to, svg.Bytes(), 0o644)
+	return savePanels(panels, 13*vg.Centimeter, to)
 }
 
 // panel draws the p50 of each store as a bar, and the limit as a line.

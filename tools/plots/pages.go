@@ -19,6 +19,9 @@ func load(dir string) (p published, err error) {
 	for _, t := range tables {
 		names = append(names, t.from)
 	}
+	if _, err := os.Stat(filepath.Join(dir, steadyFile)); err == nil {
+		names = append(names, steadyFile)
+	}
 	p.files = make(map[string]*results)
 	for _, name := range names {
 		if p.files[name], err = read(filepath.Join(dir, name)); err != nil {
@@ -36,6 +39,14 @@ func (p published) pages(root string) (map[string]string, error) {
 		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64")},
 	}
 	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"]}}
+	if f := p.files[steadyFile]; f != nil {
+		text, err := steadyText(f)
+		if err != nil {
+			return nil, err
+		}
+		page := filepath.Join("docs", performance)
+		parts[page][steadyFile], sources[page] = text, append(sources[page], f)
+	}
 	for _, t := range tables {
 		text, err := t.text(p.files[t.from])
 		if err != nil {

@@ -18,6 +18,7 @@ type results struct {
 	headers []map[string]string // what scripts/measured.sh wrote above each run: date, commit, command, cpu and cpus
 	rounds  int                 // how often the most frequent benchmark was run
 	tables  map[string]string   // Markdown tables in the file, by their first cell
+	series  []series
 }
 
 // result is one benchmark line: the parts of its name, and its figures by unit.
@@ -33,6 +34,9 @@ func read(name string) (*results, error) {
 		return nil, err
 	}
 	f := &results{tables: tablesIn(string(data))}
+	if f.series, err = seriesIn(string(data)); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
 	for block := range strings.SplitSeq(string(data), "\n\n") {
 		if strings.HasPrefix(block, "date:") {
 			f.headers = append(f.headers, parseHeader(block))
@@ -44,8 +48,9 @@ func read(name string) (*results, error) {
 		switch r := reader.Result().(type) {
 		case *benchfmt.Result:
 			f.all = append(f.all, newResult(r))
-			runs[r.Name.String()]++
-			f.rounds = max(f.rounds, runs[r.Name.String()])
+			benchmark, _, _ := strings.Cut(r.Name.String(), "/round=")
+			runs[benchmark]++
+			f.rounds = max(f.rounds, runs[benchmark])
 		case *benchfmt.SyntaxError:
 			return nil, r
 		}
