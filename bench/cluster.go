@@ -170,7 +170,7 @@ func (c *cluster) open(i int) (*node.Node, error) {
 		Store: log, Snapshots: timedSnapshots{snaps, log}, Transport: trans,
 		Incarnation: rand.Uint64(), LogStoreName: c.store, TransportName: c.transport,
 		Bootstrap: i == 0, OnFail: onFail, Timing: c.timing,
-		KeepSlowLeader: true, NoEarlyElections: true, // a stall is to be measured, and the first node must stay the leader
+		KeepSlowLeader: true, NoEarlyElections: true, // a stall is to be measured, not avoided
 	})
 	if err != nil {
 		return nil, err

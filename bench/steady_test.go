@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 	"github.com/forkbikash/keyval/storage/boltstore"
@@ -35,9 +36,17 @@ func TestEveryNodeTruncates(t *testing.T) {
 func TestMissingWriteIsNoticed(t *testing.T) {
 	w := workload{setup{inMemory, "tcp", 1, 1, 128, local}, 1, time.Second}
 	c := startWarm(t, app.Builtin(), w.setup)
-	r := &recording{acks: []*ack{{revision: c.leader().Revision() + 1}}}
+	r := &recording{acks: []*ack{{revision: c.leader().Revision()}}} // that revision wrote another key
 	if err := w.checkState(c, r); err == nil || !strings.Contains(err.Error(), "lacks the value") {
 		t.Errorf("got %v, want an error about the missing value", err)
+	}
+}
+
+func TestWritesFollowTheLeader(t *testing.T) {
+	c := startWarm(t, app.Builtin(), setup{inMemory, "tcp", 3, 1, 128, local})
+	c.leader().HandOver()
+	if _, err := c.proposeWithRetry(command.Write(command.Put(key(0), nil))); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -35,7 +35,7 @@ const (
 	// The defaults of [node.Timing].
 	snapshotBytes, trailingLogs, logCache = 64 << 20, 10240, 512
 
-	// patience bounds the wait for truncations that are overdue, and for followers.
+	// patience bounds the wait for a write, for overdue truncations, and for followers.
 	patience = time.Minute
 )
 
@@ -96,7 +96,7 @@ func (w workload) run(dir string, plugs app.Plugs, volatile bool) (*recording, e
 
 // record writes for the duration, and then until every node has truncated its log often enough.
 func (w workload) record(c *cluster) (*recording, error) {
-	_, err := c.propose(command.Configure(&pb.Settings{
+	_, err := c.proposeWithRetry(command.Configure(&pb.Settings{
 		HistoryBytes: new(uint64(stateBytes)), JournalBytes: new(uint64(0)), MaxValueBytes: new(uint64(max(w.value, 1<<20))),
 	}))
 	if err != nil {
@@ -121,7 +121,7 @@ func (w workload) record(c *cluster) (*recording, error) {
 		slots <- struct{}{}
 		r.acks = append(r.acks, one)
 		writing.Go(func() {
-			revision, err := c.putPatiently(key(n%w.keys()), c.text(n))
+			revision, err := c.proposeWithRetry(command.Write(command.Put(key(n%w.keys()), c.text(n))))
 			*one = ack{time.Since(due), revision}
 			if <-slots; err != nil {
 				c.fail(err)
@@ -151,14 +151,26 @@ func (w workload) finished(c *cluster, began time.Time, n int) bool {
 	return i < 0
 }
 
-// putPatiently repeats a write that the leader sheds.
-func (c *cluster) putPatiently(key, value []byte) (revision uint64, err error) {
-	for {
-		if revision, err = c.propose(command.Write(command.Put(key, value))); !errors.Is(err, node.ErrBusy) {
+// proposeWithRetry repeats a command after load shedding or an election, as a client would. Either
+// then shows as a stall.
+func (c *cluster) proposeWithRetry(cmd *pb.Command) (revision uint64, err error) {
+	for began := time.Now(); time.Since(began) < patience; {
+		for _, m := range c.members {
+			if revision, err = c.propose(m, cmd); !errors.As(err, new(*node.NotLeaderError)) {
+				break
+			}
+		}
+		if !isTemporary(err) {
 			return revision, err
 		}
-		time.Sleep(500 * ms) // thousands of quicker retries would prolong the overload
+		time.Sleep(500 * ms) // thousands of quicker retries would prolong an overload
 	}
+	return 0, fmt.Errorf("a write was refused for %v: %w: lower -steady.rate, or use an idle machine", patience, err)
+}
+
+func isTemporary(err error) bool {
+	return errors.Is(err, node.ErrBusy) || errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrUnknownOutcome) ||
+		errors.As(err, new(*node.NotLeaderError))
 }
 
 // checkState checks that every node has the last acknowledged value of every key.
@@ -169,10 +181,11 @@ func (w workload) checkState(c *cluster, r *recording) error {
 			newest[n%w.keys()] = n
 		}
 	}
+	last := slices.Max(figures(r.acks, func(a *ack) uint64 { return a.revision }))
 	ctx, cancel := context.WithTimeout(c.healthy, patience)
 	defer cancel()
 	for i, m := range c.members {
-		if err := poll(ctx, func() bool { return m.Revision() >= c.leader().Revision() }); err != nil {
+		if err := poll(ctx, func() bool { return m.Revision() >= last }); err != nil {
 			return fmt.Errorf("wait for node %d to apply all writes: %w", i, err)
 		}
 		for k, n := range newest {

@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // keys is the number of distinct keys that are written.
@@ -85,12 +86,12 @@ func (c *cluster) write(more func() bool) (m measured, err error) {
 }
 
 func (c *cluster) put(n int) error {
-	_, err := c.propose(command.Write(command.Put(key(n*7919%keys), c.text(n)))) // a prime, to spread consecutive writes
+	_, err := c.propose(c.leader(), command.Write(command.Put(key(n*7919%keys), c.text(n)))) // a prime, to spread consecutive writes
 	return err
 }
 
-func (c *cluster) propose(cmd *pb.Command) (revision uint64, err error) {
-	r, err := c.leader().Propose(c.healthy, cmd)
+func (c *cluster) propose(to *node.Node, cmd *pb.Command) (revision uint64, err error) {
+	r, err := to.Propose(c.healthy, cmd)
 	return r.Revision, cmp.Or(context.Cause(c.healthy), err, r.Err)
 }
 
