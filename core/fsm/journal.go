@@ -9,10 +9,6 @@ import (
 )
 
 const (
-	defaultJournalBytes = 32 << 20
-	// maxJournalBytes bounds the time for which a revert or a purge scans the journal.
-	maxJournalBytes = 1 << 30
-
 	// editBytes is the overhead counted for an edit, in addition to its versions and its note.
 	editBytes = 96
 	// maxJournaledDeletes is how many keys the journal takes from the range deletions of one entry.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/setting"
 )
 
 var epoch = time.UnixMilli(1_800_000_000_000)
@@ -85,7 +85,7 @@ func allChanges(s *State, r Range, limit int) (all []Change) {
 
 // The largest change fits in a block of a snapshot.
 func TestSnapshotOfTheLargestChange(t *testing.T) {
-	most := func(name protoreflect.Name) *uint64 { return new(settings[name].most) }
+	most := func(name string) *uint64 { return new(setting.Named(name).Max) }
 	limits := &pb.Settings{MaxKeyBytes: most("max_key_bytes"), MaxValueBytes: most("max_value_bytes"), JournalBytes: most("journal_bytes")}
 	s := newTimed(t, limits)
 	put := command.Put(bytes.Repeat([]byte("k"), int(limits.GetMaxKeyBytes())), make([]byte, limits.GetMaxValueBytes()))

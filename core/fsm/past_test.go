@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/setting"
 )
 
 // forgetful returns a state whose recent history has one revision.
@@ -421,7 +422,7 @@ func TestPagesShareTheIndex(t *testing.T) {
 func BenchmarkPageOfThePast(b *testing.B) {
 	for _, edits := range []int{200_000, 2_000_000} {
 		b.Run(fmt.Sprint("edits=", edits), func(b *testing.B) {
-			s, r := forgetful(b, maxJournalBytes), rand.New(rand.NewPCG(1, 1))
+			s, r := forgetful(b, setting.Named("journal_bytes").Max), rand.New(rand.NewPCG(1, 1))
 			s.churn(r, edits/4, edits)
 			q := DiffQuery{Range: Prefix("k/"), Then: s.Revision() / 2, Past: true}
 			next := func() {

@@ -11,7 +11,6 @@ import (
 )
 
 const (
-	maxReservePercent = 50
 	// kubernetesReservePercent is the default of a cluster that has Kubernetes' keys.
 	kubernetesReservePercent = 20
 

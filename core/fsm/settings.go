@@ -2,43 +2,18 @@ package fsm
 
 import (
 	"fmt"
-	"math"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/setting"
 )
 
-const defaultQuota = 4 << 30
+var defaultQuota = setting.Named("quota_bytes").Default
 
-// settings holds the default and the allowed range of each setting. Changing a default in a release
-// makes replicas that start from an empty log diverge. Settings added after version 1 are absent
-// until they are set, which older releases cannot do, so the checksum matches theirs.
-var settings = map[protoreflect.Name]struct {
-	initial, least, most uint64
-	since                uint32
-}{
-	"history_revisions":    {100_000, 1, 1 << 40, version1},
-	"history_bytes":        {64 << 20, 0, 1 << 50, version1},
-	"quota_bytes":          {defaultQuota, 0, math.MaxUint64, version1},
-	"max_key_bytes":        {4 << 10, 1, maxKey, version1},
-	"max_value_bytes":      {1 << 20, 0, 32 << 20, version1},
-	"max_operations":       {128, 1, 1 << 20, version1},
-	"idempotency_requests": {100_000, 0, 1 << 30, version1},
-	"idempotency_bytes":    {16 << 20, 0, 1 << 50, version1},
-	"max_sessions":         {10_000, 1, 1 << 20, version1},
-
-	"max_requests_per_second": {0, 0, 1 << 30, version3},
-	"max_requests_at_once":    {0, 0, 1 << 30, version3},
-
-	"remove_silent_after_seconds": {0, 0, 1 << 30, version4},
-
-	"journal_bytes": {defaultJournalBytes, 0, maxJournalBytes, version8},
-
-	"reserve_percent": {0, 0, maxReservePercent, version9},
-
-	"hide_compacted": {0, 0, 1, version10},
+func settingOf(f protoreflect.FieldDescriptor) setting.Setting {
+	return setting.Named(string(f.Name()))
 }
 
 // limits holds the settings in the form that writes use.
@@ -54,12 +29,14 @@ type limits struct {
 	perSecond, atOnce              uint64
 }
 
-// initialSettings returns the defaults of the settings that exist in a version.
+// initialSettings returns the defaults of the settings that exist in a version. A state starts with those
+// of version 1. Later ones are absent until they are set, which older releases cannot do, so the checksum
+// matches theirs.
 func initialSettings(version uint32) *pb.Settings {
 	s := &pb.Settings{}
 	eachSetting(s, func(f protoreflect.FieldDescriptor, _ bool, _ uint64) {
-		if of := settings[f.Name()]; of.since <= version {
-			s.ProtoReflect().Set(f, protoreflect.ValueOfUint64(of.initial))
+		if of := settingOf(f); of.Version <= version {
+			s.ProtoReflect().Set(f, protoreflect.ValueOfUint64(of.Default))
 		}
 	})
 	return s
@@ -70,7 +47,7 @@ func (s *State) configure(c *pb.Configure) error {
 	changed := c.GetSettings()
 	var err error
 	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, _ uint64) {
-		if since := settings[f.Name()].since; present && !s.since(since) {
+		if since := settingOf(f).Version; present && !s.since(since) {
 			err = fmt.Errorf("%w: the setting %s requires version %d", ErrMinVersion, f.Name(), since)
 		}
 	})
@@ -94,12 +71,12 @@ func (c *cluster) value(f protoreflect.FieldDescriptor) uint64 {
 	if m := c.settings.ProtoReflect(); m.Has(f) {
 		return m.Get(f).Uint()
 	}
-	return settings[f.Name()].initial
+	return settingOf(f).Default
 }
 
 // hasDefault reports whether a setting has its default, and was never set explicitly.
 func (c *cluster) hasDefault(f protoreflect.FieldDescriptor) bool {
-	return c.explicit&settingBit(f) == 0 && c.value(f) == settings[f.Name()].initial
+	return c.explicit&settingBit(f) == 0 && c.value(f) == settingOf(f).Default
 }
 
 // withExplicit changes the settings that are present, and records that they were set explicitly.
@@ -155,8 +132,8 @@ func eachSetting(s *pb.Settings, visit func(f protoreflect.FieldDescriptor, pres
 func (c *cluster) withSettings(changed *pb.Settings) (*cluster, error) {
 	var err error
 	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
-		if allowed := settings[f.Name()]; present && err == nil && (value < allowed.least || value > allowed.most) {
-			err = fmt.Errorf("%w: %s can be from %d to %d, not %d", ErrSetting, f.Name(), allowed.least, allowed.most, value)
+		if allowed := settingOf(f); present && err == nil && (value < allowed.Min || value > allowed.Max) {
+			err = fmt.Errorf("%w: %s can be from %d to %d, not %d", ErrSetting, f.Name(), allowed.Min, allowed.Max, value)
 		}
 	})
 	if err != nil {

@@ -6,8 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/setting"
 )
 
 // Nodes of older releases have states without the newer settings. Until one of those is set, the
@@ -101,5 +104,23 @@ func TestExplicitSettingsAcrossBackups(t *testing.T) {
 	}
 	if r := applyIn(New(), version4, restoration(1, imported.Bytes(), 1<<20, false)...); r[len(r)-1].Err != nil {
 		t.Errorf("a cluster of version 4 refuses an import: %v", r[len(r)-1].Err)
+	}
+}
+
+func TestSettingsStayWithinRecords(t *testing.T) {
+	if key, value := setting.Named("max_key_bytes").Max, setting.Named("max_value_bytes").Max; key > maxKey || value > maxValue {
+		t.Errorf("the settings allow keys of %d bytes and values of %d, want at most %d and %d", key, value, maxKey, maxValue)
+	}
+}
+
+func TestSettingsNeedTheirVersion(t *testing.T) {
+	for _, of := range setting.All() {
+		changed := new(pb.Settings)
+		changed.ProtoReflect().Set(settingField(of.Name), protoreflect.ValueOfUint64(of.Max))
+		for version := uint32(version1); version <= newest; version++ {
+			if err := applyIn(New(), version, command.Configure(changed))[0].Err; (err == nil) != (version >= of.Version) {
+				t.Errorf("%s in version %d: got %v, want success from version %d on", of.Name, version, err, of.Version)
+			}
+		}
 	}
 }

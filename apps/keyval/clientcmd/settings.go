@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/setting"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
@@ -25,31 +26,24 @@ set NAME=VALUE work too.
 Settings:
 `
 
-// settingDocs describes each setting, in the order of the help.
-var settingDocs = []struct{ name, usage, initial string }{
-	{"quota_bytes", "limit on the total size of keys, values and leases; at the limit, writes that add data are refused; 0 for no limit", "4GiB"},
-	{"reserve_percent", "the last part of quota_bytes, in which a prefix can take only half of what is free, so that one program cannot fill the cluster; at most 50", "0, or 20 under Kubernetes"},
-	{"max_key_bytes", "size of the largest key; at most 65535", "4KiB"},
-	{"max_value_bytes", "size of the largest value; at most 32MiB", "1MiB"},
-	{"max_operations", "maximum number of entries in each list of a transaction: compare, success and failure", "128"},
-	{"history_revisions", "number of revisions in the recent history, which can be read and watched", "100000"},
-	{"history_bytes", "limit on the size of the replaced and deleted values in the recent history", "64MiB"},
-	{"journal_bytes", "size of the journal, which keeps older changes for keyval history and revert; at most 1GiB; 0 turns it off", "32MiB"},
-	{"hide_compacted", "1 lets only root read or revert to the versions from before a compaction by an etcd client", "0, or 1 with etcd's flags"},
-	{"max_requests_per_second", "request rate of each client, which is a user, or an address if authentication is disabled; 0 for no limit", "0"},
-	{"max_requests_at_once", "requests that each client can have in flight and, separately, its open watches; 0 for no limit", "0"},
-	{"idempotency_requests", "number of writes with an Idempotency-Key that are remembered, so that a retry is not applied twice", "100000"},
-	{"idempotency_bytes", "limit on the size of the responses that are remembered for retries", "16MiB"},
-	{"max_sessions", "maximum number of sessions, with which clients retry writes safely; beyond it, sessions are evicted", "10000"},
-	{"remove_silent_after_seconds", "how long a member may be unreachable before the leader removes it; 0 for never", "0"},
-}
-
 func settingsHelp() string {
 	var b strings.Builder
-	for _, d := range settingDocs {
-		b.WriteString(cmdline.HelpLine("  "+d.name, d.usage+" (default: "+d.initial+")", helpColumn))
+	for _, of := range setting.All() {
+		usage, initial := strings.ReplaceAll(of.Usage, "{max}", typedSetting(of.Name, of.Max)), typedSetting(of.Name, of.Default)
+		if of.OtherDefault != "" {
+			initial += ", or " + of.OtherDefault
+		}
+		b.WriteString(cmdline.HelpLine("  "+of.Name, usage+" (default: "+initial+")", helpColumn))
 	}
 	return b.String()
+}
+
+// typedSetting returns a value as a user would type it.
+func typedSetting(name string, value uint64) string {
+	if strings.HasSuffix(name, "_bytes") && value > 0 && value%(1<<10) == 0 && value < 1<<63 {
+		return bytesize.Exact(int64(value))
+	}
+	return strconv.FormatUint(value, 10)
 }
 
 // settingsCommand is keyval settings.
@@ -66,8 +60,8 @@ func settingsCommand() *command {
 			if err != nil {
 				return err
 			}
-			if changed.JournalBytes != nil {
-				if err := s.requireHistory(ctx); err != nil {
+			if version := settingsVersion(changed); version > 1 {
+				if err := s.requireVersion(ctx, version); err != nil {
 					return err
 				}
 			}
@@ -88,6 +82,14 @@ func settingsCommand() *command {
 			return s.showSettings(ctx, known, shown)
 		},
 	}
+}
+
+// settingsVersion returns the first format version that has all the settings that are present.
+func settingsVersion(s api.Settings) (version uint32) {
+	for name := range settingValues(s) {
+		version = max(version, setting.Named(name).Version)
+	}
+	return version
 }
 
 // parseSettingsArgs returns the settings to show and the arguments that change settings. The first
@@ -135,8 +137,7 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	}
 	for _, name := range names {
 		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
-		if name == "journal_bytes" && known.JournalBytes == nil || name == "reserve_percent" && known.ReservePercent == nil ||
-			name == "hide_compacted" && known.HideCompacted == nil {
+		if _, present := all[name]; !present {
 			value = "- (until all members are upgraded)"
 		}
 		rows = append(rows, []string{name, value})
@@ -178,7 +179,7 @@ func settingValues(s api.Settings) map[string]uint64 {
 }
 
 // settingNames returns the names of the settings that this release knows, in order. A cluster
-// reports some of them only after they have been set.
+// reports some of them only once all its members are upgraded.
 func settingNames() (names []string) {
 	for f := range reflect.TypeFor[api.Settings]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")

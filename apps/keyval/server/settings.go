@@ -13,6 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/setting"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -29,8 +30,8 @@ func (s *server) foundingSettings() *commandpb.Settings {
 
 // compactedReadable is [api.Diagnostics.CompactedReadable].
 func (s *server) compactedReadable() bool {
-	const version = 10 // of the setting
-	return s.node.Access().Enforced() && s.node.MinVersion() >= version && s.node.HasDefault("hide_compacted") &&
+	hide := setting.Named("hide_compacted")
+	return s.node.Access().Enforced() && s.node.MinVersion() >= hide.Version && s.node.HasDefault(hide.Name) &&
 		s.node.Settings().GetJournalBytes() > 0 && (s.cfg.EtcdLayout || s.node.Status().HistoryLimits.Held)
 }
 
