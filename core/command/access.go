@@ -1,8 +1,6 @@
 package command
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
@@ -36,40 +34,6 @@ func SetPassword(user, hash string) *pb.Command { return SetEtcdPassword(user, h
 // etcd can check. A cluster that does not use version 9 yet omits it.
 func SetEtcdPassword(user, hash, bcrypt string) *pb.Command {
 	return changeAccess(&pb.ChangeAccess{Change: &pb.ChangeAccess_SetPassword{SetPassword: &pb.SetPassword{User: user, Password: hash, EtcdPassword: bcrypt}}})
-}
-
-// withoutEtcdPassword returns c without a bcrypt hash for etcd. It does not change c.
-func withoutEtcdPassword(c *pb.Command) *pb.Command {
-	switch change := c.GetChangeAccess(); {
-	case change.GetAddUser().GetEtcdPassword() != "":
-		c = proto.CloneOf(c)
-		c.GetChangeAccess().GetAddUser().EtcdPassword = ""
-	case change.GetSetPassword().GetEtcdPassword() != "":
-		c = proto.CloneOf(c)
-		c.GetChangeAccess().GetSetPassword().EtcdPassword = ""
-	}
-	return c
-}
-
-// beforeVersion10 returns c without the fields of version 10 that only restrict access. It does not
-// change c.
-func beforeVersion10(c *pb.Command) *pb.Command {
-	change := c.GetChangeAccess()
-	if c.GetToken() == 0 && c.GetCredentialDigest() == 0 && !change.GetAddUser().GetNoPassword() && !change.GetSetPassword().GetAsEtcd() && !change.GetRevokeDerived() {
-		return c
-	}
-	c = proto.CloneOf(c)
-	c.Token, c.CredentialDigest = 0, 0
-	if u := c.GetChangeAccess().GetAddUser(); u != nil {
-		u.NoPassword = false
-	}
-	if p := c.GetChangeAccess().GetSetPassword(); p != nil {
-		p.AsEtcd = false
-	}
-	if change = c.GetChangeAccess(); change != nil {
-		change.RevokeDerived = false
-	}
-	return c
 }
 
 // GrantRole returns a command that gives a user a role.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/format"
 )
 
 var (
@@ -38,32 +39,27 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	if len(b) == 0 {
 		b = append(b, firstVersion)
 	}
-	if b[0] < 2 && c.GetEarliestAnswer() != 0 {
-		c = proto.CloneOf(c)
-		c.EarliestAnswer = 0
+	start := len(b)
+	b, err := appendCommand(b, c)
+	if err != nil {
+		return entry, err
 	}
-	if b[0] < 5 {
-		c = beforeVersion5(c)
+	if version := VersionOf(b); version < format.NewestInEntries() {
+		var fits bool
+		if b, fits = commandSchema().appendFitted(b[:start], b[start:], version); !fits {
+			return entry, ErrTooNew
+		}
 	}
-	if b[0] < 9 {
-		c = withoutEtcdPassword(c)
-	}
-	if b[0] < 10 {
-		c = beforeVersion10(c)
-	}
-	if b[0] < since(c) {
-		return entry, ErrTooNew
-	}
+	return b, nil
+}
+
+func appendCommand(b []byte, c *pb.Command) ([]byte, error) {
 	b = protowire.AppendTag(b, 1, protowire.BytesType)
 	if s, ok := plainSizes(c); ok {
 		return appendPlain(protowire.AppendVarint(b, uint64(s.command)), c, s), nil
 	}
 	b = protowire.AppendVarint(b, uint64(proto.Size(c)))
-	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, c)
-	if err != nil {
-		return entry, err
-	}
-	return b, nil
+	return proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, c)
 }
 
 const (

@@ -284,11 +284,13 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 		8: {WithMessage(Noop(), "why"), Revert(&pb.Revert{}), Purge(nil, nil), Configure(&pb.Settings{JournalBytes: proto.Uint64(0)})},
 		9: {
 			AnnounceMember(&pb.Announcement{}), WithdrawMember(1), SetMember(&pb.Member{EtcdId: 1}),
-			SetQuota(nil, 0, 0), Configure(&pb.Settings{ReservePercent: proto.Uint64(0)}),
+			Revert(&pb.Revert{LastRevision: 1}), SetQuota(nil, 0, 0), Configure(&pb.Settings{ReservePercent: proto.Uint64(0)}),
 			SetMember(&pb.Member{PeerUrls: []string{"a"}}), SetMember(&pb.Member{ClientUrls: []string{"a"}}),
 		},
 		10: {
 			Configure(&pb.Settings{HideCompacted: proto.Uint64(0)}), ReportArchive(&pb.Archive{}), ForgetArchive(""),
+			{Op: &pb.Command_StageBackup{StageBackup: &pb.StageBackup{Exact: true}}},
+			{Op: &pb.Command_RestoreBackup{RestoreBackup: &pb.RestoreBackup{Exact: true}}},
 			Grant(&pb.RolePermission{Right: pb.Right_RIGHT_ARCHIVE}), Revoke(&pb.RolePermission{Right: pb.Right_RIGHT_ARCHIVE}),
 			AddRole(&pb.Role{Rights: []pb.Right{pb.Right_RIGHT_ARCHIVE}}),
 		},

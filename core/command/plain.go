@@ -188,6 +188,11 @@ func plainSizes(c *pb.Command) (s sizes, ok bool) {
 	return s, !hasUnknown(c) && !hasUnknown(op.Write) && !hasUnknown(m)
 }
 
+// needsPrevious reports whether a mutation depends on the key's previous version.
+func needsPrevious(m *pb.Mutation) bool {
+	return m.GetKeepValue() || m.GetKeepLease() || m.GetPrevious()
+}
+
 func sizeNumber(v uint64) int {
 	if v == 0 {
 		return 0

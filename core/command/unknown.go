@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/format"
 )
 
 // HasUnknown reports whether m holds, at any depth, a field, oneof case or enum value that this
@@ -63,11 +64,12 @@ type schema struct {
 }
 
 type schemaField struct {
+	format.Field
 	known    bool
 	wireType protowire.Type
 	oneof    uint64
 	message  *schema
-	enum     protoreflect.EnumValueDescriptors
+	enum     map[protoreflect.EnumNumber]uint32 // the version of each value
 }
 
 var commandSchema = sync.OnceValue(func() *schema {
@@ -83,7 +85,7 @@ func schemaOf(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]*
 	seen[d.FullName()] = s
 	for i := range d.Fields().Len() {
 		field := d.Fields().Get(i)
-		f := schemaField{known: true}
+		f := schemaField{Field: format.Of(field), known: true}
 		switch field.Kind() {
 		case protoreflect.MessageKind:
 			f.wireType, f.message = protowire.BytesType, schemaOf(field.Message(), seen)
@@ -92,7 +94,11 @@ func schemaOf(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]*
 		case protoreflect.Fixed64Kind:
 			f.wireType = protowire.Fixed64Type
 		case protoreflect.EnumKind:
-			f.enum = field.Enum().Values()
+			f.enum = map[protoreflect.EnumNumber]uint32{}
+			for j := range field.Enum().Values().Len() {
+				value := field.Enum().Values().Get(j)
+				f.enum[value.Number()] = format.Of(value).Version
+			}
 		case protoreflect.BoolKind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.Int64Kind:
 		default:
 			f.known = false
@@ -137,7 +143,7 @@ func (f *schemaField) covers(value []byte) bool {
 		return f.message.covers(message)
 	case f.enum != nil:
 		n, _ := protowire.ConsumeVarint(value)
-		return f.enum.ByNumber(protoreflect.EnumNumber(n)) != nil //nolint:gosec // protobuf truncates it too
+		return f.enum[protoreflect.EnumNumber(n)] != 0 //nolint:gosec // protobuf truncates it too
 	}
 	return true
 }

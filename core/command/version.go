@@ -1,11 +1,8 @@
 package command
 
 import (
-	"slices"
-
-	"google.golang.org/protobuf/proto"
-
-	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // Version is the newest entry version that this build writes. It reads every version from 1 on.
@@ -15,90 +12,47 @@ const Version = 11
 // firstVersion is what every release reads.
 const firstVersion = 1
 
-// since returns the first version that supports everything in c. An older release would ignore part
-// of it, or stop.
-func since(c *pb.Command) byte {
-	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
-	switch {
-	case c.GetStageBackup().GetExact(), c.GetRestoreBackup().GetExact(), s != nil && s.HideCompacted != nil,
-		c.GetReportArchive() != nil, c.GetForgetArchive() != nil, namesRight(c.GetChangeAccess(), pb.Right_RIGHT_ARCHIVE):
-		return 10
-	case c.GetRevert().GetLastRevision() != 0, c.GetSetQuota() != nil, s != nil && s.ReservePercent != nil:
-		return 9
-	case c.GetAnnounceMember() != nil, c.GetWithdrawMember() != nil,
-		m.GetEtcdId() != 0, len(m.GetPeerUrls()) > 0, len(m.GetClientUrls()) > 0:
-		return 9
-	case c.GetMessage() != "", c.GetRevert() != nil, c.GetPurge() != nil, s != nil && s.JournalBytes != nil:
-		return 8
-	case c.GetHoldHistory() != nil:
-		return 7
-	case m.GetKey() != nil:
-		return 6
-	case m.GetNonvoting(), m.GetDrained(), s != nil && s.RemoveSilentAfterSeconds != nil,
-		c.GetCompact() != nil, c.GetGrantLease().GetId() != 0, c.GetTxn() != nil && needsVersion4(c.GetTxn()),
-		slices.ContainsFunc(c.GetWrite().GetMutations(), needsPrevious): // always rejected, but only if all members know the fields
-		return 4
-	case c.GetUser() != 0, c.GetChangeAccess() != nil, c.GetSetEncryption() != nil, c.GetStageBackup() != nil, c.GetRestoreBackup() != nil,
-		m.GetEncryptionChange() != 0, s != nil && (s.MaxRequestsPerSecond != nil || s.MaxRequestsAtOnce != nil):
-		return 3
-	}
-	return firstVersion
-}
-
-func namesRight(c *pb.ChangeAccess, r pb.Right) bool {
-	return c != nil && (c.GetGrant().GetRight() == r || c.GetRevoke().GetRight() == r || slices.Contains(c.GetAddRole().GetRights(), r))
-}
-
-// needsVersion4 reports whether a transaction uses a feature of version 4.
-func needsVersion4(t *pb.Txn) bool {
-	for _, c := range t.GetCompare() {
-		if _, isLease := c.GetTarget().(*pb.Compare_Lease); isLease || c.GetAll() != nil {
-			return true
+// appendFitted appends an encoded field whose message has the schema s, without the fields that a
+// version omits. It returns false if the version refuses one. It overwrites field, and never makes it
+// longer, so out may end where field begins.
+//
+// A cluster can stay at an older version for days, so this avoids reflection and allocations.
+func (s *schema) appendFitted(out, field []byte, version uint32) (_ []byte, ok bool) {
+	_, _, tagSize := protowire.ConsumeTag(field)
+	b, _ := protowire.ConsumeBytes(field[tagSize:])
+	kept := b[:0]
+	for len(b) > 0 {
+		number, wireType, n := protowire.ConsumeField(b)
+		if n < 0 || int(number) >= len(s.fields) {
+			return nil, false
 		}
-	}
-	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {
-		for _, o := range branch {
-			if m := o.GetMutation(); o.GetScan() != nil || o.GetTxn() != nil || m != nil && needsPrevious(m) {
-				return true
+		switch f := &s.fields[number]; {
+		case f.Version > version && f.Omitted:
+		case f.Version > version, f.enum != nil && f.enumVersion(b[:n]) > version:
+			return nil, false
+		case f.message != nil && wireType == protowire.BytesType:
+			if kept, ok = f.message.appendFitted(kept, b[:n], version); !ok {
+				return nil, false
 			}
+		default:
+			kept = append(kept, b[:n]...)
 		}
+		b = b[n:]
 	}
-	return false
+	return protowire.AppendBytes(append(out, field[:tagSize]...), kept), true
 }
 
-// needsPrevious reports whether a mutation depends on the key's previous version.
-func needsPrevious(m *pb.Mutation) bool {
-	return m.GetKeepValue() || m.GetKeepLease() || m.GetPrevious()
-}
-
-// beforeVersion5 returns c without the fields of version 5. It does not change c.
-func beforeVersion5(c *pb.Command) *pb.Command {
-	switch {
-	case c.GetConfigure().GetAsDefaults():
-		c = proto.CloneOf(c)
-		c.GetConfigure().AsDefaults = false
-	case c.GetTxn() != nil && hasVersion5(c.GetTxn()):
-		c = proto.CloneOf(c)
-		dropVersion5(c.GetTxn())
+// enumVersion returns the first version that has the values of an encoded field, which may be a packed list.
+func (f *schemaField) enumVersion(field []byte) (version uint32) {
+	_, wireType, n := protowire.ConsumeTag(field)
+	values := fields{rest: field[n:]}
+	if wireType == protowire.BytesType {
+		values.rest, _ = protowire.ConsumeBytes(values.rest)
 	}
-	return c
-}
-
-func hasVersion5(t *pb.Txn) bool {
-	has := func(o *pb.Operation) bool {
-		return o.GetScan().GetRefusedAfter() != nil || o.GetScan().GetSelection() != nil || o.GetTxn() != nil && hasVersion5(o.GetTxn())
+	for len(values.rest) > 0 {
+		value, n := protowire.ConsumeVarint(values.rest)
+		values.skip(n)
+		version = max(version, f.enum[protoreflect.EnumNumber(value)]) //nolint:gosec // protobuf truncates it too
 	}
-	return t.GetLargeAnswer() || slices.ContainsFunc(t.GetSuccess(), has) || slices.ContainsFunc(t.GetFailure(), has)
-}
-
-func dropVersion5(t *pb.Txn) {
-	t.LargeAnswer = false
-	for _, o := range slices.Concat(t.GetSuccess(), t.GetFailure()) {
-		if scan := o.GetScan(); scan != nil {
-			scan.RefusedAfter, scan.Selection = nil, nil
-		}
-		if within := o.GetTxn(); within != nil {
-			dropVersion5(within)
-		}
-	}
+	return version
 }
