@@ -5,15 +5,19 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/format"
 )
 
 func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readInfo) error {
@@ -24,11 +28,8 @@ func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readI
 // patchSettings changes the settings that the body names.
 func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	changed, err := decodeSettings(body)
-	if err == nil && changed.ReservePercent != nil && h.optional.usage != nil {
-		err = h.checkQuotas()
-	}
-	if err == nil && changed.HideCompacted != nil && !h.canHideCompacted() { // an older leader would call it unknown
-		err = command.ErrTooNew
+	if err == nil {
+		err = h.checkSettings(changed)
 	}
 	if err != nil {
 		return proposal{}, err
@@ -58,46 +59,59 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 	if err := strictjson.Decode(body, &s); err != nil {
 		return nil, badRequest(codeUnknownField, "%v: GET /settings lists the settings", err)
 	}
-	return &commandpb.Settings{
-		HistoryRevisions: s.HistoryRevisions, HistoryBytes: s.HistoryBytes, QuotaBytes: s.QuotaBytes,
-		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
-		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
-		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
-		HideCompacted: s.HideCompacted,
-	}, nil
+	changed := new(commandpb.Settings)
+	copySettings(changed, &s)
+	return changed, nil
+}
+
+// copySettings copies between an *api.Settings and a *commandpb.Settings, whose fields have the same names.
+func copySettings(to, from any) {
+	for f := range reflect.TypeFor[api.Settings]().Fields() {
+		reflect.ValueOf(to).Elem().FieldByName(f.Name).Set(reflect.ValueOf(from).Elem().FieldByName(f.Name))
+	}
+}
+
+// checkSettings refuses settings that a member lacks. A follower checks this itself, because an older
+// leader would call them unknown. A leader refuses them when it proposes them.
+func (h *Handler) checkSettings(changed *commandpb.Settings) error {
+	if changed.HideCompacted != nil && h.optional.hidden == nil {
+		return command.ErrTooNew
+	}
+	if leader, _ := h.node.Leader(); leader.ID == h.node.ID() || h.optional.history == nil {
+		return nil
+	}
+	if h.optional.freshness.CaughtUp() && format.Since(changed) > h.settingsVersion() {
+		return command.ErrTooNew
+	}
+	return nil
+}
+
+// settingsVersion returns the format version whose settings the API offers. Clients can rely on those
+// that are older than the history, even before a new cluster has learned the versions of its members.
+func (h *Handler) settingsVersion() uint32 {
+	const always = api.HistoryVersion - 1
+	if h.optional.history == nil {
+		return always
+	}
+	return max(always, h.optional.history.MinVersion())
 }
 
 // settings returns the settings that the cluster supports, so that a client can write them all back.
-func (h *Handler) settings() api.Settings {
-	s := wireSettings(h.node.Settings())
-	if h.checkHistory() != nil {
-		s.JournalBytes = nil
+func (h *Handler) settings() (s api.Settings) {
+	all, version := proto.CloneOf(h.node.Settings()), h.settingsVersion()
+	if all.ReservePercent = nil; h.optional.usage != nil {
+		all.ReservePercent = new(h.optional.usage.Reserve().Percent) // the default depends on the keys
 	}
-	if s.ReservePercent = nil; h.optional.usage != nil && h.checkQuotas() == nil {
-		s.ReservePercent = new(h.optional.usage.Reserve().Percent) // the default depends on the keys
+	if h.optional.hidden == nil {
+		all.HideCompacted = nil
 	}
-	if !h.canHideCompacted() {
-		s.HideCompacted = nil
+	for f := range all.ProtoReflect().Range {
+		if format.Of(f).Version > version {
+			all.ProtoReflect().Clear(f)
+		}
 	}
+	copySettings(&s, all)
 	return s
-}
-
-// canHideCompacted reports whether all members have the setting hide_compacted.
-func (h *Handler) canHideCompacted() bool {
-	const version = 10
-	return h.optional.hidden != nil && h.optional.history != nil && h.optional.history.MinVersion() >= version
-}
-
-func wireSettings(s *commandpb.Settings) api.Settings {
-	return api.Settings{
-		HistoryRevisions: s.HistoryRevisions, HistoryBytes: s.HistoryBytes, QuotaBytes: s.QuotaBytes,
-		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
-		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
-		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes, ReservePercent: s.ReservePercent,
-		HideCompacted: s.HideCompacted,
-	}
 }
 
 // postCompact discards the history before a revision.
