@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -289,20 +289,11 @@ func TestPurgeLeavesNothingInSnapshots(t *testing.T) {
 // uncompressed returns the contents of all blocks of a snapshot.
 func uncompressed(t testing.TB, s *State) (all []byte) {
 	t.Helper()
-	b := &blockReader{r: bytes.NewReader(snapshotOf(t, s))}
-	defer b.close()
-	if _, err := b.magic(); err != nil {
-		t.Fatal(err)
+	blocks := blocksOf(t, snapshotOf(t, s))
+	for _, kind := range slices.Sorted(maps.Keys(blocks)) {
+		all = append(all, blocks[kind]...)
 	}
-	for {
-		kind, raw, err := b.block()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if all = append(all, raw...); kind == blockTrailer {
-			return all
-		}
-	}
+	return all
 }
 
 func TestBackupHasTheJournal(t *testing.T) {

@@ -344,6 +344,9 @@ func writeAndRestore(t rapid.TB, sn *Snapshot) *State {
 	if err != nil || n != int64(b.Len()) {
 		t.Fatalf("WriteTo: %d of %d bytes, %v", n, b.Len(), err)
 	}
+	if sn.version >= version8 && sn.version < newest { // many tests apply later commands to a state of version 1
+		checkSnapshotFields(t, b.Bytes(), sn.version)
+	}
 	s, err := Restore(&b)
 	if err != nil {
 		t.Fatalf("Restore: %v", err)
