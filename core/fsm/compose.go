@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -13,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+	"github.com/forkbikash/keyval/core/internal/format"
 )
 
 // A Composer writes a backup from the keys of another store, preserving their revisions, versions
@@ -35,7 +35,7 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 }
 
 // ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
-// exceed lastID. Only a cluster that uses version 9 can restore it, or version 10 if the rules need that.
+// exceed lastID. Only a cluster that uses version 9 can restore it, or a later one if the rules need that.
 func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
 	s := New()
 	s.access.Store(rules)
@@ -65,10 +65,8 @@ func composeBackup(w io.Writer, s *State, version uint32, revision uint64, setti
 		return nil, err
 	}
 	s.setCluster(c)
-	derived := func(t *pb.Token) bool { return t.GetPasswordUser() != 0 }
-	if all := s.Access().Records(); slices.ContainsFunc(all.Users, (*pb.User).GetNoPassword) || slices.ContainsFunc(all.Tokens, derived) {
-		version = version10
-	}
+	all := s.Access().Records()
+	version = max(version, format.Since(&snapshotpb.Others{Roles: all.Roles, Users: all.Users, Tokens: all.Tokens}))
 	s.version, s.revision, s.history.oldest = version4, revision, revision
 	s.upgradeTo(version)
 	return compose(w, s)

@@ -99,3 +99,26 @@ func TestComposeOriginInVersion(t *testing.T) {
 		}
 	}
 }
+
+// A cluster refuses a backup of a newer version. With too low a version, only its older members would.
+func TestComposedBackupHasTheVersionOfItsRules(t *testing.T) {
+	for _, test := range []struct {
+		rules access.Records
+		want  uint32
+	}{
+		{access.Records{}, version4},
+		{access.Records{Users: []*pb.User{{Id: 1, Name: "a"}}}, version9},
+		{access.Records{Users: []*pb.User{{Id: 1, Name: "a", NoPassword: true}}}, version10},
+		{access.Records{Roles: []*pb.Role{{Name: "a", Rights: []pb.Right{pb.Right_RIGHT_ARCHIVE}}}}, version10},
+	} {
+		var backup bytes.Buffer
+		c, err := ComposeRebuild(&backup, Origin{ClusterID: "old", Settings: new(pb.Settings), Access: test.rules, LastID: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.End(nil); err != nil {
+			t.Fatal(err)
+		}
+		checkSnapshotFields(t, backup.Bytes(), test.want)
+	}
+}

@@ -76,14 +76,14 @@ func (i *etcdImport) noteOwnLimits(ctx context.Context) error {
 	return nil
 }
 
-// over returns the cluster's settings with those of the snapshot.
+// over returns the cluster's settings with those of the snapshot. It leaves out those that the cluster
+// lacks, because a member's release could not read the backup.
 func (e *ownExtras) over(cluster *pb.Settings) *pb.Settings {
 	both := proto.CloneOf(cluster)
-	if e.settings != nil {
-		proto.Merge(both, e.settings)
-	}
-	if cluster.HideCompacted == nil { // a member's release could not read the backup
-		both.HideCompacted = nil
+	for f, value := range e.settings.ProtoReflect().Range {
+		if cluster.ProtoReflect().Has(f) {
+			both.ProtoReflect().Set(f, value)
+		}
 	}
 	return both
 }

@@ -4,7 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/forkbikash/keyval/client/api"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 func TestParseSettings(t *testing.T) {
@@ -64,5 +68,13 @@ func TestHeldLimit(t *testing.T) {
 		if got, _, _ := strings.Cut(heldLimit(tt.name, 100, &tt.usage), ","); got != tt.want {
 			t.Errorf("%s with %+v: got %q, want %q", tt.name, tt.usage, got, tt.want)
 		}
+	}
+}
+
+func TestImportOmitsSettingsThatTheClusterLacks(t *testing.T) {
+	e := ownExtras{settings: fsm.New().Settings()}
+	want := &pb.Settings{MaxOperations: e.settings.MaxOperations}
+	if got := e.over(&pb.Settings{MaxOperations: new(uint64(1))}); !proto.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
