@@ -56,3 +56,18 @@ func TestChecksumCoversArchives(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotKeepsItsArchives(t *testing.T) {
+	report := func(name, failure string) *pb.Command {
+		return command.ReportArchive(&pb.Archive{Name: name, Error: failure})
+	}
+	for _, later := range []*pb.Command{command.ForgetArchive("b"), report("b", "full"), report("a", "")} {
+		s := follow(t, New(), report("b", ""), report("c", ""), report("d", ""))
+		sn, want := s.Snapshot(), s.Summary()
+		follow(t, s, later)
+		if got := writeAndRestore(t, sn).Summary(); got != want {
+			t.Errorf("after %v, an earlier snapshot has %+v, want %+v", later, got, want)
+		}
+		sn.Release()
+	}
+}
