@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
 // versioned applies each command in an entry of one version, and follows restores.
@@ -45,6 +47,24 @@ func (v *versioned) secure() *versioned {
 	return v.must(command.AddUser(&pb.User{Name: "root", Password: "p", Roles: []string{access.Root}}), command.AddUser(&pb.User{Name: "anna"}), command.Enforce(true))
 }
 
+// upgrade continues with the newest version.
+func (v *versioned) upgrade() *versioned {
+	v.in = newest
+	return v.must(command.Noop())
+}
+
+// reads reports whether a snapshot of this version can hold the state to which commands lead in the next.
+func (v *versioned) reads(commands ...*pb.Command) bool {
+	s := (&versioned{New(), v.t, min(v.in+1, newest)}).must(commands...).State
+	s.version = v.in
+	_, err := Restore(bytes.NewReader(snapshotOf(v.t, s)))
+	return err == nil
+}
+
+func keepOneRevision() *pb.Command {
+	return command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))})
+}
+
 func accepts(c *pb.Command) func(*versioned) bool {
 	return func(v *versioned) bool { return v.try(c).Err == nil }
 }
@@ -69,7 +89,7 @@ var versionChanges = []struct {
 		return v.must(put("a", "1"), put("b", "1")).DryRun(command.Revert(&pb.Revert{Revision: 1, LastRevision: 2, Partial: true})).Err == nil
 	}},
 	{version9, "a dry run knows that a key was absent at the expected revision", func(v *versioned) bool {
-		v.must(command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))}), put("a", "1"), command.Write(command.Delete([]byte("a"))))
+		v.must(keepOneRevision(), put("a", "1"), command.Write(command.Delete([]byte("a"))))
 		return v.must(put("b", "1"), put("b", "2"), put("b", "3")).DryRun(revertOf(Single("a"), 1, 2)).Err == nil
 	}},
 	{version9, "the backup of another cluster skips revisions", func(v *versioned) bool {
@@ -78,6 +98,45 @@ var versionChanges = []struct {
 	{version9, "a recovery keeps the version", func(v *versioned) bool {
 		v.must(put("a", "1")).ForceNewCluster(9, 2, epoch, "new", "node0")
 		return v.version == v.in && v.MinVersion() == version1
+	}},
+	{version9, "a restore counts the responses in a backup of version 1", func(v *versioned) bool {
+		old := New()
+		applyIn(old, version1, putOnce("a"))
+		return v.must(restoration(7, snapshotOf(v.t, old), 1<<20, false)...).dedup.answered > 0
+	}},
+	{version9, "the last minute of a backup ends at its own revision", func(v *versioned) bool {
+		restore := v.restoring(put("a", "1"))
+		v.ApplyEntry(Entry{Index: 1, Version: v.in, Time: epoch.Add(time.Hour), Commands: restore}, nil)
+		return v.Successor().clock.marks[1].revision == 1
+	}},
+	{version9, "a revert does not delete a key that had a lease", func(v *versioned) bool {
+		v.must(keepOneRevision(), command.GrantLease(time.Minute), command.Write(command.PutLeased([]byte("a"), nil, 1)), command.RevokeLease(1, 0))
+		return v.must(put("a", "1"), put("a", "2"), put("a", "3")).try(revertOf(Range{}, 1, 0)).Deleted == 0
+	}},
+	{version9, "a key is known to have had no lease", func(v *versioned) bool {
+		return len(v.must(put("a", "1")).knownLeaseEnds()) == 0
+	}},
+	{version9, "the upgrade records that earlier keys may have had a lease", func(v *versioned) bool {
+		applyIn(v.State, version7, put("a", "1"))
+		return len(v.must(command.Noop()).journal.leaseEnds) > 0
+	}},
+	{version9, "an upgrade keeps the clock's eras", func(v *versioned) bool {
+		v.ApplyEntry(Entry{Index: 1, Version: v.in, Time: epoch.Add(time.Hour), Commands: []*pb.Command{put("a", "1")}}, nil)
+		eras := v.must(put("a", "2")).upgrade().clock.eras
+		return len(eras) == 2 && eras[1].revision == 1
+	}},
+	{version9, "a snapshot has a large value once", func(v *versioned) bool {
+		value := bytes.Repeat([]byte("large"), minSharedBytes)
+		return bytes.Count(uncompressed(v.t, v.must(put("a", string(value))).State), value) == 1
+	}},
+	{version9, "a snapshot's journal can refer to a key", func(v *versioned) bool {
+		_, valid := (&restorer{State: v.must(put("a", "1")).State}).journalVersion([]byte("a"), nil, 1)
+		return valid
+	}},
+	{version9, "a snapshot can have eras", func(v *versioned) bool {
+		rs := restorer{State: New()}
+		rs.version = v.in
+		return rs.gaps(&snapshotpb.Journal{Eras: []*snapshotpb.Era{{}}}) == nil
 	}},
 
 	{version10, "reports about archives", accepts(command.ReportArchive(&pb.Archive{Name: "a"}))},
@@ -137,6 +196,28 @@ var versionChanges = []struct {
 	{version10, "a recovery records the old cluster", func(v *versioned) bool {
 		v.must(command.InitCluster("old")).ForceNewCluster(9, 2, epoch, "new", "node0")
 		return v.cluster.descendsFrom("old", 1)
+	}},
+	{version10, "an upgrade assumes no compaction", func(v *versioned) bool {
+		return v.must(keepOneRevision(), put("a", "1"), put("a", "2"), put("a", "3")).upgrade().history.compacted == 0
+	}},
+	{version10, "an upgrade gives no new allowance", func(v *versioned) bool {
+		quotas, _ := v.must(sized("a", 5000), command.SetQuota([]byte("a"), 100, 0)).Quotas()
+		after, _ := v.must(sized("a", 5001)).upgrade().Quotas()
+		return after[0] == quotas[0]
+	}},
+	{version10, "a snapshot can have a compaction", func(v *versioned) bool {
+		return v.reads(put("a", "1"), command.Compact(1))
+	}},
+	{version10, "a snapshot's changes can end before a restore", func(v *versioned) bool {
+		return v.reads(v.restoring(put("a", "1"))...)
+	}},
+	{version10, "a snapshot's changes can span a restore", func(v *versioned) bool {
+		return v.reads(append(v.restoring(put("a", "1")), put("a", "2"))...)
+	}},
+	{version10, "a snapshot can have a discarded past", func(v *versioned) bool {
+		rs := restorer{State: New(), notes: map[note]*note{}}
+		rs.version = v.in
+		return rs.gaps(&snapshotpb.Journal{Restores: []*snapshotpb.Restore{{Discarded: []*snapshotpb.Period{{}}}}}) == nil
 	}},
 }
 

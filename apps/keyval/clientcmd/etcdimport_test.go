@@ -35,7 +35,7 @@ func importInto(t *testing.T, cluster http.HandlerFunc) (*etcdImport, *strings.B
 	}
 	t.Cleanup(c.Close)
 	notes := &strings.Builder{}
-	return &etcdImport{session: &session{Client: c, stdout: bufio.NewWriter(io.Discard), stderr: notes}, etcdFlags: &etcdFlags{replace: true}}, notes
+	return &etcdImport{session: &session{Client: c, endpoints: []string{server.URL}, stdout: bufio.NewWriter(io.Discard), stderr: notes}, etcdFlags: &etcdFlags{replace: true}}, notes
 }
 
 // An import copies all names that the cluster accepts, and lists the rest.
