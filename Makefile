@@ -168,10 +168,14 @@ operator: ## run an operator's procedures and mistakes on real clusters: HOURS=1
 	cd robustness/operator && $(GO) test -tags long -count=1 -timeout 0 -v -run '^TestOperator$$' . \
 		-seed $(SEED) -hours $(HOURS) -times $(TIMES) -only '$(ONLY)'
 
-controls: ## break each rule in turn, and check that the simulation, the history's model or the operator test detects it
+controls: version-controls ## break each rule in turn, and check that the simulation, the history's model or the operator test detects it
 	cd robustness && $(GO) test -tags keyval_unsafe,keyval_invariants -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
 	cd core && $(GO) test -tags keyval_unsafe,keyval_invariants -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
 	cd robustness && $(GO) test -tags keyval_unsafe,long -count=1 -timeout 30m -v -run '^TestOperatorDetectsBrokenRule$$' ./operator
+
+.PHONY: version-controls
+version-controls: ## move each check of the format version in turn, and check that a test detects it
+	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v ./internal/versionchecks
 
 history-model: STEPS = 1000000
 history-model: ## check the history against a model: STEPS=1000000 SEED=1
