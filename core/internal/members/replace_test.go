@@ -5,18 +5,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// abandon begins to replace a member with a node at x, which never responds.
-func abandon(id string, meanwhile ...action) action {
+// abandon begins to replace the nonvoter d with a node at x, which never responds.
+func abandon(meanwhile ...action) action {
 	return func(c *fakeCluster) error {
-		c.must(kill(raft.ServerAddress(id)), kill("x"), join(id, "x", 8, noWait))
+		c.must(kill("d"), kill("x"), join("d", "x", 8, noWait))
 		c.must(meanwhile...)
 		time.Sleep(2 * reachTimeout)
-		c.want(id, "absent")
+		c.want("d", "absent")
 		return nil
 	}
 }
@@ -37,12 +35,12 @@ func TestRoleAfterAbandonedReplacement(t *testing.T) {
 		given []action
 		want  string
 	}{
-		{"kept", []action{abandon("d"), electAfter(noteTimeout - time.Minute)}, nonvoter},
-		{"changed while joining", []action{abandon("d", setVoting("d", true), drain("d"))}, voter + ", drained"},
-		{"listed", []action{drain("d"), abandon("d", setURL("d", "http://y")), electAfter(noteTimeout)}, nonvoter + ", drained, http://y"},
-		{"expired", []action{abandon("d"), electAfter(noteTimeout)}, voter},
-		{"removed", []action{abandon("d"), remove("d")}, voter},
-		{"removed while joining", []action{abandon("d", remove("d"))}, voter},
+		{"kept", []action{abandon(), electAfter(noteTimeout - time.Minute)}, nonvoter},
+		{"changed while joining", []action{abandon(setVoting("d", true), drain("d"))}, voter + ", drained"},
+		{"listed", []action{drain("d"), abandon(setURL("d", "http://y")), electAfter(noteTimeout)}, nonvoter + ", drained, http://y"},
+		{"expired", []action{abandon(), electAfter(noteTimeout)}, voter},
+		{"removed", []action{abandon(), remove("d")}, voter},
+		{"removed while joining", []action{abandon(remove("d"))}, voter},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,7 +67,7 @@ func TestSecondReplacementInheritsChangedRole(t *testing.T) {
 func TestReplacementWithOlderMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, noteVersion-1)
-		c.must(abandon("d"))
+		c.must(abandon())
 		if got := c.state.Announcements(); len(got) > 0 {
 			t.Errorf("got the announcements %v, want none", got)
 		}
