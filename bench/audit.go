@@ -24,7 +24,7 @@ type auditedLog struct {
 
 	mu            sync.Mutex
 	first, last   uint64 // both 0 if the log is empty
-	snapshotBegan time.Time
+	snapshotBegan time.Time // of the first snapshot since the last truncation, if any
 	truncations   []truncation
 }
 
@@ -89,6 +89,7 @@ func (l *auditedLog) noteDeleted(low, high uint64, began time.Time) {
 	case high < l.last:
 		l.first = max(l.first, high+1)
 		l.truncations = append(l.truncations, truncation{l.snapshotBegan, began, time.Now()})
+		l.snapshotBegan = time.Time{}
 	case low > l.first:
 		l.last = min(l.last, low-1)
 	default:
@@ -181,7 +182,9 @@ func (s timedSnapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	s.log.mu.Lock()
-	s.log.snapshotBegan = time.Now()
+	if s.log.snapshotBegan.IsZero() {
+		s.log.snapshotBegan = time.Now()
+	}
 	s.log.mu.Unlock()
 	return s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 }

@@ -56,8 +56,11 @@ func (w workload) cycle() int {
 	return max(min(int(writes/(minTruncations+0.6)), snapshotBytes/w.writeBytes()), 2)
 }
 
-// timing lets the first snapshot already truncate the log. As with the defaults, a truncation leaves
-// the cached entries alone.
+// aftermath is how long a truncation may still have effects, because a store or the disk defers work.
+func (w workload) aftermath() time.Duration { return w.due(w.cycle()) / 4 }
+
+// timing lets the first snapshot already truncate the log, unless many writes share an entry. As with
+// the defaults, a truncation leaves the cached entries alone.
 func (w workload) timing() node.Timing {
 	trailing := min(w.cycle()/2, trailingLogs)
 	return node.Timing{SnapshotBytes: int64(w.cycle() * w.writeBytes()), TrailingLogs: uint64(trailing), LogCache: min(trailing, logCache)}
@@ -143,7 +146,10 @@ func (w workload) finished(c *cluster, began time.Time, n int) bool {
 	if w.due(n) < w.duration && overtime < 0 {
 		return false
 	}
-	i := slices.IndexFunc(c.logs, func(l *auditedLog) bool { return len(l.truncationsSince(began)) < minTruncations })
+	i := slices.IndexFunc(c.logs, func(l *auditedLog) bool {
+		done := l.truncationsSince(began)
+		return len(done) < minTruncations || time.Since(done[minTruncations-1].ended) < w.aftermath()
+	})
 	if i >= 0 && overtime > patience {
 		c.fail(fmt.Errorf("node %d did not truncate its log %d times in %v: check the free disk space, or lower -steady.rate",
 			i, minTruncations, 2*w.duration+patience))
@@ -225,12 +231,11 @@ type steadyFigures struct {
 func (r *recording) figures() steadyFigures {
 	all, quiet := measured{took: max(r.took, r.due(len(r.acks)))}, measured{}
 	truncations := slices.Concat(r.truncations...)
-	aftermath := r.due(r.cycle()) / 4 // for the work that a store or the disk defers
 	for n, a := range r.acks {
 		due := r.began.Add(r.due(n))
 		all.latencies = append(all.latencies, a.latency)
 		if !slices.ContainsFunc(truncations, func(t truncation) bool {
-			return due.Add(a.latency).After(t.snapshotBegan) && due.Before(t.ended.Add(aftermath))
+			return due.Add(a.latency).After(t.snapshotBegan) && due.Before(t.ended.Add(r.aftermath()))
 		}) {
 			quiet.latencies = append(quiet.latencies, a.latency)
 		}

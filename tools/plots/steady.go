@@ -111,7 +111,7 @@ func drawSteady(f *results, to string) error {
 		for _, p := range row {
 			p.Y.Min, p.Y.Max = low/1.5, high*1.5
 		}
-		row[0].Y.Label.Text = "latency in ms"
+		row[0].Y.Label.Text = "ms"
 		panels = append(panels, row)
 	}
 	for _, p := range panels[len(panels)-1] {
