@@ -225,6 +225,12 @@ func (c *cluster) hashed() *cluster {
 		if a.GetLearner() {
 			b = appendFrame(b, 'o', 1)
 		}
+		if id := a.GetReplaces(); id != "" { // since version 11, as is Drained
+			b = appendString(appendFrame(b, 'r', 1), id)
+		}
+		if a.GetDrained() {
+			b = appendFrame(b, 'd', 1)
+		}
 	}
 	b = appendFrame(b, 'x', uint64(len(c.removed)))
 	for _, incarnation := range c.removed {

@@ -289,7 +289,15 @@ func TestAnnouncements(t *testing.T) {
 
 func TestChecksumCoversAnnouncements(t *testing.T) {
 	seen := map[uint64]bool{newCluster().hash: true}
-	for _, a := range []*pb.Announcement{{EtcdId: 1}, {EtcdId: 2}, {EtcdId: 1, Learner: true}, {EtcdId: 1, TimeMs: 1}, {EtcdId: 1, PeerUrls: []string{"a"}}} {
+	for _, a := range []*pb.Announcement{
+		{EtcdId: 1},
+		{EtcdId: 2},
+		{EtcdId: 1, Learner: true},
+		{EtcdId: 1, TimeMs: 1},
+		{EtcdId: 1, PeerUrls: []string{"a"}},
+		{EtcdId: 1, Replaces: "a"},
+		{EtcdId: 1, Drained: true},
+	} {
 		hash := newCluster().changed(func(c *cluster) { c.announced = []*pb.Announcement{a} }).hash
 		if seen[hash] {
 			t.Errorf("%v has the checksum of another state", a)

@@ -38,7 +38,7 @@ const (
 	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.
 	// Adds the reports about archives, and the right archive.
 	version10 = 10
-	// Changes nothing yet.
+	// An announcement keeps the role of a member that is being replaced.
 	version11 = 11
 
 	newest = command.Version

@@ -209,8 +209,7 @@ func viewCommand(c *pb.Command) commandView {
 		}
 		return commandView{Op: "set_member", Detail: detail}
 	case *pb.Command_AnnounceMember:
-		a := op.AnnounceMember
-		return commandView{Op: "announce_member", Detail: fmt.Sprintf("%x peer_urls=%q learner=%v", a.GetEtcdId(), a.GetPeerUrls(), a.GetLearner())}
+		return commandView{Op: "announce_member", Detail: describeAnnouncement(op.AnnounceMember)}
 	case *pb.Command_WithdrawMember:
 		return commandView{Op: "withdraw_member", Detail: fmt.Sprintf("%x", op.WithdrawMember.GetEtcdId())}
 	case *pb.Command_RemoveMember:
@@ -418,4 +417,12 @@ func holdWords(h *pb.HoldHistory) string {
 		return fmt.Sprintf("max_bytes=%d", change.MaxBytes)
 	}
 	return "renew"
+}
+
+func describeAnnouncement(a *pb.Announcement) string {
+	text := fmt.Sprintf("%x peer_urls=%q learner=%v", a.GetEtcdId(), a.GetPeerUrls(), a.GetLearner())
+	if a.GetReplaces() != "" {
+		text += fmt.Sprintf(" replaces=%q drained=%v", a.GetReplaces(), a.GetDrained())
+	}
+	return text
 }

@@ -58,6 +58,7 @@ func TestCommandsAreShown(t *testing.T) {
 		{command.SetMember(&pb.Member{Id: "node0", Nonvoting: true, Drained: true}), "set_member node0 raft_addr= http_addr= incarnation=0000000000000000 log_store= joining=false nonvoting=true drained=true"},
 		{command.RemoveMember("node0", 7, true), "remove_member node0 incarnation=0000000000000007 tombstone=true"},
 		{command.AnnounceMember(&pb.Announcement{EtcdId: 255, PeerUrls: []string{"http://a:2380"}, Learner: true}), `announce_member ff peer_urls=["http://a:2380"] learner=true`},
+		{command.AnnounceMember(&pb.Announcement{EtcdId: 1, Replaces: "a"}), `announce_member 1 peer_urls=[] learner=false replaces="a" drained=false`},
 		{command.WithdrawMember(255), "withdraw_member ff"},
 		{command.SetMinVersion(2), "set_min_version 2"},
 		{command.DeleteUser("anna"), `change_access delete_user "anna"`},

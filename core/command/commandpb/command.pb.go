@@ -2912,15 +2912,18 @@ func (x *Member) GetClientUrls() []string {
 	return nil
 }
 
-// Announcement is a member that was added through etcd's API and has not finished joining. As a
-// command, it replaces any announcement with the same ID.
+// Announcement is a member that was added through etcd's API, or is being replaced, and has not
+// finished joining. As a command, it replaces any announcement with the same ID.
 type Announcement struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	EtcdId   uint64                 `protobuf:"varint,1,opt,name=etcd_id,json=etcdId,proto3" json:"etcd_id,omitempty"`
 	PeerUrls []string               `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
 	Learner  bool                   `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
 	// When it was made, in Unix milliseconds.
-	TimeMs        int64 `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	TimeMs int64 `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	// The id of the member whose role the node inherits, if any. Since version 11, as is drained.
+	Replaces      string `protobuf:"bytes,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Drained       bool   `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2981,6 +2984,20 @@ func (x *Announcement) GetTimeMs() int64 {
 		return x.TimeMs
 	}
 	return 0
+}
+
+func (x *Announcement) GetReplaces() string {
+	if x != nil {
+		return x.Replaces
+	}
+	return ""
+}
+
+func (x *Announcement) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 // WithdrawMember deletes an announcement, if it exists.
@@ -4803,12 +4820,14 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\aetcd_id\x18\r \x01(\x04R\x06etcdId\x12\x1b\n" +
 	"\tpeer_urls\x18\x0e \x03(\tR\bpeerUrls\x12\x1f\n" +
 	"\vclient_urls\x18\x0f \x03(\tR\n" +
-	"clientUrls\"w\n" +
+	"clientUrls\"\xad\x01\n" +
 	"\fAnnouncement\x12\x17\n" +
 	"\aetcd_id\x18\x01 \x01(\x04R\x06etcdId\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x18\n" +
 	"\alearner\x18\x03 \x01(\bR\alearner\x12\x17\n" +
-	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\")\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1a\n" +
+	"\breplaces\x18\x05 \x01(\tR\breplaces\x12\x18\n" +
+	"\adrained\x18\x06 \x01(\bR\adrained\")\n" +
 	"\x0eWithdrawMember\x12\x17\n" +
 	"\aetcd_id\x18\x01 \x01(\x04R\x06etcdId\"=\n" +
 	"\tMemberKey\x12\x1c\n" +

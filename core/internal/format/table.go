@@ -111,6 +111,8 @@ var entryRows = []row{
 	{10, refuse, "RestoreBackup", "exact"},
 	{10, refuse, "Archive", "name started_ms keep_seconds interval_seconds from_ms to_ms last_gap_ms error verified_ms verify_error"},
 	{10, refuse, "ForgetArchive", "name"},
+
+	{11, refuse, "Announcement", "replaces drained"},
 }
 
 // snapshotRows covers snapshot.proto. A state of an older version must leave these fields empty, which

@@ -35,10 +35,10 @@ func TestRoleAfterAbandonedReplacement(t *testing.T) {
 		given []action
 		want  string
 	}{
-		{"kept", []action{abandon(), electAfter(noteTimeout - time.Minute)}, nonvoter},
+		{"kept", []action{abandon(), electAfter(unlistedTimeout - time.Minute)}, nonvoter},
 		{"changed while joining", []action{abandon(setVoting("d", true), drain("d"))}, voter + ", drained"},
-		{"listed", []action{drain("d"), abandon(setURL("d", "http://y")), electAfter(noteTimeout)}, nonvoter + ", drained, http://y"},
-		{"expired", []action{abandon(), electAfter(noteTimeout)}, voter},
+		{"listed", []action{drain("d"), abandon(setURL("d", "http://y")), electAfter(unlistedTimeout)}, nonvoter + ", drained, http://y"},
+		{"expired", []action{abandon(), electAfter(unlistedTimeout)}, voter},
 		{"removed", []action{abandon(), remove("d")}, voter},
 		{"removed while joining", []action{abandon(remove("d"))}, voter},
 	} {
@@ -63,18 +63,20 @@ func TestSecondReplacementInheritsChangedRole(t *testing.T) {
 	}.failEachStep(t, command.Version)
 }
 
-// An older release would list a note as a peer URL. A member with peer URLs needs none to stay a nonvoter.
-func TestReplacementWithOlderMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, noteVersion-1)
-		c.must(abandon())
-		if got := c.state.Announcements(); len(got) > 0 {
-			t.Errorf("got the announcements %v, want none", got)
-		}
-	})
+// An older release cannot read whom an announcement replaces. Peer URLs suffice to keep a nonvoter's role.
+func TestReplacementAtEachVersion(t *testing.T) {
+	for version, want := range map[uint32]int{10: 0, 11: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, version)
+			c.must(abandon())
+			if got := c.state.Announcements(); len(got) != want {
+				t.Errorf("version %d: got the announcements %v, want %d", version, got, want)
+			}
+		})
+	}
 	change{
 		given:   []action{kill("d")},
 		request: join("d", "x", 9, withURLs),
 		id:      "d", want: "Nonvoter at x, #9 at x, nonvoting, http://x",
-	}.failEachStep(t, noteVersion-1)
+	}.failEachStep(t, 10)
 }
