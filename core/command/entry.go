@@ -39,27 +39,25 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	if len(b) == 0 {
 		b = append(b, firstVersion)
 	}
-	start := len(b)
-	b, err := appendCommand(b, c)
-	if err != nil {
-		return entry, err
-	}
-	if version := VersionOf(b); version < format.NewestInEntries() {
-		var fits bool
-		if b, fits = commandSchema().appendFitted(b[:start], b[start:], version); !fits {
-			return entry, ErrTooNew
-		}
-	}
-	return b, nil
-}
-
-func appendCommand(b []byte, c *pb.Command) ([]byte, error) {
+	start, needed := len(b), format.NewestInEntries() // at most
 	b = protowire.AppendTag(b, 1, protowire.BytesType)
 	if s, ok := plainSizes(c); ok {
-		return appendPlain(protowire.AppendVarint(b, uint64(s.command)), c, s), nil
+		b, needed = appendPlain(protowire.AppendVarint(b, uint64(s.command)), c, s), plainVersion
+	} else {
+		var err error
+		b = protowire.AppendVarint(b, uint64(proto.Size(c)))
+		if b, err = (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend(b, c); err != nil {
+			return entry, err
+		}
 	}
-	b = protowire.AppendVarint(b, uint64(proto.Size(c)))
-	return proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, c)
+	if VersionOf(b) >= needed {
+		return b, nil
+	}
+	b, fits := commandSchema().appendFitted(b[:start], b[start:], VersionOf(b))
+	if !fits {
+		return entry, ErrTooNew
+	}
+	return b, nil
 }
 
 const (

@@ -214,6 +214,9 @@ func sizeBytes(v []byte) int {
 	return 1 + protowire.SizeBytes(len(v))
 }
 
+// plainVersion is the first version that has all the fields that appendPlain writes.
+const plainVersion = 10
+
 // appendPlain appends a command whose sizes are s.
 func appendPlain(b []byte, c *pb.Command, s sizes) []byte {
 	b = appendNumber(b, 1, c.SessionId)

@@ -39,7 +39,9 @@ func pathsBelow(p path, m protoreflect.MessageDescriptor) (all []path) {
 // can be decoded.
 func (p path) command() *pb.Command {
 	c := new(pb.Command)
-	p.fill(c.ProtoReflect())
+	if p.fill(c.ProtoReflect()); c.GetNoop() != nil {
+		c.Op = Write(Put(nil, []byte("x"))).GetOp() // which has its own encoder
+	}
 	return c
 }
 
