@@ -17,7 +17,7 @@
 // copied by name: the current term, and the last vote with its term. The vote is written
 // as Raft would write it, term first, so that a store wrapped by package guard saves it
 // as one record. Both stores must therefore be opened with the wrappers they normally
-// use. keyval's record of the last finished purge is copied too.
+// use. The values that a keyval node keeps beside Raft's are copied and verified too.
 //
 // The package works with any logstore.Store and imports none. It is meant for offline
 // tools only.

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
-	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 // Span is the range of log entries from First to Last, inclusive. The zero Span is empty.
@@ -83,8 +82,8 @@ func (p Progress) report(done uint64) {
 	}
 }
 
-// Copy copies the entries of span, which must be contiguous in from, and Raft's term and
-// vote into to. It keeps matching entries from an earlier Copy and deletes everything
+// Copy copies the entries of span, which must be contiguous in from, and the node's term, vote
+// and other values into to. It keeps matching entries from an earlier Copy and deletes everything
 // else in the target's log. When Copy returns nil, the copy is as durable as the target's
 // writes. If ctx is canceled, it stops and returns ctx's error.
 func Copy(ctx context.Context, from, to logstore.Store, span Span, progress Progress) error {
@@ -187,7 +186,7 @@ func compareEntry(from, to raft.LogStore, index uint64) error {
 var ErrDiffers = errors.New("copy differs")
 
 // Verify checks that copied holds exactly the entries of span as they are in from, and
-// the same term and vote. It reads everything, and returns an error wrapping [ErrDiffers]
+// the same values. It reads everything, and returns an error wrapping [ErrDiffers]
 // on any mismatch.
 func Verify(ctx context.Context, from, copied logstore.Store, span Span, progress Progress) error {
 	first, last, err := bounds(copied)
@@ -206,127 +205,5 @@ func Verify(ctx context.Context, from, copied logstore.Store, span Span, progres
 		}
 		progress.report(index - span.First + 1)
 	}
-	want, err := ReadState(from)
-	if err != nil {
-		return err
-	}
-	got, err := ReadState(copied)
-	if err != nil {
-		return fmt.Errorf("copy: %w", err)
-	}
-	if got != want {
-		return fmt.Errorf("%w: it has %v, not %v", ErrDiffers, got, want)
-	}
-	return nil
-}
-
-// String describes the state in words.
-func (st State) String() string {
-	if !st.Voted {
-		return fmt.Sprintf("term %d and no vote", st.Term)
-	}
-	return fmt.Sprintf("term %d and a vote for %q in term %d", st.Term, st.Candidate, st.VoteTerm)
-}
-
-// The names of the values that hashicorp/raft keeps; it does not export them.
-const (
-	keyCurrentTerm = "CurrentTerm"
-	keyVoteTerm    = "LastVoteTerm"
-	keyVoteCand    = "LastVoteCand"
-)
-
-// State is what a node persists besides its log.
-type State struct {
-	Term  uint64 // the latest term it has seen; 0 if none
-	Voted bool   // it has voted, for Candidate in VoteTerm
-
-	VoteTerm  uint64
-	Candidate string
-}
-
-// ReadState reads the values that Raft keeps in s. It ignores a vote term without a
-// candidate, because that vote was never sent.
-func ReadState(s raft.StableStore) (st State, err error) {
-	if st.Term, err = number(s, keyCurrentTerm); err != nil {
-		return State{}, err
-	}
-	term, err := number(s, keyVoteTerm)
-	if err != nil {
-		return State{}, err
-	}
-	candidate, err := stable.Get(s, keyVoteCand)
-	if err != nil {
-		return State{}, fmt.Errorf("read %s: %w", keyVoteCand, err)
-	}
-	if term != 0 && len(candidate) != 0 {
-		st.Voted, st.VoteTerm, st.Candidate = true, term, string(candidate)
-	}
-	return st, nil
-}
-
-func number(s raft.StableStore, key string) (uint64, error) {
-	n, err := stable.GetUint64(s, key)
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", key, err)
-	}
-	return n, nil
-}
-
-// The numbers that a keyval node keeps beside Raft's.
-const (
-	// keyPurged holds the last purge that the node has finished. Without it the node would repeat
-	// that work, and remove the source of the migration.
-	keyPurged = "keyval/Purged"
-	// keyCopy marks a copy of another node's data, which must not vote.
-	keyCopy = "keyval/Copy"
-)
-
-func copyNumber(from, to logstore.Store, key string) error {
-	want, err := number(from, key)
-	if err != nil {
-		return err
-	}
-	got, err := number(to, key)
-	if err == nil && got != want {
-		err = to.SetUint64([]byte(key), want)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", key, err)
-	}
-	return nil
-}
-
-func copyValues(from, to logstore.Store) error {
-	for _, key := range []string{keyPurged, keyCopy} {
-		if err := copyNumber(from, to, key); err != nil {
-			return err
-		}
-	}
-	want, err := ReadState(from)
-	if err != nil {
-		return err
-	}
-	got, err := ReadState(to)
-	if err != nil {
-		return fmt.Errorf("target: %w", err)
-	}
-	if got == want {
-		return nil
-	}
-	if want.Term > 0 {
-		if err := to.SetUint64([]byte(keyCurrentTerm), want.Term); err != nil {
-			return fmt.Errorf("write %s: %w", keyCurrentTerm, err)
-		}
-	}
-	if !want.Voted {
-		return nil // an extra vote in the target cannot be deleted; Verify reports it
-	}
-	err = to.SetUint64([]byte(keyVoteTerm), want.VoteTerm)
-	if err == nil {
-		err = to.Set([]byte(keyVoteCand), []byte(want.Candidate))
-	}
-	if err != nil {
-		return fmt.Errorf("write the last vote: %w", err)
-	}
-	return nil
+	return VerifyValues(from, copied)
 }

@@ -475,16 +475,27 @@ func TestCopyWithoutVoteToAndFromRaftWAL(t *testing.T) {
 }
 
 func TestKeepsTheNodesOwnValues(t *testing.T) {
-	from, to := memstore.New(), memstore.New()
-	fill(t, from, 1, 3)
-	keys := []string{"keyval/Purged", "keyval/Copy"}
-	for _, key := range keys {
-		mustDo(t, from.SetUint64([]byte(key), 7))
-	}
-	mustCopy(t, from, to)
-	for _, key := range keys {
-		if got, err := to.GetUint64([]byte(key)); got != 7 || err != nil {
-			t.Errorf("%s: got %d and %v, want 7", key, got, err)
+	// These two stores encode numbers differently.
+	from, to := open(t, boltstore.Open, t.TempDir(), logstore.Options{}), open(t, walstore.Open, t.TempDir(), logstore.Options{})
+	copyChanged := func(key string) {
+		t.Helper()
+		if err := migrate.Verify(t.Context(), from, to, migrate.Span{}, nil); !errors.Is(err, migrate.ErrDiffers) || !strings.Contains(err.Error(), key) {
+			t.Errorf("before the copy: got %v, want a difference in %s", err, key)
 		}
+		mustCopy(t, from, to)
+	}
+	for _, key := range []string{"keyval/Purged", "keyval/Copy", "UsesClusterCA"} {
+		for _, want := range []uint64{7, 0} {
+			mustDo(t, from.SetUint64([]byte(key), want))
+			copyChanged(key)
+			if got, err := to.GetUint64([]byte(key)); got != want || err != nil {
+				t.Errorf("%s: got %d and %v, want %d", key, got, err, want)
+			}
+		}
+	}
+	mustDo(t, from.Set([]byte("JoinedCluster"), []byte("c1")))
+	copyChanged("JoinedCluster")
+	if got, err := to.Get([]byte("JoinedCluster")); string(got) != "c1" || err != nil {
+		t.Errorf("JoinedCluster: got %q and %v, want c1", got, err)
 	}
 }

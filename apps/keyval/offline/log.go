@@ -354,7 +354,7 @@ func (p program) openCopy(log, mode string, what plugs.Choice) (logstore.Store, 
 	return recoveredCopy{s, tmp}, nil
 }
 
-// hasMore describes the entries or the vote that copied has and read lacks, or returns "".
+// hasMore describes the entries, the vote or the other values that copied has and read lacks, or returns "".
 func hasMore(copied, read logstore.Store) (string, error) {
 	newest, err := copied.LastIndex()
 	if err != nil {
@@ -374,5 +374,8 @@ func hasMore(copied, read logstore.Store) (string, error) {
 	if state, err := migrate.ReadState(read); err != nil || state != voted {
 		return fmt.Sprintf(" (%s)", voted), err
 	}
-	return "", nil
+	if err := migrate.VerifyValues(copied, read); !errors.Is(err, migrate.ErrDiffers) {
+		return "", err
+	}
+	return " (a value that the node has saved)", nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
@@ -122,5 +123,14 @@ func TestJSONOutput(t *testing.T) {
 		if got.code != c.code || !json.Valid([]byte(got.stdout)) || strings.Count(got.stdout, "\n") != 1 || !strings.Contains(got.stdout, c.want) {
 			t.Errorf("%q: got %+v, want exit code %d and one line of JSON with %s", c.args, got, c.code, c.want)
 		}
+	}
+}
+
+// The write-ahead log of a killed node may hold nothing but a value.
+func TestHasMoreNoticesValues(t *testing.T) {
+	copied, read := memstore.New(), memstore.New()
+	mustDo(t, copied.SetUint64([]byte("UsesClusterCA"), 1))
+	if more, err := hasMore(copied, read); more == "" || err != nil {
+		t.Errorf("got %q and %v, want a difference", more, err)
 	}
 }

@@ -26,6 +26,7 @@ func main() {
 	p.LogStores["hanging"] = openHanging
 	p.LogStores["lying"] = openLying
 	p.LogStores["pausing"] = openPausing
+	p.LogStores["recording"] = openRecording
 	p.LogStores["slow"] = openSlow
 	p.LogStores["undeletable"] = openUndeletable
 	p.LogStores["unsynced"] = openUnsynced
