@@ -37,6 +37,7 @@
 // Other faults:
 //
 //   - sender.go: a request is obeyed wherever it comes from (tested in core/node)
+//   - othercluster.go: a request of another cluster is obeyed (tested in core/node)
 //   - halfbootstrap.go: a node that is killed during bootstrap never starts again
 //   - unsavedterm.go: a term that cannot be saved is a panic
 //   - storepanic.go: an error of the log store at startup is a panic
@@ -111,8 +112,9 @@
 // # Before an upgrade
 //
 // Five fixes depend on the order of statements in v1.7.3, so TestRaftVersion fails on any other
-// version. Read the functions that each fix names, and run the simulation. It checks these
-// assumptions, as every build with the race detector does (package invariants):
+// version, and a node warns of it (version.go). Read the functions that each fix names, and run the
+// simulation. It checks these assumptions, as every build with the race detector does (package
+// invariants):
 //
 //   - StoreLogs may return early: a leader stores only its own new entries (checkQueued).
 //   - GetLog may return placeholders: they are never replicated (checkNoPlaceholders).

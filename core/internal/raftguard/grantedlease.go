@@ -58,7 +58,7 @@ func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
 		return true
 	}
 	p, lease := &r.promises, r.config.Raft.HeartbeatTimeout
-	offer := heartbeat.Leader //nolint:staticcheck // deprecated, and still sent
+	offer := attachment(heartbeat)
 	permits := len(offer) == offerBytes && offer[0] == 0
 	if permits {
 		lease = time.Duration(binary.BigEndian.Uint64(offer[1:]))

@@ -22,5 +22,5 @@ func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
 
 // AsksForLinkTest reports whether a request comes from [Raft.AskForLinkTest].
 func AsksForLinkTest(request *raft.AppendEntriesRequest) bool {
-	return string(request.Leader) == linkTestMark //nolint:staticcheck // deprecated, and still sent
+	return string(attachment(request)) == linkTestMark
 }

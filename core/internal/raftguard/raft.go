@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"sync"
@@ -48,7 +47,7 @@ type Config struct {
 	Probe func(raft.ServerID, raft.ServerAddress) error
 	// Received is called with the requests that arrive, except perhaps heartbeats. It may be nil.
 	Received func(request any)
-	// CheckSender returns an error if Raft must not see a request. It may be nil.
+	// CheckSender returns an error if Raft must not see a request. Nil accepts all, even from other clusters.
 	CheckSender func(request any) error
 	// Hears reports whether this node is in contact with a member. That is the Success of the response
 	// to the member's reachability probe. It may be nil.
@@ -76,9 +75,10 @@ type Config struct {
 	// HasSpace reports whether the log's disk has room for that many more bytes. It may be nil.
 	HasSpace func(bytes uint64) bool
 
-	Bootstrap     bool  // creates a cluster with this node as its only member
-	LogCache      int   // newest entries held in memory; none below 1
-	SnapshotBytes int64 // bytes of new entries that trigger a snapshot; 0 for the default, negative for no limit
+	ClusterID     string // requests of other clusters are refused, unless it is empty
+	Bootstrap     bool   // creates a cluster with this node as its only member
+	LogCache      int    // newest entries held in memory; none below 1
+	SnapshotBytes int64  // bytes of new entries that trigger a snapshot; 0 for the default, negative for no limit
 
 	ClockError time.Duration // is added to the wall clock, for tests
 }
@@ -110,6 +110,10 @@ type Raft struct {
 	reloadMu  sync.Mutex            // held while Raft's configuration is changed
 	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
+	cluster       clusterTag
+	warnedForeign atomic.Pointer[time.Time] // when a request of another cluster was last logged
+	warnedDropped atomic.Bool               // whether a dropped field was logged
+
 	ctx     context.Context // for this package's background work
 	cancel  context.CancelFunc
 	began   time.Time
@@ -121,7 +125,8 @@ type Raft struct {
 
 // New returns a Raft that has yet to be started.
 func New(c Config) *Raft {
-	r := &Raft{config: c, run: rand.Uint64() | 1, stopped: make(chan struct{})}
+	r := &Raft{config: c, cluster: tagOf(c.ClusterID), stopped: make(chan struct{})}
+	r.run = r.cluster.newRun()
 	r.size.overdue = make(chan struct{}, 1)
 	r.disk.Store = c.Store
 	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored

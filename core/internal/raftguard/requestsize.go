@@ -107,7 +107,7 @@ func (t sizedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddr
 	if invariants.Enabled {
 		t.raft.sent.Delete(id) // Raft continues after the snapshot instead
 	}
-	return t.Transport.InstallSnapshot(id, target, args, resp, data)
+	return t.Transport.InstallSnapshot(id, target, t.raft.tagSnapshot(args), resp, data)
 }
 
 // AppendEntriesPipeline implements raft.Transport.

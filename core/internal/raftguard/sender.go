@@ -14,14 +14,18 @@ import (
 
 var errStarting = errors.New("this node is starting")
 
-// TurnAway answers a request whose sender the node refuses, and reports whether it did. The transport's
-// heartbeat handler must call it too.
+// TurnAway answers a request of another cluster, or whose sender the node refuses, and reports whether it
+// did. The transport's heartbeat handler must call it too.
 func (r *Raft) TurnAway(rpc raft.RPC) bool {
 	if r.config.CheckSender == nil {
 		return false
 	}
 	err := errStarting
 	if r.started.Load() {
+		if err := r.checkCluster(rpc.Command); err != nil {
+			refuse(rpc, err)
+			return true
+		}
 		err = r.config.CheckSender(rpc.Command)
 	}
 	if err == nil {
@@ -32,11 +36,19 @@ func (r *Raft) TurnAway(rpc raft.RPC) bool {
 	case *raft.RequestPreVoteRequest:
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.Header()}, nil)
 	case *raft.RequestVoteRequest:
-		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: r.Header()}, nil)
-	case *raft.AppendEntriesRequest:
-		rpc.Respond(new(raft.AppendEntriesResponse), err) // raft.InmemTransport needs a response
+		resp := &raft.RequestVoteResponse{RPCHeader: r.Header()}
+		resp.Addr = r.newReport(0) // or the candidate would take this node for one of an older release
+		rpc.Respond(resp, nil)
 	default:
-		rpc.Respond(nil, err)
+		refuse(rpc, err)
 	}
 	return true
+}
+
+func refuse(rpc raft.RPC, err error) {
+	if _, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		rpc.Respond(new(raft.AppendEntriesResponse), err) // raft.InmemTransport needs a response
+		return
+	}
+	rpc.Respond(nil, err)
 }

@@ -23,7 +23,7 @@ import (
 
 // reading is a time on a node's monotonic clock.
 type reading struct {
-	run   uint64        // random for each start of the node; 0 if the time is unknown
+	run   uint64        // differs for each start of the node (see othercluster.go); 0 if the time is unknown
 	since time.Duration // since that start
 }
 
@@ -191,6 +191,7 @@ func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
 		if asOf := r.config.LedUntil(request.Term, id); !asOf.IsZero() { // first: the index must be no older than the time
 			sent = p.clockAt(asOf)
 		}
+		sent.run = r.cluster.inRun(sent.run)
 		attachStamp(request, r.VisibleCommit(), sent)
 	}
 }

@@ -44,7 +44,7 @@ func (t sizedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 		}
 	}
 	extend()
-	err := t.Transport.RequestVote(id, target, t.raft.withoutPrivilege(args), resp)
+	err := t.Transport.RequestVote(id, target, t.raft.tagVote(t.raft.withoutPrivilege(args)), resp)
 	if err == nil { // a dead voter says nothing about the others
 		extend()
 	}

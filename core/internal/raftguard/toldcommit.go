@@ -29,7 +29,7 @@ func attachCommit(request *raft.AppendEntriesRequest) {
 
 // attachedCommit returns the leader's commit index at the time it sent request.
 func attachedCommit(request *raft.AppendEntriesRequest) uint64 {
-	if told := request.Leader; (len(told) == toldBytes || len(told) == stampedBytes) && told[0] == 0 { //nolint:staticcheck // deprecated, and still sent
+	if told := attachment(request); (len(told) == toldBytes || len(told) == stampedBytes) && told[0] == 0 {
 		return binary.BigEndian.Uint64(told[1:])
 	}
 	return request.LeaderCommitIndex

@@ -1,0 +1,168 @@
+package raftguard
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// hashicorp/raft has no cluster ids. A member that has lost its directory and founded a new cluster accepts
+// the entries of its former leader wherever indexes and terms match, and its state then mixes both
+// clusters' data. keyval's transports refuse such a connection, but raft.NetworkTransport does not. So each
+// request that can change a term, a vote or a log carries a tag of its cluster, where older releases
+// ignore it:
+//
+//   - A stamp (see sendtime.go) must keep its length, so the tag is the upper half of its run. The runs of
+//     older releases are odd, and those with a tag are even.
+//   - In a heartbeat, a request for a vote and a snapshot, it ends the deprecated field with the sender's
+//     address.
+//
+// A pre-vote and TimeoutNow have no such field. The former changes nothing, and transport/guard accepts the
+// latter only from the current leader.
+//
+// A request has no tag if it comes from an older release, is meant for one, or has lost the field in transit.
+// Only a sole voter can tell that such a request is foreign: no other node can lead its cluster. That
+// covers a node that has just founded or recovered one.
+//
+// This file can be deleted when Raft's requests name their cluster.
+
+// clusterTag is a hash of a cluster's id, or 0 for none.
+type clusterTag uint32
+
+// tagPrefix precedes the tag at the end of a field. No tagged field has a length that toldcommit.go or
+// grantedlease.go recognize.
+const tagPrefix = "\x00cluster"
+
+func tagOf(clusterID string) clusterTag {
+	if clusterID == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(clusterID))
+	return clusterTag(max(binary.BigEndian.Uint32(sum[:]), 1))
+}
+
+// newRun returns the run of a node that is starting.
+func (t clusterTag) newRun() uint64 { return t.inRun(2 + 2*rand.Uint64N(1<<31-1)) }
+
+// inRun returns run with the tag, unless it is that of an older release. The result for an unknown run
+// matches no node's.
+func (t clusterTag) inRun(run uint64) uint64 {
+	if predatesTags(run) {
+		return run
+	}
+	return uint64(t)<<32 | run&(1<<32-1)
+}
+
+func predatesTags(run uint64) bool { return run%2 == 1 }
+
+// after returns a copy of field that ends with the tag.
+func (t clusterTag) after(field []byte) []byte {
+	return slices.Concat(field, []byte(tagPrefix), binary.BigEndian.AppendUint32(nil, uint32(t)))
+}
+
+// cutTag is the inverse of [clusterTag.after].
+func cutTag(field []byte) (before []byte, t clusterTag) {
+	end := max(len(field)-4, 0)
+	if before, ok := bytes.CutSuffix(field[:end], []byte(tagPrefix)); ok {
+		return before, clusterTag(binary.BigEndian.Uint32(field[end:]))
+	}
+	return field, 0
+}
+
+// attachment returns the Leader field of a request without the tag.
+func attachment(request *raft.AppendEntriesRequest) []byte {
+	field, _ := cutTag(request.Leader) //nolint:staticcheck // deprecated, and still sent
+	return field
+}
+
+// TagHeartbeat returns a tagged copy of a heartbeat or a probe for id. It returns any other request as it
+// is, because [Raft.Stamp] tags those. A member that is known to run an older release gets no tag: it would
+// ignore the rest of the field too, which is safe but rules out early elections.
+func (r *Raft) TagHeartbeat(id raft.ServerID, request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if !IsHeartbeat(request) {
+		return request
+	}
+	if f := r.followers.of(id); f.older || predatesTags(f.clock.run) {
+		return request
+	}
+	c := *request
+	c.Leader = r.cluster.after(c.Leader) //nolint:staticcheck // deprecated, and still sent
+	return &c
+}
+
+func (r *Raft) tagVote(request *raft.RequestVoteRequest) *raft.RequestVoteRequest {
+	c := *request
+	c.Candidate = r.cluster.after(c.Candidate) //nolint:staticcheck // deprecated, and still sent
+	return &c
+}
+
+func (r *Raft) tagSnapshot(request *raft.InstallSnapshotRequest) *raft.InstallSnapshotRequest {
+	c := *request
+	c.Leader = r.cluster.after(c.Leader)
+	return &c
+}
+
+// checkCluster returns an error if a request comes from another cluster.
+func (r *Raft) checkCluster(request any) error {
+	var (
+		tag    clusterTag
+		sender raft.RPCHeader
+		term   uint64 // 0 in a probe
+	)
+	switch q := request.(type) {
+	case *raft.AppendEntriesRequest:
+		sender, term = q.RPCHeader, q.Term
+		tag = r.tagIn(q)
+	case *raft.RequestVoteRequest:
+		sender, term = q.RPCHeader, q.Term
+		_, tag = cutTag(q.Candidate) //nolint:staticcheck // deprecated, and still sent
+	case *raft.InstallSnapshotRequest:
+		sender, term = q.RPCHeader, q.Term
+		_, tag = cutTag(q.Leader)
+	}
+	if tag == r.cluster || r.cluster == 0 {
+		return nil
+	}
+	if tag == 0 && (term == 0 || r.mayFollow(raft.ServerID(sender.ID))) {
+		return nil
+	}
+	if last := r.warnedForeign.Load(); last == nil || time.Since(*last) > time.Minute {
+		r.warnedForeign.Store(new(time.Now()))
+		r.config.Logger.Warn("refusing the requests of another cluster: if this node should be its member, stop this node and run keyval rejoin -join ADDR DIR",
+			"peer", string(sender.ID), "peer_addr", r.config.Transport.DecodePeer(sender.Addr), "cluster", r.config.ClusterID)
+	}
+	return fmt.Errorf("node %s belongs to another cluster, %s", r.config.Raft.LocalID, r.config.ClusterID)
+}
+
+// tagIn returns the tag of a request, and warns if the transport drops it.
+func (r *Raft) tagIn(request *raft.AppendEntriesRequest) clusterTag {
+	if sent, ok := attachedTime(request); ok && !predatesTags(sent.run) {
+		return clusterTag(sent.run >> 32)
+	}
+	field, tag := cutTag(request.Leader) //nolint:staticcheck // deprecated, and still sent
+	if len(field) == 0 && IsHeartbeat(request) && !r.warnedDropped.Swap(true) {
+		r.config.Logger.Warn("the transport drops the field Leader, so this node cannot tell another cluster's requests from its own: make it deliver every field")
+	}
+	return tag
+}
+
+// mayFollow reports whether id can be a leader or a candidate in this node's cluster.
+func (r *Raft) mayFollow(id raft.ServerID) bool {
+	if _, leader := r.LeaderWithID(); leader == id && id != "" && id != r.config.Raft.LocalID { // it may have removed itself
+		return true
+	}
+	servers := r.GetConfiguration().Configuration().Servers
+	for _, s := range servers {
+		if s.ID != r.config.Raft.LocalID && (s.ID == id || s.Suffrage == raft.Voter) {
+			return true
+		}
+	}
+	// A node that joins under the founder's id passes through the founder's configuration.
+	return len(servers) == 0 || !r.mayVote()
+}
