@@ -41,6 +41,7 @@
 //   - tracing: OpenTelemetry traces
 //   - timeline: recorded events, metrics and outages
 //   - doctor: diagnoses a cluster or a machine
+//   - internal/features: what a custom backend lacks
 //   - ui: the web page
 //
 // # Commands

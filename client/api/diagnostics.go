@@ -91,6 +91,8 @@ type Diagnostics struct {
 	// CompactedReadable reports that users can read versions from before a compaction, although the
 	// cluster's clients may expect otherwise, and that [Settings.HideCompacted] was never set.
 	CompactedReadable bool `json:"compacted_readable,omitempty"`
+	// BuildWarnings says what the node's custom backends lack, and whether its hashicorp/raft is untested.
+	BuildWarnings []Warning `json:"build_warnings,omitempty"`
 
 	// MemoryBytes is the memory that the process uses, and MemoryLimitBytes the limit of the
 	// machine or container; 0 if unknown.

@@ -34,6 +34,10 @@ const (
 	WarningBehind    = "behind"    // Member lacks log entries
 	WarningAnnounced = "announced" // a member was announced long ago, and has not joined
 
+	// These are in [Diagnostics].
+	WarningBackend     = "backend"      // a custom log store or transport lacks an optional feature
+	WarningRaftVersion = "raft_version" // the program is built with an untested hashicorp/raft
+
 	// These are in an [ArchiveStatus], which has their figures.
 	WarningArchiveBehind     = "archive_behind"     // the store has acknowledged nothing recent
 	WarningArchiveFailing    = "archive_failing"    // the archiver reports an error, but is not behind

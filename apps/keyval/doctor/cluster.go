@@ -41,6 +41,7 @@ func (x *Examination) Diagnose(r *Report) {
 	x.judgeQuota(r)
 	x.judgeArchives(r)
 	x.judgeFormat(r)
+	x.judgeBuilds(r)
 	if x.Cluster.ClusterID == "" {
 		return // no node reported the membership
 	}
@@ -128,6 +129,26 @@ func shareRemedy(w api.PrefixWarning) string {
 		return "see keyval usage; delete what has piled up and stop its source" + raise
 	}
 	return ""
+}
+
+// judgeBuilds reports the members' warnings about their programs. One that all have is reported once, for
+// the cluster.
+func (x *Examination) judgeBuilds(r *Report) {
+	reporting := filter(x.Members, func(m *Member) bool { return m.Diagnostics != nil })
+	for i, m := range reporting {
+		for _, w := range m.Diagnostics.BuildWarnings {
+			code := "backend"
+			if w.Code == api.WarningRaftVersion {
+				code = "raft-version"
+			}
+			sharing := filter(reporting, func(m *Member) bool { return slices.Contains(m.Diagnostics.BuildWarnings, w) })
+			if len(sharing) < len(x.Members) {
+				r.warn(code, m.ID, w)
+			} else if i == 0 {
+				r.warn(code, "", w)
+			}
+		}
+	}
 }
 
 // archiveConditions has the condition of each warning about an archive.

@@ -217,6 +217,14 @@ func faults() []fault {
 		{"heartbeats", 3, func(x *Examination) { x.Members[1].Status.HeartbeatTimeoutMS = 500 }, "1s (node0, node2) and 500ms (node1)"},
 		{"open-port", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[0].Address = ":11000" }, "http at :11000"},
 		{"peer-port-root", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[1].GrantsRoot = true }, "share a CA"},
+		{"raft-version", 3, func(x *Examination) {
+			x.Members[1].Diagnostics.BuildWarnings = []api.Warning{{Code: api.WarningRaftVersion, Message: "built with v1.8.0"}}
+		}, "v1.8.0"},
+		{"backend", 3, func(x *Examination) {
+			for _, m := range x.Members {
+				m.Diagnostics.BuildWarnings = []api.Warning{{Code: api.WarningBackend, Message: "lacks tunnels"}}
+			}
+		}, "lacks tunnels"},
 		{"compacted-readable", 3, func(x *Examination) { x.Members[1].Diagnostics.CompactedReadable = true }, "even after a compaction"},
 		{"one-voter", 1, func(*Examination) {}, "one voter"},
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},

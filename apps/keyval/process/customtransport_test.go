@@ -126,3 +126,21 @@ func TestClusterOnSharedPortIsSecured(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorListsWhatBackendsLack(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string][]string{
+		"-log-store=recording -transport=ignores-switch": {"FileChecker", "Scrubber", "ErrDamaged", "WithPreVote", "PeerWatcher", "Preconnector", "Locator", "Tunneler"},
+		"-log-store=bolt -transport=shared":              nil,
+		"-log-store=bolt -transport=grpc":                nil,
+	} {
+		c := newCluster(t, "", strings.Fields(flags)...)
+		c.program = faultyStores(t)
+		got := run(t, "doctor", "-endpoints", c.found("-auto-rejoin").haddr).stdout
+		for _, word := range append(want, "checked node") {
+			if !strings.Contains(got, word) || strings.Count(got, "(backend)") != len(want) {
+				t.Fatalf("%s: want %q and %d notes on backends, got:\n%s", flags, word, len(want), got)
+			}
+		}
+	}
+}

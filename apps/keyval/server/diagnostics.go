@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"runtime"
 	"runtime/metrics"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
+	"github.com/forkbikash/keyval/apps/keyval/internal/features"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api"
@@ -30,7 +33,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 		SnapshotIntervalSeconds: int64(s.cfg.Raft.SnapshotInterval / time.Second),
 		MemoryBytes:             memoryInUse(), MemoryLimitBytes: sizing.Limit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
-		Yielded: s.node.Yielded(), CompactedReadable: s.compactedReadable(),
+		Yielded: s.node.Yielded(), CompactedReadable: s.compactedReadable(), BuildWarnings: s.buildWarnings(),
 	}
 	if n := s.disk.newest.Load(); n != nil {
 		d.Snapshot = n.Snapshot
@@ -39,6 +42,18 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 		}
 	}
 	return d
+}
+
+// buildWarnings returns what a custom program loses compared with keyval.
+func (s *server) buildWarnings() []api.Warning {
+	all := slices.Clone(s.id.storeWarnings)
+	if name := s.cfg.Transport.Name; !ports.IsBuiltin(s.plugs.Transports[name]) {
+		all = append(all, features.CheckTransport(name, s.id.transport)...)
+	}
+	if err := node.CheckRaftVersion(); err != nil {
+		all = append(all, api.Warning{Code: api.WarningRaftVersion, Message: err.Error()})
+	}
+	return all
 }
 
 // ports lists the node's ports, and whether each is encrypted and authenticated.

@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -44,6 +45,8 @@ type identity struct {
 	stateful    bool // has Raft state from an earlier run
 	founding    bool // is founding a new cluster
 	joining     bool // is joining an existing cluster
+
+	storeWarnings []api.Warning // what a custom log store lacks
 }
 
 // openStorage opens the data directory and the log store in it.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/features"
 	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -65,9 +66,20 @@ func (s *server) openGuarded(dir *datadir.Dir) (logstore.Store, error) {
 func (s *server) wrappedBy(wrappers wrapped.Options) func(logstore.Opener) logstore.Opener {
 	return func(open logstore.Opener) logstore.Opener {
 		return func(dir string, o logstore.Options) (store logstore.Store, err error) {
-			store, s.id.monitors, err = wrapped.Open(open, dir, o, wrappers)
+			store, s.id.monitors, err = wrapped.Open(s.checkingFeatures(open), dir, o, wrappers)
 			return store, err
 		}
+	}
+}
+
+// checkingFeatures returns an opener that notes what a custom log store lacks, which its wrappers hide.
+func (s *server) checkingFeatures(open logstore.Opener) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
+		store, err := open(dir, o)
+		if err == nil && !s.plugs.IsBuiltin(s.id.logStore) {
+			s.id.storeWarnings = features.CheckLogStore(s.id.logStore, store, s.cfg.AutoRejoin)
+		}
+		return store, err
 	}
 }
 

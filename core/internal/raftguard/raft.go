@@ -147,6 +147,9 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.began = time.Now()
 	c := &r.config
+	if err := CheckVersion(); err != nil {
+		c.Logger.Warn("this hashicorp/raft is untested: select "+raftVersion+" in go.mod, and rebuild the program", "reason", err)
+	}
 	r.detector.init(c.Raft.HeartbeatTimeout)
 	snaps, err := repairStoredState(c.Snapshots, c.Store, c.Logger)
 	if err != nil {

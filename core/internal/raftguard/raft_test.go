@@ -25,7 +25,7 @@ func TestForgetDropsOneMember(t *testing.T) {
 }
 
 func TestRaftVersion(t *testing.T) {
-	const want = "github.com/hashicorp/raft v1.7.3" // a replacement would follow
+	const want = raftModule + " " + raftVersion // a replacement would follow
 	out, err := exec.Command("go", "list", "-m", "github.com/hashicorp/raft").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func (s *Security) raftSource() *certs.Source {
 func (s *Security) CheckTransport(open rafttransport.Opener, c rafttransport.Config, switchable bool) error {
 	name := s.cfg.Transport
 	switchable = switchable && s.followsCluster()
-	if isBuiltin(open) || c.TLS == nil && !switchable {
+	if IsBuiltin(open) || c.TLS == nil && !switchable {
 		return nil
 	}
 	probe := tlsprobe.Probe{Open: open, Config: c, Hosts: s.cfg.Hosts}
@@ -57,8 +57,8 @@ func (s *Security) CheckTransport(open rafttransport.Opener, c rafttransport.Con
 	return nil
 }
 
-// isBuiltin reports whether open is one of keyval's transports, whose tests run the same checks.
-func isBuiltin(open rafttransport.Opener) bool {
+// IsBuiltin reports whether open is one of keyval's transports, whose tests run the same checks.
+func IsBuiltin(open rafttransport.Opener) bool {
 	for _, builtin := range plugs.Builtin().Transports {
 		if reflect.ValueOf(open).Pointer() == reflect.ValueOf(builtin).Pointer() {
 			return true
