@@ -23,7 +23,7 @@ type auditedLog struct {
 	deleting sync.Mutex // held during a deletion and its check
 
 	mu            sync.Mutex
-	first, last   uint64 // both 0 if the log is empty
+	first, last   uint64    // both 0 if the log is empty
 	snapshotBegan time.Time // of the first snapshot since the last truncation, if any
 	truncations   []truncation
 }
