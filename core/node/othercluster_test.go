@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -35,12 +34,6 @@ func (l droppingLink) RequestVote(id raft.ServerID, target raft.ServerAddress, a
 	return l.Transport.RequestVote(id, target, &c, resp)
 }
 
-func (l droppingLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	c := *args
-	c.Leader = nil
-	return l.Transport.InstallSnapshot(id, target, &c, resp, data)
-}
-
 // lockedBuffer is a log that can be read while nodes write to it.
 type lockedBuffer struct {
 	mu   sync.Mutex
@@ -62,15 +55,13 @@ func (b *lockedBuffer) String() string {
 // Members lose their directories and form a new cluster, at the addresses that the old one still calls.
 func TestClustersStayApart(t *testing.T) {
 	for _, tt := range []struct {
-		name              string
-		wiped             int
-		snapshot, dropped bool
+		name    string
+		wiped   int
+		dropped bool
 	}{
 		{name: "one node", wiped: 1},
 		{name: "two nodes", wiped: 2},
-		{name: "two nodes that need a snapshot", wiped: 2, snapshot: true},
 		{name: "no tags", wiped: 1, dropped: true},
-		{name: "no tags and a snapshot", wiped: 1, snapshot: true, dropped: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, old *network) {
@@ -85,9 +76,6 @@ func TestClustersStayApart(t *testing.T) {
 				}
 				leader := old.leader()
 				old.put(leader, "old", "1")
-				if tt.snapshot {
-					truncateWholeLog(t, leader)
-				}
 
 				fresh := &network{t: t, nodes: map[string]*testNode{}}
 				defer fresh.stop()
@@ -106,7 +94,10 @@ func TestClustersStayApart(t *testing.T) {
 				for _, n := range fresh.nodes {
 					old.heal(n)
 				}
-				time.Sleep(20 * time.Second)
+				// The successor asks for votes that even a node with a leader grants, and sends entries at once.
+				leader.HandOver()
+				time.Sleep(5 * time.Second)
+				leader = old.leader()
 				old.put(leader, "old", "2")
 				if err := leader.Reach("n0"); !tt.dropped && (err == nil || !strings.Contains(err.Error(), "another cluster, cluster-2")) {
 					t.Errorf("probe: got %v, want the other cluster's id", err)
@@ -130,16 +121,6 @@ func TestClustersStayApart(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func truncateWholeLog(t *testing.T, n *testNode) {
-	t.Helper()
-	if err := n.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.raft.Log.DeleteRange(1, n.raft.LastIndex()); err != nil {
-		t.Fatal(err)
 	}
 }
 

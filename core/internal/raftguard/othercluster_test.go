@@ -1,6 +1,8 @@
 package raftguard
 
 import (
+	"io"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -35,6 +37,27 @@ func TestTagsWithOlderReleases(t *testing.T) {
 	for _, n := range []int{toldBytes, offerBytes, len(linkTestMark)} {
 		if got := len(tag.after(make([]byte, n))); got == offerBytes || got == stampedBytes {
 			t.Errorf("with the tag, a field of %d bytes has the length of another kind", n)
+		}
+	}
+}
+
+// checkedLink answers a snapshot with the receiver's verdict.
+type checkedLink struct {
+	raft.Transport
+	receiver *Raft
+}
+
+func (l checkedLink) InstallSnapshot(_ raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, _ *raft.InstallSnapshotResponse, _ io.Reader) error {
+	return l.receiver.checkCluster(args)
+}
+
+func TestSnapshotOfAnotherCluster(t *testing.T) {
+	_, link := raft.NewInmemTransport("")
+	receiver := New(Config{ClusterID: "c1", Raft: raft.DefaultConfig(), Transport: link, Logger: slog.New(slog.DiscardHandler)})
+	for cluster, accepted := range map[string]bool{"c1": true, "c2": false} {
+		sender := New(Config{ClusterID: cluster}).sized(checkedLink{link, receiver})
+		if err := sender.InstallSnapshot("n1", "", new(raft.InstallSnapshotRequest), nil, nil); (err == nil) != accepted {
+			t.Errorf("from %s: got %v, want accepted %t", cluster, err, accepted)
 		}
 	}
 }
