@@ -11,3 +11,5 @@ func datasync(f *os.File) error { return f.Sync() }
 func inMemory(string) bool { return false }
 
 func blocksWritten() int64 { return 0 }
+
+func dirtyBlocks(string) int64 { return 0 }

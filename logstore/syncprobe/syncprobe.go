@@ -3,7 +3,7 @@
 //
 // A store that skips the sync wins every benchmark, and loses acknowledged writes in a power
 // failure. It gives itself away by appending faster than the disk can sync or, on Linux, by
-// writing fewer blocks than syncs would. Neither is proof, and a store may be slow without syncing.
+// leaving its writes in the page cache. Neither is proof, and a store may be slow without syncing.
 // Use a result to withhold a recommendation, never to stop a program or to certify a store.
 package syncprobe
 
@@ -33,8 +33,11 @@ const (
 // A Result holds an outcome and the timings behind it.
 type Result struct {
 	Outcome Outcome       `json:"outcome"`
-	Append  time.Duration `json:"append_ns"` // of one small entry to the store
+	Append  time.Duration `json:"append_ns"` // of a few small entries to the store
 	Sync    time.Duration `json:"sync_ns"`   // of a write to a plain file; 0 on tmpfs
+
+	// Reason is the evidence for SeemsNotToSync, unless that is the timings.
+	Reason string `json:"reason,omitempty"`
 }
 
 // String describes the result in words that follow the store's name.
@@ -42,8 +45,10 @@ func (r Result) String() string {
 	const unknown = "may or may not sync: "
 	times := fmt.Sprintf("an append takes %d µs, and a raw sync %d µs", r.Append.Microseconds(), r.Sync.Microseconds())
 	switch {
-	case r.Outcome == SeemsNotToSync && !r.fasterThanDisk():
-		return string(r.Outcome) + ": its appends return without writing to the disk"
+	case r.Reason != "":
+		return fmt.Sprintf("%s: %s", r.Outcome, r.Reason)
+	case r.Outcome == SeemsToSync:
+		return fmt.Sprintf("%s, which only power cuts can confirm: %s", r.Outcome, times)
 	case r.Outcome != CannotTell:
 		return fmt.Sprintf("%s: %s", r.Outcome, times)
 	case r.Sync == 0:
@@ -57,12 +62,16 @@ func (r Result) String() string {
 
 const (
 	entryBytes = 128
+	maxBatch   = 3
 
 	// Sampling ends after maxTurns, or after minTurns if it has taken longer than budget.
 	turnOps  = 8
 	minTurns = 2
 	maxTurns = 25
 	budget   = time.Second
+
+	// maxCached allows for appends that are miscounted, as when the store switches to a new file.
+	maxCached = 4
 
 	// minSync is the fastest sync that stands out from the CPU time of an append.
 	minSync = 50 * time.Microsecond
@@ -78,7 +87,7 @@ func Run(dir string, open logstore.Opener, o logstore.Options) (Result, error) {
 		return Result{}, fmt.Errorf("probe whether the log store syncs: %w", err)
 	}
 	if inMemory(dir) {
-		r.Outcome, r.Sync = CannotTell, 0
+		r = Result{Outcome: CannotTell, Append: r.Append}
 	}
 	return r, nil
 }
@@ -113,9 +122,15 @@ func run(dir string, open logstore.Opener, o logstore.Options) (_ Result, err er
 		return Result{}, errors.New("a new store is not empty, so it keeps its log outside its directory")
 	}
 	data := make([]byte, entryBytes)
-	appends, syncs, err := alternate(func() error {
-		index++
-		return store.StoreLogs([]*raft.Log{{Index: index, Term: 1, Data: data, AppendedAt: time.Now()}})
+	size := 0
+	appends, syncs, err := alternate(storeDir, func() error {
+		size = size%maxBatch + 1 // a store may sync only single entries, or only batches
+		logs := make([]*raft.Log, size)
+		for i := range logs {
+			index++
+			logs[i] = &raft.Log{Index: index, Term: 1, Data: data, AppendedAt: time.Now()}
+		}
+		return store.StoreLogs(logs)
 	}, func() error {
 		// Overwriting allocates nothing, so no store's sync can be much cheaper.
 		if _, err := raw.WriteAt(data, 0); err != nil {
@@ -137,16 +152,18 @@ func run(dir string, open logstore.Opener, o logstore.Options) (_ Result, err er
 type samples struct {
 	took []time.Duration
 
-	// cached counts the operations during which the process gave the disk no new block to write.
-	// A sync leaves a page clean, so the next write to it counts again; without a sync it does not.
+	// cached counts the operations during which nothing reached the disk: the process dirtied no
+	// block, or all that it dirtied are still dirty. A sync leaves a page clean, so the next write
+	// to it counts again.
 	cached int
 }
 
 // alternate measures both operations in short turns, so that other load affects them equally.
-func alternate(appendEntry, sync func() error) (appends, syncs samples, err error) {
+func alternate(storeDir string, appendEntry, sync func() error) (appends, syncs samples, err error) {
 	began := time.Now()
+	inStore, none := func() int64 { return dirtyBlocks(storeDir) }, func() int64 { return 0 }
 	for turn := range maxTurns {
-		err = errors.Join(appends.turn(appendEntry), syncs.turn(sync))
+		err = errors.Join(appends.turn(appendEntry, inStore), syncs.turn(sync, none))
 		if err != nil || turn+1 >= minTurns && time.Since(began) > budget {
 			break
 		}
@@ -154,14 +171,15 @@ func alternate(appendEntry, sync func() error) (appends, syncs samples, err erro
 	return appends, syncs, err
 }
 
-func (s *samples) turn(op func() error) error {
+func (s *samples) turn(op func() error, dirty func() int64) error {
 	for range turnOps {
-		blocks, began := blocksWritten(), time.Now()
+		// In this order, a concurrent write can only count in favor of the store.
+		blocks, wasDirty, began := blocksWritten(), dirty(), time.Now()
 		if err := op(); err != nil {
 			return err
 		}
 		s.took = append(s.took, time.Since(began))
-		if blocksWritten() == blocks {
+		if stillDirty := dirty() - wasDirty; blocksWritten()-blocks <= stillDirty {
 			s.cached++
 		}
 	}
@@ -176,12 +194,13 @@ func judge(appends, syncs samples) Result {
 	r := Result{Outcome: SeemsToSync, Append: appends.took[len(appends.took)/10], Sync: max(slices.Min(syncs.took), 1)}
 	countsBlocks := syncs.cached == 0
 	switch {
-	case countsBlocks && appends.cached > len(appends.took)/4, r.fasterThanDisk():
+	case r.Sync >= minSync && r.Append < r.Sync/2:
 		r.Outcome = SeemsNotToSync
+	case countsBlocks && appends.cached > maxCached:
+		r.Outcome = SeemsNotToSync
+		r.Reason = fmt.Sprintf("%d of %d appends returned without writing to the disk", appends.cached, len(appends.took))
 	case r.Sync < minSync, r.Append < r.Sync:
 		r.Outcome = CannotTell
 	}
 	return r
 }
-
-func (r Result) fasterThanDisk() bool { return r.Sync >= minSync && r.Append < r.Sync/2 }

@@ -38,6 +38,7 @@ func TestJudge(t *testing.T) {
 		{"never syncs", of(0, 20), of(0, 500), SeemsNotToSync, "an append takes 20 µs"},
 		{"never syncs, and is delayed", of(0, 9000, 9000, 20), of(0, 500), SeemsNotToSync, ""},
 		{"never syncs, and is slow", of(90, 900), of(0, 500), SeemsNotToSync, "without writing to the disk"},
+		{"skips one sync in 20", of(5, 600), of(0, 500), SeemsNotToSync, "5 of 100 appends"},
 		{"fast disk", of(0, 2), of(0, 20), CannotTell, "too fast to tell"},
 		{"slow store on a fast disk", of(0, 90), of(0, 20), CannotTell, "too fast to tell"},
 		{"close", of(0, 400), of(0, 500), CannotTell, "too close to tell"},
@@ -90,6 +91,44 @@ func TestRun(t *testing.T) {
 				t.Errorf("left behind: %v, %v", left, err)
 			}
 		})
+	}
+}
+
+// unsyncedBatches syncs only single entries.
+type unsyncedBatches struct{ logstore.Store }
+
+func (s unsyncedBatches) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 1 {
+		return nil
+	}
+	return s.Store.StoreLogs(logs)
+}
+
+func TestUnsyncedBatches(t *testing.T) {
+	got, err := Run(t.TempDir(), func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := opener((*os.File).Sync)(dir, o)
+		return unsyncedBatches{s}, err
+	}, logstore.Options{})
+	if err != nil || got.Outcome == SeemsToSync {
+		t.Errorf("got %q, %v; want another outcome", got, err)
+	}
+}
+
+func TestSlowStoreThatOnlyDirtiesPages(t *testing.T) {
+	dir, page := t.TempDir(), make([]byte, os.Getpagesize())
+	if err := os.WriteFile(filepath.Join(dir, "dirty"), page, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if dirtyBlocks(dir) == 0 || blocksWritten() == 0 {
+		t.Skip("needs cachestat(2), and a file system that counts dirty pages")
+	}
+	got, err := Run(dir, opener(func(f *os.File) error {
+		time.Sleep(2 * time.Millisecond)
+		_, err := f.Write(page)
+		return err
+	}), logstore.Options{})
+	if err != nil || got.Outcome == SeemsToSync {
+		t.Errorf("got %q, %v; want another outcome", got, err)
 	}
 }
 
