@@ -31,8 +31,8 @@ type Verdict struct {
 	Crashes  []CrashResult `json:"crashes,omitempty"`
 	Speeds   []Speed       `json:"speeds,omitempty"`
 
-	// Sync estimates whether the store syncs, if it was benchmarked or the power could not be
-	// cut. It decides which speeds are ranked, and never the verdict.
+	// Sync estimates whether the store syncs, if the outcome is Unchecked. It decides whether
+	// the speeds are ranked, and never the verdict.
 	Sync *syncprobe.Result `json:"sync,omitempty"`
 
 	// Stopped says why the store ended the run early, if it did.

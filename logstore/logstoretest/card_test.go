@@ -55,13 +55,19 @@ func TestRankLeavesOutUnsafeStores(t *testing.T) {
 		{Name: "never syncs", Outcome: Unchecked, Sync: &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync}},
 		{Name: "has faults", Outcome: Broken, Sync: syncs},
 		{Name: "fails the probe", Outcome: Unchecked},
-		{Name: "slow", Outcome: Passed, Sync: syncs},
+		{Name: "slow", Outcome: Passed},
 		{Name: "fast", Outcome: Unchecked, Sync: syncs},
+		{Name: "on tmpfs", Outcome: Unchecked, Sync: &syncprobe.Result{Outcome: syncprobe.CannotTell}},
 	}
-	rank("append", []float64{1, 2, 3, 200, 100}, verdicts)
-	for i, want := range []string{"not ranked (1 µs)", "not ranked (2 µs)", "not ranked (3 µs)", "2.0 (200 µs)", "1.0 (100 µs)"} {
+	rank("append", []float64{1, 2, 3, 200, 100, 4}, verdicts)
+	for i, want := range []string{"not ranked (1 µs)", "not ranked (2 µs)", "not ranked (3 µs)", "2.0 (200 µs)", "1.0 (100 µs)", "not ranked (4 µs)"} {
 		if got := verdicts[i].Speeds[0].String(); got != want {
 			t.Errorf("%s: got %q, want %q", verdicts[i].Name, got, want)
 		}
 	}
+}
+
+func TestNoEstimateBesideVerdict(t *testing.T) {
+	o := ScorecardOptions{Progress: func(line string) { t.Errorf("a store was probed: %s", line) }, tmp: "missing"}
+	o.probe(make([]Contestant, 2), []Verdict{{Outcome: Passed}, {Outcome: Broken}})
 }

@@ -78,9 +78,7 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 	if c.Stores, err = o.judge(stores, c.NoCrashes == ""); err != nil {
 		return nil, err
 	}
-	if o.Speed > 0 || c.NoCrashes != "" {
-		o.probe(stores, c.Stores)
-	}
+	o.probe(stores, c.Stores)
 	if err := o.race(stores, c.Stores); err != nil {
 		return nil, err
 	}

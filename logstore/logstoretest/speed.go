@@ -57,10 +57,10 @@ const (
 	minTurns = 3
 )
 
-// probe estimates whether the durable stores sync, one at a time.
+// probe estimates whether the durable stores sync, one at a time, unless the checks have decided.
 func (o ScorecardOptions) probe(stores []Contestant, verdicts []Verdict) {
 	for i, s := range stores {
-		if s.Volatile || verdicts[i].Stopped != "" {
+		if s.Volatile || verdicts[i].Stopped != "" || verdicts[i].Outcome != Unchecked {
 			continue
 		}
 		var err error
@@ -88,7 +88,10 @@ func (o ScorecardOptions) probeInChild(s Contestant) (*syncprobe.Result, error) 
 
 // ranked reports whether the store's speed may count in its favor.
 func (v Verdict) ranked() bool {
-	return v.Outcome != Broken && v.Sync != nil && v.Sync.Outcome != syncprobe.SeemsNotToSync
+	if v.Outcome == Unchecked {
+		return v.Sync != nil && v.Sync.Outcome == syncprobe.SeemsToSync
+	}
+	return v.Outcome == Passed
 }
 
 // rank adds each store's median for an operation to its verdict, unless it is 0.
