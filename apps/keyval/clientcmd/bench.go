@@ -225,15 +225,16 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 
 // benchTarget is a cluster to measure.
 type benchTarget struct {
-	name    string
-	nodes   int // 0 for an existing cluster
-	start   func(ctx context.Context) (endpoints []string, end func() error, err error)
-	results []load.Result
-	sync    syncprobe.Result // zero for an existing cluster
+	name     string
+	nodes    int // 0 for an existing cluster
+	start    func(ctx context.Context) (endpoints []string, end func() error, err error)
+	results  []load.Result
+	sync     syncprobe.Result // zero for an existing cluster
+	unproven bool             // its log store has not passed keyval's power cuts
 }
 
 // ranked reports whether t may be compared with others.
-func (t *benchTarget) ranked() bool { return t.sync.Outcome != syncprobe.SeemsNotToSync }
+func (t *benchTarget) ranked() bool { return !t.unproven || t.sync.Outcome == syncprobe.SeemsToSync }
 
 // label returns the name, and the size if sizes are compared.
 func (t *benchTarget) label(f *benchFlags) string {
@@ -276,7 +277,7 @@ func (s *session) benchTargets(ctx context.Context, f *benchFlags) ([]*benchTarg
 			return nil, cmdline.Usagef("-log-stores: %w", err)
 		}
 		sync, err := s.tryLogStore(ctx, f, choice)
-		if errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, storecheck.ErrTruncation) {
+		if errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, storecheck.ErrFails) {
 			s.note("skipping %v", err)
 			continue
 		}
@@ -285,7 +286,7 @@ func (s *session) benchTargets(ctx context.Context, f *benchFlags) ([]*benchTarg
 		}
 		for _, nodes := range f.sizes {
 			t := temporaryCluster(f, program, store, nodes)
-			t.sync = sync
+			t.sync, t.unproven = sync, !s.plugs.IsBuiltin(choice.Name) || choice.Name == plugs.InMemory
 			all = append(all, t)
 		}
 	}
@@ -509,7 +510,7 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 		return err
 	}
 	for _, c := range all {
-		if c.nodes > 0 && c.sync.Outcome != syncprobe.SeemsToSync {
+		if c.unproven || c.nodes > 0 && c.sync.Outcome != syncprobe.SeemsToSync {
 			if err := s.line(c.label(f), c.sync.String()); err != nil {
 				return err
 			}

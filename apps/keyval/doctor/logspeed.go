@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,17 +33,18 @@ type LogSpeed struct {
 	Doubt string `json:"doubt,omitempty"`
 
 	unsafe bool // there is evidence for Doubt
+
+	lowMS, highMS float64 // the first and third quartile
 }
 
 // check tries a custom store. The built-in ones have passed power cuts.
-func (s *LogSpeed) check(ctx context.Context, place string, open logstore.Opener, step func()) {
-	r, err := storecheck.Run(ctx, place, func(dir string, o logstore.Options) (logstore.Store, error) {
-		store, err := open(dir, o)
-		return steppingStore{store, step}, err
-	}, "")
+func (s *LogSpeed) check(ctx context.Context, place string, open logstore.Opener) {
+	r, err := storecheck.Run(ctx, place, open, "")
 	switch {
-	case errors.Is(err, storecheck.ErrTruncation):
+	case errors.Is(err, storecheck.ErrFails):
 		s.Doubt, s.unsafe = err.Error(), true
+	case errors.Is(err, context.DeadlineExceeded):
+		s.Doubt = "was not checked in time, and may hang: use a longer -timeout"
 	case err != nil:
 		s.Doubt = "was not checked: " + err.Error()
 	case r.Outcome != syncprobe.SeemsToSync:
@@ -50,15 +52,9 @@ func (s *LogSpeed) check(ctx context.Context, place string, open logstore.Opener
 	}
 }
 
-// steppingStore calls step before each append.
-type steppingStore struct {
-	logstore.Store
-	step func()
-}
-
-func (s steppingStore) StoreLogs(logs []*raft.Log) error {
-	s.step()
-	return s.Store.StoreLogs(logs)
+// outruns reports whether s is at least twice as fast as other, and by more than the noise.
+func (s LogSpeed) outruns(other LogSpeed) bool {
+	return s.Writes >= minWrites && 2*s.MedianMS <= other.MedianMS && s.highMS < other.lowMS
 }
 
 func (s LogSpeed) median() time.Duration {
@@ -66,19 +62,27 @@ func (s LogSpeed) median() time.Duration {
 }
 
 const (
-	// Each log store gets tryWrites writes, or as many as fit in tryTime, since a running node may
-	// need the disk.
+	// Each log store gets tryWrites writes, or as many as fit in tryTime per store, since a running
+	// node may need the disk.
 	tryWrites = 50
 	tryTime   = 250 * time.Millisecond
 	tryBytes  = 256
 
-	// hangTimeout is how long one step may take before the disk counts as hung.
+	// minWrites is how many writes a recommendation needs.
+	minWrites = 10
+
+	// hangTimeout is how long reading a directory may take before the disk counts as hung.
 	hangTimeout = 3 * time.Second
+	// stepTimeout is the same for a call to a log store, which may sync several times.
+	stepTimeout = 4 * time.Second
 	// minFreeBytes is the free space needed to measure, since log stores may preallocate files.
 	minFreeBytes = 1 << 30
 )
 
-var errHangs = errors.New("the disk is not responding")
+var (
+	errHangs    = errors.New("the disk is not responding")
+	errNoReturn = fmt.Errorf("a write has not returned for %v", stepTimeout)
+)
 
 // scratchDir returns a directory on the same disk as the log, but outside logDir, which belongs to the
 // log store.
@@ -96,82 +100,146 @@ func scratchDir(dir, logDir string) (string, error) {
 	return "", fmt.Errorf("the log in %s is on a separate disk that only its log store writes to", logDir)
 }
 
-// measure benchmarks the log stores one after another. If a step hangs, it abandons the goroutine.
-func measure(ctx context.Context, place string, stores map[string]logstore.Opener) ([]LogSpeed, error) {
-	type result struct {
-		speeds []LogSpeed
-		err    error
+// measure benchmarks the log stores, and then checks the custom ones.
+func measure(ctx context.Context, place string, stores map[string]logstore.Opener) (speeds []LogSpeed, err error) {
+	var all []*timedStore
+	for _, name := range slices.Sorted(maps.Keys(stores)) {
+		if name != plugs.InMemory {
+			all = append(all, &timedStore{name: name, opener: stores[name], custom: !plugs.Table{LogStores: stores}.IsBuiltin(name)})
+		}
 	}
-	var moved atomic.Int64 // steps so far
-	var at atomic.Value    // the log store being measured
-	step := func() { moved.Add(1) }
-	builtin := plugs.Table{LogStores: stores}.IsBuiltin
-	done := make(chan result, 1)
+	if err := alternate(ctx, place, all); err != nil {
+		return nil, err
+	}
+	for _, s := range all {
+		switch {
+		case errors.Is(s.err, errors.ErrUnsupported) && !s.custom: // wal on Windows
+		case s.err != nil:
+			err = errors.Join(err, fmt.Errorf("%s: %w", s.name, s.err))
+		default:
+			speed := s.speed()
+			if s.custom {
+				speed.check(ctx, place, s.opener)
+			}
+			speeds = append(speeds, speed)
+		}
+	}
+	return speeds, err
+}
+
+// alternate writes to each store in turn, so that other load affects them equally. Errors of a store
+// are left in it.
+func alternate(ctx context.Context, place string, all []*timedStore) error {
+	dir := filepath.Join(place, ".doctor-"+rand.Text())
+	var hung error
+	each := func(step func(*timedStore) error) {
+		for _, s := range all {
+			if hung != nil || errors.Is(s.err, errNoReturn) {
+				continue
+			}
+			err := bounded(func() error { return step(s) })
+			s.err = cmp.Or(s.err, err)
+			if errors.Is(err, errNoReturn) && (!s.custom || diskHangs(dir)) {
+				hung = fmt.Errorf("%w: %s: %w", errHangs, s.name, err)
+			}
+		}
+	}
+	each(func(s *timedStore) error { return s.open(dir) })
+	end := time.Now().Add(time.Duration(len(all)) * tryTime)
+	for range tryWrites {
+		each(func(s *timedStore) error { return s.write(ctx) })
+		if time.Now().After(end) {
+			break
+		}
+	}
+	each((*timedStore).close)
+	return cmp.Or(hung, bounded(func() error { return os.RemoveAll(dir) }))
+}
+
+// bounded returns the error or the panic of f. If f hangs, it abandons the goroutine.
+func bounded(f func() error) error {
+	done := make(chan error, 1)
 	go func() {
-		var r result
-		for _, name := range slices.Sorted(maps.Keys(stores)) {
-			if name == plugs.InMemory {
-				continue
+		defer func() {
+			if p := recover(); p != nil {
+				done <- fmt.Errorf("panic: %v", p)
 			}
-			at.Store(name)
-			speed, err := try(ctx, place, stores[name], step)
-			if errors.Is(err, errors.ErrUnsupported) && builtin(name) { // wal on Windows
-				continue
-			}
-			if err != nil {
-				r.err = errors.Join(r.err, fmt.Errorf("%s: %w", name, err))
-				continue
-			}
-			speed.LogStore = name
-			if !builtin(name) {
-				speed.check(ctx, place, stores[name], step)
-			}
-			r.speeds = append(r.speeds, speed)
-		}
-		done <- r
+		}()
+		done <- f()
 	}()
-	last := int64(-1)
-	for {
-		select {
-		case r := <-done:
-			return r.speeds, r.err
-		case <-time.After(hangTimeout):
-		}
-		if now := moved.Load(); now != last {
-			last = now
-			continue
-		}
-		return nil, fmt.Errorf("%w: a write to %v has not returned for %v", errHangs, at.Load(), hangTimeout)
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(stepTimeout):
+		return errNoReturn
 	}
 }
 
-// try measures a log store in a temporary directory.
-func try(ctx context.Context, place string, open logstore.Opener, step func()) (speed LogSpeed, err error) {
-	dir, err := os.MkdirTemp(place, ".doctor-")
-	if err != nil {
-		return speed, err
+// diskHangs tells a disk that hangs from a custom store that does.
+func diskHangs(dir string) bool {
+	return errors.Is(bounded(func() error {
+		f, err := os.CreateTemp(dir, "raw")
+		if err != nil {
+			return err
+		}
+		_, err = f.Write(make([]byte, tryBytes))
+		return errors.Join(err, f.Sync(), f.Close())
+	}), errNoReturn)
+}
+
+// A timedStore is a temporary log store that is being measured.
+type timedStore struct {
+	name   string
+	opener logstore.Opener
+	custom bool
+	err    error // the first
+
+	// These fields belong to the running step, which may have been abandoned.
+	store    logstore.Store
+	writable bool
+	took     []time.Duration
+}
+
+func (s *timedStore) open(parent string) error {
+	dir := filepath.Join(parent, rand.Text())
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	store, err := open(dir, logstore.Options{})
+	store, err := s.opener(dir, logstore.Options{})
 	if err != nil {
-		return speed, err
+		return err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
-	var took []time.Duration
-	data := make([]byte, tryBytes)
+	s.store = store
+	last, err := store.LastIndex()
+	if last != 0 { // the entries may be a node's
+		return errors.New("a new store is not empty, so it keeps its log outside its directory")
+	}
+	s.writable = err == nil
+	return err
+}
+
+func (s *timedStore) write(ctx context.Context) error {
+	if !s.writable || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	s.writable = false // in case it panics
+	logs := []*raft.Log{{Index: uint64(len(s.took)) + 1, Term: 1, Data: make([]byte, tryBytes)}}
 	began := time.Now()
-	for i := uint64(1); i <= tryWrites && (i == 1 || time.Since(began) < tryTime); i++ {
-		if err := ctx.Err(); err != nil {
-			return speed, err
-		}
-		step()
-		wrote := time.Now()
-		if err := store.StoreLogs([]*raft.Log{{Index: i, Term: 1, Data: data}}); err != nil {
-			return speed, err
-		}
-		took = append(took, time.Since(wrote))
+	err := s.store.StoreLogs(logs)
+	s.took, s.writable = append(s.took, time.Since(began)), err == nil
+	return err
+}
+
+func (s *timedStore) close() error {
+	if s.store == nil {
+		return nil
 	}
-	slices.Sort(took)
-	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-	return LogSpeed{MedianMS: ms(took[len(took)/2]), SlowestMS: ms(took[len(took)-1]), Writes: len(took)}, nil
+	return s.store.Close()
+}
+
+func (s *timedStore) speed() LogSpeed {
+	slices.Sort(s.took)
+	ms := func(i int) float64 { return float64(s.took[i].Microseconds()) / 1000 }
+	n := len(s.took)
+	return LogSpeed{LogStore: s.name, MedianMS: ms(n / 2), SlowestMS: ms(n - 1), Writes: n, lowMS: ms(n / 4), highMS: ms(3 * n / 4)}
 }

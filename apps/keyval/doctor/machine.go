@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -246,6 +247,10 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	if m.LogStore != "" && m.LogStores[m.LogStore] == nil {
 		r.missing("the log store "+m.LogStore, "this program does not have it: run the doctor command of the node's program")
 	}
+	if m.LogStores[m.LogStore] != nil && !(plugs.Table{LogStores: m.LogStores}).IsBuiltin(m.LogStore) {
+		// They are not stored, and may name the node's own files or database.
+		r.missing("the settings of the log store "+m.LogStore, "only its defaults were tried: if -log-store has settings, try them with keyval bench -log-stores "+m.LogStore+":SETTINGS")
+	}
 	judgeSpeeds(r, m.LogStore)
 }
 
@@ -273,7 +278,7 @@ func judgeSpeeds(r *Report, inUse string) {
 	if own.median() > slowWrite {
 		r.add("slow-disk", ThisMachine, "%s takes %v per write", own.LogStore, own.median())
 	}
-	if best != nil && own.median() > minLatencyToCompare && 2*best.MedianMS <= own.MedianMS {
+	if best != nil && own.median() > minLatencyToCompare && best.outruns(*own) {
 		r.add("faster-store", ThisMachine, "%s takes %v per write, but %s only %v", own.LogStore, own.median(), best.LogStore, best.median())
 	}
 }

@@ -84,14 +84,14 @@ func TestLogStoresAreCompared(t *testing.T) {
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("it took %v", took)
 		}
-		// Syncs take no virtual time, so the probe cannot tell whether the faster store syncs.
-		if got := codes(r); !slices.Equal(got, []string{"slow-disk"}) {
+		// Both stores are volatile, so the faster one is not recommended.
+		if got := codes(r); !slices.Equal(got, []string{"unsafe-store", "slow-disk"}) {
 			t.Errorf("got %+v", r.Findings)
 		}
-		if len(r.LogStores) != 2 || !r.LogStores[0].InUse || r.LogStores[0].MedianMS != 30 || r.LogStores[1].InUse || r.LogStores[1].Writes != tryWrites {
+		if len(r.LogStores) != 2 || !r.LogStores[0].InUse || r.LogStores[0].MedianMS != 30 || r.LogStores[1].InUse || r.LogStores[1].Writes != r.LogStores[0].Writes {
 			t.Errorf("got %+v", r.LogStores)
 		}
-		if len(r.Unknown) != 2 || !strings.Contains(r.Unknown[0].Why, "broken: no") || !strings.Contains(r.Unknown[1].Why, "may not sync") {
+		if len(r.Unknown) != 2 || !strings.Contains(r.Unknown[0].Why, "broken: no") || !strings.Contains(r.Unknown[1].Why, "only its defaults") {
 			t.Errorf("got %+v", r.Unknown)
 		}
 	})
@@ -103,9 +103,9 @@ func TestOnlySafeStoresAreRecommended(t *testing.T) {
 		"lazy": "lazy seems not to sync (unsafe-store)",
 	} {
 		r := &Report{LogStores: []LogSpeed{
-			{LogStore: "bolt", MedianMS: 10},
+			{LogStore: "bolt", MedianMS: 10, lowMS: 9},
 			{LogStore: "lazy", MedianMS: 0.1, Doubt: "seems not to sync", unsafe: true},
-			{LogStore: "wal", MedianMS: 4},
+			{LogStore: "wal", MedianMS: 4, highMS: 5, Writes: minWrites},
 		}}
 		if judgeSpeeds(r, inUse); len(r.Findings) != 1 || !strings.HasSuffix(r.Findings[0].Headline(), want) {
 			t.Errorf("with %s: got %+v, want %q", inUse, r.Findings, want)
@@ -113,20 +113,62 @@ func TestOnlySafeStoresAreRecommended(t *testing.T) {
 	}
 }
 
-func TestDiskHangs(t *testing.T) {
+func TestNoiseIsNotRecommended(t *testing.T) {
+	own := LogSpeed{MedianMS: 10, lowMS: 5}
+	for _, s := range []LogSpeed{{MedianMS: 4, highMS: 6, Writes: tryWrites}, {MedianMS: 1, highMS: 1, Writes: 3}} {
+		if s.outruns(own) {
+			t.Errorf("%+v counts as faster than %+v", s, own)
+		}
+	}
+}
+
+func TestLoadAffectsStoresEqually(t *testing.T) {
 	dir := dataDir(t)
 	synctest.Test(t, func(t *testing.T) {
-		back := make(chan struct{})
-		r := NewReport()
+		quiet := time.Now().Add(tryTime)
+		open := opener(func() {
+			if time.Sleep(time.Millisecond); time.Now().Before(quiet) {
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+		got := examineMachine(t, dir, map[string]logstore.Opener{"a": open, "b": open}).LogStores
+		if len(got) != 2 || got[0].MedianMS != got[1].MedianMS {
+			t.Errorf("got %+v, want equal medians", got)
+		}
+	})
+}
+
+func TestDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		builtin := &timedStore{name: "bolt", opener: opener(func() { <-t.Context().Done() })}
 		began := time.Now()
-		err := Machine{Dir: dir, LogStores: map[string]logstore.Opener{"bolt": opener(func() { <-back })}}.Examine(t.Context(), r)
-		if took := time.Since(began); err != nil || took > 3*hangTimeout {
-			t.Errorf("it took %v: %v", took, err)
+		err := alternate(t.Context(), t.TempDir(), []*timedStore{builtin})
+		if took := time.Since(began); !errors.Is(err, errHangs) || took > stepTimeout {
+			t.Errorf("got %v after %v, want %v", err, took, errHangs)
 		}
-		if !slices.Contains(codes(r), "disk-hangs") {
-			t.Errorf("got %+v", r.Findings)
+	})
+}
+
+func TestBrokenCustomStoreIsNotTheDisk(t *testing.T) {
+	dir := dataDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := examineMachine(t, dir, map[string]logstore.Opener{
+			"hangs":  opener(func() { <-t.Context().Done() }),
+			"panics": opener(func() { panic("no") }),
+			"shared": func(string, logstore.Options) (logstore.Store, error) {
+				s := memstore.New()
+				return slowStore{s, func() { t.Error("an existing log was written to") }}, s.StoreLog(&raft.Log{Index: 1})
+			},
+			"works": takes(time.Millisecond),
+		})
+		if len(r.Findings) > 0 || len(r.LogStores) != 1 {
+			t.Errorf("got %+v, want no findings and one store", r)
 		}
-		close(back)
+		for _, want := range []string{"hangs: a write has not returned", "panics: panic: no", "shared: a new store is not empty"} {
+			if !slices.ContainsFunc(r.Unknown, func(u Unknown) bool { return strings.Contains(u.Why, want) }) {
+				t.Errorf("got %+v, want %q", r.Unknown, want)
+			}
+		}
 	})
 }
 

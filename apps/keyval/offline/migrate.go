@@ -158,14 +158,14 @@ func (m *migration) tryTarget(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, storecheck.ErrTruncation):
+	case errors.Is(err, storecheck.ErrFails):
 		return fmt.Errorf("the log store %s %w", m.to.Name, err)
 	case err != nil:
 		_, _ = fmt.Fprintf(m.Stderr, "note: %s was not checked: %v\n", m.to.Name, err)
-	case r.Outcome == syncprobe.CannotTell:
-		_, _ = fmt.Fprintf(m.Stderr, "note: %s %s\n", m.to.Name, r)
 	case r.Outcome == syncprobe.SeemsNotToSync:
 		_, _ = fmt.Fprintf(m.Stderr, "warning: %s %s; a power failure may lose acknowledged writes, so test it with the crash kit or migrate back\n", m.to.Name, r)
+	default:
+		_, _ = fmt.Fprintf(m.Stderr, "note: %s %s\n", m.to.Name, r)
 	}
 	return nil
 }

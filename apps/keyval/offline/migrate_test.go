@@ -329,7 +329,7 @@ func TestMigrateRestartsUnresumableCopy(t *testing.T) {
 	}
 	mustDo(t, runMigration(t, path, table, nil))
 	wantMine(t, path, 1100)
-	if opened != 4 {
-		t.Errorf("the store was opened %d times, want 4: in vain, to write, to compare, and on trial", opened)
+	if opened != 7 {
+		t.Errorf("the store was opened %d times, want 7: in vain, to write, to compare, and four times on trial", opened)
 	}
 }

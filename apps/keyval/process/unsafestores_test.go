@@ -36,7 +36,7 @@ func TestUnsafeStoresGetNoApproval(t *testing.T) {
 			}
 
 			n := c.found()
-			s := n.awaitShadow(" to be tried", func(s api.Shadow) bool { return s.Sync != "" })
+			s := n.awaitShadow(" to be tried", func(s api.Shadow) bool { return strings.Contains(s.Sync, "sync") })
 			if !regexp.MustCompile(tc.says).MatchString(s.Sync+s.Reason) || s.On != (tc.code == 0) {
 				t.Errorf("shadow: got %+v, want %q", *s, tc.says)
 			}
@@ -48,7 +48,7 @@ func TestUnsafeStoresGetNoApproval(t *testing.T) {
 				t.Errorf("log migrate: got exit code %d and %s, want %d and %q", code, out, tc.code, tc.says)
 			}
 			code, out := keyval("bench", "-log-stores", tc.store+",wal", "-nodes=1", "-turns=1", "-clients=1", "-duration=1s")
-			if code != tc.code || !says(out) || strings.Contains(out, "seems not") != strings.Contains(out, "not ranked") {
+			if code != tc.code || !says(out) || (code == 0) != strings.Contains(out, "not ranked") {
 				t.Errorf("bench: got exit code %d and %s, want %d and %q", code, out, tc.code, tc.says)
 			}
 		})

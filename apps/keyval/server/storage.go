@@ -111,8 +111,9 @@ func (s *server) tryShadow(dir string) error {
 	if s.plugs.IsBuiltin(c.Name) && c.Name != plugs.InMemory {
 		return nil
 	}
-	r, err := storecheck.Run(context.Background(), dir, s.plugs.LogStores[c.Name], c.Arg)
-	if errors.Is(err, storecheck.ErrTruncation) {
+	s.shadowSync.Store(new("has not been checked"))
+	r, err := storecheck.RunIn(context.Background(), dir, s.plugs.LogStores[c.Name], c.Arg)
+	if errors.Is(err, storecheck.ErrFails) {
 		return fmt.Errorf("it %w", err)
 	}
 	text := r.String()
@@ -120,7 +121,7 @@ func (s *server) tryShadow(dir string) error {
 		text = "was not checked: " + err.Error()
 	}
 	s.shadowSync.Store(&text)
-	if r.Outcome != syncprobe.SeemsToSync {
+	if err != nil || r.Outcome != syncprobe.SeemsToSync {
 		s.log.Warn("the shadow log store may not be durable", "shadow_log_store", c.Name, "sync", text)
 	}
 	return nil

@@ -6,78 +6,65 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/hashicorp/raft"
+	"os"
+	"time"
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
-// ErrTruncation is wrapped by the error for a store that would fail after a snapshot.
-var ErrTruncation = errors.New("fails when its log is truncated")
+// ErrFails is wrapped by the error for a store that hangs, panics, or goes wrong when its log is
+// truncated. That error reads well after the store's name. Any other means that the trial did not finish.
+var ErrFails = errors.New("fails")
 
-// Run probes whether a new store below dir syncs, and then truncates the log that the probe has written.
+const (
+	// stepTimeout limits one step, which writes to the store at most twice.
+	stepTimeout = 10 * time.Second
+	// grace is how long a canceled trial may take to close its store.
+	grace = time.Second
+)
+
+// Run probes whether a new store below dir syncs, and whether it keeps its data when its log is
+// truncated. It abandons a store that hangs, and removes its files.
 func Run(ctx context.Context, dir string, open logstore.Opener, arg string) (syncprobe.Result, error) {
-	t := &trial{canceled: ctx.Err}
-	r, err := syncprobe.Run(dir, func(dir string, o logstore.Options) (_ logstore.Store, err error) {
-		t.Store, err = open(dir, o)
-		return t, err
-	}, logstore.Options{Arg: arg})
-	if t.truncation != nil {
-		return r, fmt.Errorf("%w: %w", ErrTruncation, t.truncation)
+	dir, err := os.MkdirTemp(dir, ".storecheck-")
+	if err != nil {
+		return syncprobe.Result{}, err
 	}
-	return r, err
+	r, err := RunIn(ctx, dir, open, arg)
+	return r, errors.Join(err, os.RemoveAll(dir))
 }
 
-// A trial is a store that truncates its log before it closes.
-type trial struct {
-	logstore.Store
-	canceled   func() error
-	last       uint64 // 0 after a failed append, which may fail all later writes too
-	truncation error
-}
-
-func (t *trial) StoreLogs(logs []*raft.Log) error {
-	if err := t.canceled(); err != nil {
-		return err
+// RunIn is Run for a process that keeps running. It leaves the files of an abandoned store in dir,
+// because the store may resume, and exit the process if they are missing.
+func RunIn(ctx context.Context, dir string, open logstore.Opener, arg string) (syncprobe.Result, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	t := &trial{open: open, options: logstore.Options{Arg: arg}}
+	watchdog := time.AfterFunc(stepTimeout, func() { cancel(t.failure(fmt.Errorf("a call has hung for %v", stepTimeout))) })
+	defer watchdog.Stop()
+	t.step = func() error {
+		watchdog.Reset(stepTimeout)
+		return ctx.Err()
 	}
-	t.last = 0
-	err := t.Store.StoreLogs(logs)
-	if err == nil {
-		t.last = logs[len(logs)-1].Index
-	}
-	return err
-}
 
-func (t *trial) Close() error {
-	defer func() {
-		// The store stays open then, because it may still hold its locks.
-		if p := recover(); p != nil {
-			t.truncation = fmt.Errorf("panic: %v", p)
-		}
+	var r syncprobe.Result
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		r, err = t.run(dir)
+		done <- err
 	}()
-	if t.last > 2 {
-		t.truncation = truncate(t.Store, t.last)
-	}
-	return t.Store.Close()
-}
-
-// truncate deletes the head of the entries 1 to last, replaces their tail, and deletes the rest.
-func truncate(s raft.LogStore, last uint64) error {
-	first := last/2 + 1
-	if err := s.DeleteRange(1, first-1); err != nil {
-		return err
-	}
-	if err := s.DeleteRange(last, last); err != nil {
-		return err
-	}
-	if err := s.StoreLog(&raft.Log{Index: last, Term: 2}); err != nil {
-		return err
-	}
-	for i := first; i <= last; i++ {
-		if err := s.GetLog(i, new(raft.Log)); err != nil {
-			return fmt.Errorf("entry %d, which was not deleted: %w", i, err)
+	select {
+	case err := <-done:
+		if ctx.Err() == nil {
+			return r, err
+		}
+	case <-ctx.Done():
+		select {
+		case <-done:
+		case <-time.After(grace):
 		}
 	}
-	return s.DeleteRange(first, last)
+	return syncprobe.Result{}, context.Cause(ctx)
 }
