@@ -62,6 +62,7 @@ func TestClustersStayApart(t *testing.T) {
 		{name: "one node", wiped: 1},
 		{name: "two nodes", wiped: 2},
 		{name: "no tags", wiped: 1, dropped: true},
+		{name: "no tags and two nodes", wiped: 2, dropped: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, old *network) {
@@ -150,5 +151,26 @@ func TestFounderIsReplacedWithoutTags(t *testing.T) {
 			t.Fatal(err)
 		}
 		net.awaitKey(n, "k", "1")
+	})
+}
+
+func TestFollowsUnknownLeaderWithoutTags(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return droppingLink{l} }
+		nodes := net.cluster(3)
+		behind := nodes[2]
+		net.isolate(behind)
+		next := net.join(net.config("n3"))
+		net.isolate(behind)
+		net.await("the transfer", func() bool {
+			_ = net.leader().raft.LeadershipTransferToServer(next.raftID(), next.trans.LocalAddr()).Error() // it is repeated
+			return next.raft.State() == raft.Leader
+		})
+		if got := len(behind.servers()); got != 3 {
+			t.Fatalf("the isolated node knows %d members, want 3", got)
+		}
+		net.heal(behind)
+		net.put(net.leader(), "k", "1")
+		net.awaitKey(behind, "k", "1")
 	})
 }

@@ -136,7 +136,11 @@ func TestDoctorListsWhatBackendsLack(t *testing.T) {
 	} {
 		c := newCluster(t, "", strings.Fields(flags)...)
 		c.program = faultyStores(t)
-		got := run(t, "doctor", "-endpoints", c.found("-auto-rejoin").haddr).stdout
+		n := c.found("-auto-rejoin")
+		got := run(t, "doctor", "-endpoints", n.haddr).stdout
+		if warns := strings.Contains(n.stderr.String(), "checks Config.ClusterID"); warns == strings.Contains(flags, "grpc") {
+			t.Errorf("%s: want a warning about cluster ids only for a custom transport, got:\n%s", flags, n.tail())
+		}
 		for _, word := range append(want, "checked node") {
 			if !strings.Contains(got, word) || strings.Count(got, "(backend)") != len(want) {
 				t.Fatalf("%s: want %q and %d notes on backends, got:\n%s", flags, word, len(want), got)

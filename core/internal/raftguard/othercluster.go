@@ -27,8 +27,8 @@ import (
 // latter only from the current leader.
 //
 // A request has no tag if it comes from an older release, is meant for one, or has lost the field in transit.
-// Only a sole voter can tell that such a request is foreign: no other node can lead its cluster. That
-// covers a node that has just founded or recovered one.
+// Such a request from a nonmember is refused while this node has a leader, and always by a sole voter. Any other
+// node must accept it, because the sender may have joined while this node was behind.
 //
 // This file can be deleted when Raft's requests name their cluster.
 
@@ -152,14 +152,19 @@ func (r *Raft) tagIn(request *raft.AppendEntriesRequest) clusterTag {
 	return tag
 }
 
-// mayFollow reports whether id can be a leader or a candidate in this node's cluster.
+// mayFollow reports whether this node accepts id as a leader or a candidate without a tag.
 func (r *Raft) mayFollow(id raft.ServerID) bool {
-	if _, leader := r.LeaderWithID(); leader == id && id != "" && id != r.config.Raft.LocalID { // it may have removed itself
+	self := r.config.Raft.LocalID
+	_, leader := r.LeaderWithID()
+	if leader == id && id != "" && id != self { // it may have removed itself
 		return true
 	}
+	// Raft forgets a silent leader, so a successor waits for no more than a timeout. Without an id, the
+	// sender may be the leader itself.
+	needsLeader := leader == "" || id == ""
 	servers := r.GetConfiguration().Configuration().Servers
 	for _, s := range servers {
-		if s.ID != r.config.Raft.LocalID && (s.ID == id || s.Suffrage == raft.Voter) {
+		if s.ID != self && (s.ID == id || needsLeader && s.Suffrage == raft.Voter) {
 			return true
 		}
 	}
