@@ -135,7 +135,7 @@ func (l *auditedLog) checkEntry(index uint64) error {
 	return nil
 }
 
-// checkAll checks every entry. The node must have stopped.
+// checkAll checks every entry, and the term. The node must have stopped.
 func (l *auditedLog) checkAll() error {
 	first, last := l.bounds()
 	if got, err := l.LastIndex(); err != nil {
@@ -147,6 +147,11 @@ func (l *auditedLog) checkAll() error {
 		if err := l.checkEntry(index); err != nil {
 			return err
 		}
+	}
+	if term, err := l.GetUint64([]byte("CurrentTerm")); err != nil {
+		return fmt.Errorf("read the current term: %w", err)
+	} else if term == 0 {
+		return errors.New("the current term is lost")
 	}
 	return l.checkEnds()
 }

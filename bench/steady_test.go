@@ -55,6 +55,14 @@ type altered struct {
 	logstore.Store
 	deleteRange func(s logstore.Store, low, high uint64) error
 	beforeClose func(s logstore.Store) error
+	losesKeys   bool // once its log is truncated
+}
+
+func (a altered) Get(key []byte) ([]byte, error) {
+	if first, _ := a.FirstIndex(); a.losesKeys && first > 1 {
+		return nil, errors.New("not found")
+	}
+	return a.Store.Get(key)
 }
 
 func (a altered) DeleteRange(low, high uint64) error { return a.deleteRange(a.Store, low, high) }
@@ -93,6 +101,7 @@ var badTruncations = map[string]struct {
 		last, _ := s.LastIndex()
 		return s.DeleteRange(low, min(high, last-1))
 	}}},
+	"loses-term": {"current term", altered{deleteRange: logstore.Store.DeleteRange, losesKeys: true}},
 	"loses-at-restart": {"after a restart", altered{deleteRange: logstore.Store.DeleteRange, beforeClose: func(s logstore.Store) error {
 		if first, _ := s.FirstIndex(); first > 1 {
 			return s.DeleteRange(first, first)

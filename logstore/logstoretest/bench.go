@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -69,6 +70,14 @@ func compare(b *testing.B, contestants []Contestant) {
 		}
 		if r.Outcome != syncprobe.SeemsToSync {
 			fmt.Println(name, r) // b.Log would need -v
+		}
+		// A broken store gets no figures for the other operations either.
+		trial := &runner{open: c.Open, dir: b.TempDir()}
+		if err = trial.reopen(); err == nil {
+			_, err = trial.cutHalf(100)
+		}
+		if err := errors.Join(err, trial.close()); err != nil {
+			b.Fatalf("%s: %v", name, err)
 		}
 		ranked[i] = r.Outcome != syncprobe.SeemsNotToSync
 	}
@@ -256,15 +265,37 @@ func (r *runner) read(index uint64) (time.Duration, error) {
 // cutHalf fills the log up to n entries of 1 KiB and cuts the first half.
 func (r *runner) cutHalf(n uint64) (time.Duration, error) {
 	missing := n - (r.next - r.first)
-	if err := r.store.StoreLogs(batchAt(r.next+1, missing, 1<<10)); err != nil {
+	logs := batchAt(r.next+1, missing, 1<<10)
+	if err := r.store.StoreLogs(logs); err != nil {
 		return 0, err
 	}
 	r.next += missing
 	low, high := r.first+1, r.first+n/2
 	r.first = high
 	began := time.Now()
-	err := r.store.DeleteRange(low, high)
-	return time.Since(began), err
+	if err := r.store.DeleteRange(low, high); err != nil {
+		return 0, err
+	}
+	return time.Since(began), r.checkEnds(logs[high+1-logs[0].Index], logs[missing-1])
+}
+
+// checkEnds checks the first and the last entry that a truncation must have left.
+func (r *runner) checkEnds(first, last *raft.Log) error {
+	if got, err := r.store.FirstIndex(); err != nil {
+		return err
+	} else if got != first.Index {
+		return fmt.Errorf("after a truncation, FirstIndex is %d, want %d", got, first.Index)
+	}
+	for _, want := range []*raft.Log{first, last} {
+		var got raft.Log
+		if err := r.store.GetLog(want.Index, &got); err != nil {
+			return fmt.Errorf("after a truncation, GetLog(%d): %w", want.Index, err)
+		}
+		if !bytes.Equal(got.Data, want.Data) {
+			return fmt.Errorf("after a truncation, entry %d has other data", want.Index)
+		}
+	}
+	return nil
 }
 
 // openAgain times opening until the end of the log is known.

@@ -1,7 +1,10 @@
 package logstoretest
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -37,5 +40,32 @@ func TestBenchCases(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// afterCut damages the first entry that a truncation leaves.
+type afterCut struct {
+	*raft.InmemStore
+	damage func(s *raft.InmemStore, index uint64) error
+}
+
+func (afterCut) Close() error { return nil }
+
+func (s afterCut) DeleteRange(low, high uint64) error {
+	if err := s.InmemStore.DeleteRange(low, high); err != nil {
+		return err
+	}
+	return s.damage(s.InmemStore, high+1)
+}
+
+func TestBenchChecksTruncation(t *testing.T) {
+	for want, damage := range map[string]func(*raft.InmemStore, uint64) error{
+		"FirstIndex is 7": func(s *raft.InmemStore, i uint64) error { return s.DeleteRange(i, i) },
+		"other data":      func(s *raft.InmemStore, i uint64) error { return s.StoreLog(&raft.Log{Index: i}) },
+	} {
+		r := &runner{store: afterCut{raft.NewInmemStore(), damage}}
+		if _, err := r.cutHalf(10); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
