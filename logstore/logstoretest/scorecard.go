@@ -72,6 +72,7 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 		return nil, err
 	}
 	defer cleanWhenInterrupted(o.tmp)()
+	defer o.remove(o.tmp)
 	if err := reachAll(stores); err != nil {
 		return nil, err
 	}
@@ -82,7 +83,14 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 	if err := o.race(stores, c.Stores); err != nil {
 		return nil, err
 	}
-	return c, os.RemoveAll(o.tmp)
+	return c, nil
+}
+
+// remove deletes a temporary directory. A failure is no reason to discard the results.
+func (o ScorecardOptions) remove(dir string) {
+	if err := os.RemoveAll(dir); err != nil {
+		o.Progress("temporary files are left behind: " + err.Error())
+	}
 }
 
 func (o ScorecardOptions) complete() ScorecardOptions {
@@ -267,7 +275,7 @@ func (j *judgement) tryReopening() {
 	if err := tryReopening(launchAgain(scorecardChild(j.store)), j.store.Open, dir, order); err != nil {
 		j.stop(err, dir)
 	}
-	j.fail(os.RemoveAll(dir))
+	j.remove(dir)
 }
 
 // stop skips the parts that have not started, because of err from a check in dir.
@@ -343,7 +351,7 @@ func (j *judgement) rule(i int, r Rule) {
 		result.Outcome, result.Why = Broken, oneLine(err, dir)
 		j.Progress(j.store.Name + " does not follow the advice " + r.Name)
 	}
-	j.fail(os.RemoveAll(dir))
+	j.remove(dir)
 }
 
 func (j *judgement) fail(err error) {

@@ -127,9 +127,7 @@ func (o ScorecardOptions) race(stores []Contestant, verdicts []Verdict) error {
 			return err
 		}
 		rank(c.says, o.raceOnce(c, stores, verdicts, dir), verdicts)
-		if err := os.RemoveAll(dir); err != nil {
-			return err
-		}
+		o.remove(dir)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 // Mounted serves disks, each in the directory of its name below the mount point. Disks
 // can be added but not removed, except by unmounting.
 type Mounted struct {
+	dir    string
 	server *fuse.Server
 	tree   *tree
 }
@@ -48,7 +49,7 @@ func Mount(dir string) (*Mounted, error) {
 	if err := server.WaitMount(); err != nil {
 		return nil, errors.Join(fmt.Errorf("mount FUSE: %w", err), server.Unmount())
 	}
-	return &Mounted{server: server, tree: t}, nil
+	return &Mounted{dir: dir, server: server, tree: t}, nil
 }
 
 // keepFromChildren marks the FUSE descriptor close-on-exec, which go-fuse does not. The
@@ -75,14 +76,16 @@ func (m *Mounted) Attach(name string, d *Disk) { m.tree.attach(name, d) }
 // unmountPatience is for another process that has a file open, such as a search of all files.
 const unmountPatience = 10 * time.Second
 
-// Unmount unmounts the file system. No file may be open.
-func (m *Mounted) Unmount() error {
-	for begun := time.Now(); ; {
-		err := m.server.Unmount() // tries for a moment
-		if err == nil || time.Since(begun) > unmountPatience {
-			return err
+// Unmount unmounts the file system, or detaches it if a file stays open.
+func (m *Mounted) Unmount() error { return m.unmount(unmountPatience) }
+
+func (m *Mounted) unmount(patience time.Duration) error {
+	for begun := time.Now(); m.server.Unmount() != nil; { // tries for a moment
+		if time.Since(begun) > patience {
+			return detach(m.dir)
 		}
 	}
+	return nil
 }
 
 // Detach force-unmounts everything that [Mount] mounted below dir, for a process that
@@ -97,9 +100,14 @@ func Detach(dir string) error {
 		if len(fields) < 2 || fields[0] != fsName || filepath.Dir(fields[1]) != dir {
 			continue
 		}
-		if syscall.Unmount(fields[1], syscall.MNT_DETACH) != nil { // requires root
-			err = errors.Join(err, exec.Command("fusermount", "-u", "-z", fields[1]).Run()) //nolint:gosec // a directory of ours
-		}
+		err = errors.Join(err, detach(fields[1]))
 	}
 	return err
+}
+
+func detach(dir string) error {
+	if syscall.Unmount(dir, syscall.MNT_DETACH) == nil { // requires root
+		return nil
+	}
+	return exec.Command("fusermount", "-u", "-z", dir).Run() //nolint:gosec // a directory of ours
 }
