@@ -123,7 +123,7 @@ func failingTruncation() Store {
 		return undeletable{inmem{raft.NewInmemStore(), io.NopCloser(nil)}}, nil
 	}}
 	for _, r := range logstoretest.Rules() {
-		if !strings.HasPrefix("delete-prefix", r.Name) {
+		if !strings.HasPrefix("delete-prefix", r.Name) { //nolint:gocritic // Lacks holds prefixes
 			s.Lacks = append(s.Lacks, r.Name)
 		}
 	}
