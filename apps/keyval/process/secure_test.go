@@ -70,11 +70,14 @@ func (n *node) awaitAuthorityKey() {
 // admit writes a join token that expires after the given number of seconds, or 0 for the default.
 func (o *ownCluster) admit(n *node, seconds uint64) {
 	o.t.Helper()
-	a := n.ask(http.MethodPost, "/tokens", fmt.Sprintf(`{"kind":"join","ttl":%d}`, seconds))
 	var made api.Token
-	if err := json.Unmarshal([]byte(a.body), &made); err != nil || made.Secret == "" {
-		o.t.Fatalf("make a token: %v", a)
-	}
+	await(o.t, "a join token", func() error { // there may be an election
+		a := n.ask(http.MethodPost, "/tokens", fmt.Sprintf(`{"kind":"join","ttl":%d}`, seconds))
+		if err := json.Unmarshal([]byte(a.body), &made); err != nil || made.Secret == "" {
+			return fmt.Errorf("got %v", a)
+		}
+		return nil
+	})
 	o.save(pinned.Token{Authority: o.root.Authority, Secret: made.Secret})
 }
 
