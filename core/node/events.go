@@ -202,20 +202,22 @@ type Setup struct {
 	Access     *access.Rules
 	Encryption fsm.Encryption
 	Quotas     []fsm.Quota
+	MinVersion uint32 // the format that the cluster writes
 }
 
 func setupOf(s *fsm.State) Setup {
 	quotas, _ := s.Quotas()
 	settings := s.Settings()
 	settings.ReservePercent = new(s.Reserve().Percent) // the default depends on the keys
-	return Setup{settings, s.Members(), s.Access(), s.Encryption(), quotas}
+	return Setup{settings, s.Members(), s.Access(), s.Encryption(), quotas, s.MinVersion()}
 }
 
 // changesSetup reports whether c may change a Setup in more than its tokens, which every login
 // changes.
 func changesSetup(c *pb.Command) bool {
 	switch op := c.GetOp().(type) {
-	case *pb.Command_SetMember, *pb.Command_RemoveMember, *pb.Command_Configure, *pb.Command_SetQuota, *pb.Command_SetEncryption, *pb.Command_RestoreBackup:
+	case *pb.Command_SetMember, *pb.Command_RemoveMember, *pb.Command_Configure, *pb.Command_SetQuota, *pb.Command_SetEncryption, *pb.Command_RestoreBackup,
+		*pb.Command_SetMinVersion:
 		return true
 	case *pb.Command_ChangeAccess:
 		a := op.ChangeAccess

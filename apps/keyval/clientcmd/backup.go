@@ -214,13 +214,15 @@ func (s *session) printBackup(d fsm.Description) error {
 			Bytes     int64     `json:"bytes"`
 			Time      time.Time `json:"time,omitzero"`
 			Expanded  uint64    `json:"expanded_bytes"`
-		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes, d.Time.UTC(), d.ExpandedBytes})
+			Format    uint32    `json:"format"`
+		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes, d.Time.UTC(), d.ExpandedBytes, d.Version})
 	}
 	return s.table(
 		[]string{"cluster", d.ClusterID}, []string{"members", strings.Join(d.Members, ", ")},
 		[]string{"revision", fmt.Sprint(d.Revision)}, []string{"keys", fmt.Sprint(d.Keys)},
 		[]string{"users", fmt.Sprint(d.Users)}, []string{"size", bytesize.Format(d.Bytes)},
 		[]string{"expanded", bytesize.Format(int64(d.ExpandedBytes)) + " in memory"}, []string{"time", backupTime(d)}, //nolint:gosec // a size
+		[]string{"format", fmt.Sprint(d.Version)},
 	)
 }
 

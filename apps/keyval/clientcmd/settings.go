@@ -138,7 +138,7 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	for _, name := range names {
 		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
 		if _, present := all[name]; !present {
-			value = "- (until all members are upgraded)"
+			value = "- (until all members are upgraded and run without -max-format)"
 		}
 		rows = append(rows, []string{name, value})
 	}

@@ -321,37 +321,6 @@ func (x *Examination) judgeDifferences(r *Report) {
 	}
 }
 
-// judgeFormat reports the members whose -max-format holds the cluster's format, and those for which it
-// came too late. A member that lags may not know the format yet.
-func (x *Examination) judgeFormat(r *Report) {
-	var format, limit uint32
-	for _, m := range x.Members {
-		if m.Status != nil {
-			format = max(format, m.Status.MinVersion)
-		}
-	}
-	var holders []string
-	for _, m := range x.Members {
-		switch s := m.Status; {
-		case s == nil, s.MaxFormat == 0, s.MaxFormat >= s.CommandVersion:
-		case s.MaxFormat < format:
-			r.add("format-newer", m.ID, "has -max-format %d, but the cluster already uses format %d", s.MaxFormat, format)
-			if format < s.CommandVersion { // without the flag, it would rise again
-				r.last().Remedy = fmt.Sprintf("restart %s with KEYVAL_MAX_FORMAT=%d, which keeps a way back to a release with that format", m.ID, format)
-			}
-		case !s.CaughtUp:
-			r.Unknown = append(r.Unknown, Unknown{m.ID, "whether -max-format holds the format", "the node has not caught up"})
-		case limit == 0, s.MaxFormat < limit:
-			limit, holders = s.MaxFormat, []string{m.ID}
-		case s.MaxFormat == limit:
-			holders = append(holders, m.ID)
-		}
-	}
-	if limit != 0 {
-		r.add("format-held", "", "the format is held at %d by -max-format on %s", limit, strings.Join(holders, ", "))
-	}
-}
-
 // lagOf returns the leader's warning that m is behind, and whether there is one.
 func (x *Examination) lagOf(m *Member) (api.Warning, bool) {
 	return findWarning(x.leaderWarnings(), api.WarningBehind, m.ID)

@@ -96,14 +96,26 @@ func check(reason string, name string) *api.Readiness {
 	return &api.Readiness{Checks: []api.Check{{Name: name, Reason: reason}}}
 }
 
-// holdFormat gives node1 -max-format 10. Only the leader knows yet that the cluster uses format.
-func holdFormat(format uint32) func(*Examination) {
+// holdFormat gives node1 a -max-format. Only the leader knows the cluster's format yet.
+func holdFormat(format, limit uint32) func(*Examination) {
 	return func(x *Examination) {
-		for i, limit := range []uint32{0, 10, 11} {
-			s := x.Members[i].Status
-			s.CommandVersion, s.MinVersion, s.MaxFormat = 11, 10, limit
+		for _, m := range x.Members {
+			m.Status.CommandVersion, m.Status.MinVersion = 11, 9
 		}
-		x.Members[0].Status.MinVersion = format
+		x.Members[0].Status.MinVersion, x.Members[1].Status.MaxFormat = format, limit
+	}
+}
+
+// The usual advice for a lost member, or for a hold that is too low, would end the way back.
+func TestAdviceKeepsTheFormat(t *testing.T) {
+	for _, down := range []bool{false, true} {
+		x, r := healthy(3), NewReport()
+		if holdFormat(10, 9)(x); down {
+			x.Members[1].Status = nil
+		}
+		if x.judgeFormat(r); len(r.Findings) != 1 || !strings.HasSuffix(r.Findings[0].Remedy, "KEYVAL_MAX_FORMAT=10") {
+			t.Errorf("down: %t: got %v, want the advice to hold format 10", down, r.Findings)
+		}
 	}
 }
 
@@ -230,8 +242,9 @@ func faults() []fault {
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
-		{"format-held", 3, holdFormat(10), "held at 10 by -max-format on node1"},
-		{"format-newer", 3, holdFormat(11), "already uses format 11"},
+		{"format-held", 3, holdFormat(10, 10), "held at 10 by -max-format on node1, but not on node0, node2"},
+		{"format-not-held", 3, holdFormat(11, 10), "already uses format 11"},
+		{"format-not-held", 3, holdFormat(10, 11), "rise from 10"},
 		{"etcd-files", 3, func(x *Examination) { x.Members[2].Status.Usage.EtcdBytes = 1 << 30 }, "take 1GiB"},
 		{"set-aside", 3, func(x *Examination) { x.Members[2].Status.Usage.SetAsideBytes = 1 << 30 }, "take 1GiB"},
 		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "is only 1024"},

@@ -131,7 +131,7 @@ func (g *given) readFlags(args []string) error {
 // explain rewords an error of the flag package, whose errors have no types, only texts.
 func explain(err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
-		return cmdline.Usagef("there is no flag --%s%s; keyval etcd -h lists them", name, cmdline.DidYouMean(name, slices.Sorted(maps.Keys(known))))
+		return cmdline.Usagef("there is no flag --%s%s; keyval etcd -h lists them, and keyval's own flags go before the word etcd", name, cmdline.DidYouMean(name, slices.Sorted(maps.Keys(known))))
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "flag needs an argument: -"); ok {
 		return cmdline.Usagef("--%s needs a value: use --%s=VALUE", name, name)

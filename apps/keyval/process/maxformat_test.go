@@ -72,6 +72,7 @@ func TestUpgradeIsUndone(t *testing.T) {
 	holder := h.nodes[2]
 	h.nodes[0].env, h.nodes[1].env = nil, nil
 	h.startAll(h.nodes...)
+	await(t, "the hold", func() error { return hasLogged(holder.process, "holding the cluster's format") })
 	h.makeLeader(h.nodes[0])
 	h.write(func(*writes) { h.makeLeader(h.nodes[1]) })
 	h.awaitFormat(lastFormat)
@@ -80,6 +81,9 @@ func TestUpgradeIsUndone(t *testing.T) {
 		h.restart(holder, binary, w)
 		h.awaitFormat(command.Version)
 	})
+	if got := h.must(binary, "events"); !strings.Contains(got, fmt.Sprint("format rose from ", lastFormat)) {
+		t.Errorf("the timeline lacks the end of the upgrade:\n%s", got)
+	}
 	h.must(binary, "backup", backup+".new")
 	if _, err := h.run(old, "restore", "-dry-run", backup+".new"); err == nil || !strings.Contains(err.Error(), "newer") {
 		t.Errorf("the last release on a backup without the hold: got %v, want that it is too new", err)

@@ -130,7 +130,7 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 		},
 		{
 			Name:  "nonvoter",
-			Usage: "join as a non-voter, which replicates all writes and serves reads but does not count toward the quorum; an existing member keeps its role",
+			Usage: "join as a non-voter, which replicates all writes and serves reads but does not count toward the quorum; an existing member, or a node that replaces one, keeps its role",
 			Parse: cmdline.Bool(&f.cfg.Nonvoter),
 		},
 		{

@@ -33,28 +33,25 @@ func parseMaxFormat(to *uint32) func(string) error {
 // holdsBelow reports whether the node keeps its cluster from using format.
 func (c Config) holdsBelow(format uint32) bool { return c.MaxFormat != 0 && c.MaxFormat < format }
 
-// logFormatHold logs whether -max-format has its effect, as soon as the node knows.
+// logFormatHold logs what -max-format achieves, once the node knows and whenever the format changes.
 func (s *server) logFormatHold(ctx context.Context) {
 	limit := s.cfg.MaxFormat
-	if !s.cfg.holdsBelow(command.Version) {
-		if limit != 0 {
-			s.log.Info("-max-format has no effect, because this release has no newer format", "max_format", limit, "newest", command.Version)
+	for logged := uint32(0); limit != 0 && logged < command.Version && tick.Wait(ctx, 250*time.Millisecond); {
+		settled := s.node.CaughtUp() && s.node.Recorded()
+		format := s.node.MinVersion()
+		if format == logged || format <= limit && !settled {
+			continue
 		}
-		return
-	}
-	for logged := false; ; {
-		recorded := !logged && s.node.CaughtUp() && s.node.Recorded()
-		if format := s.node.MinVersion(); format > limit {
-			s.log.Warn("the data is already newer than -max-format, and a format is never lowered: a release with that format cannot start on it",
-				"max_format", limit, "format", format)
-			return
-		}
-		if recorded {
-			s.log.Info("holding the cluster's format: to complete the upgrade, restart each node without -max-format", "max_format", limit, "newest", command.Version)
-			logged = true
-		}
-		if !tick.Wait(ctx, time.Second) {
-			return
+		logged = format
+		switch log := s.log.With("max_format", limit, "format", format); {
+		case format > limit:
+			log.Warn("the data is already newer than -max-format, and a format is never lowered: a release with that format cannot start on it")
+		case format == command.Version:
+			log.Info("-max-format has no effect, because this release has no newer format")
+		case format < limit:
+			log.Warn("-max-format lets the cluster's format rise: to keep a way back, set it to that format before the last node is upgraded")
+		default:
+			log.Info("holding the cluster's format: to complete the upgrade, restart each node without -max-format")
 		}
 	}
 }

@@ -41,6 +41,7 @@ func (r *Recorder) Change(c node.Change) {
 	}
 	all.enforcement(c.Before.Access.Enforced(), c.After.Access.Enforced())
 	all.settings(c.Before.Settings, c.After.Settings)
+	all.format(c.Before.MinVersion, c.After.MinVersion)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,6 +128,14 @@ func memberChanges(was, is *pb.Member) (what []string) {
 	say(was.GetTransport() != is.GetTransport(), "uses the transport "+is.GetTransport())
 	say(was.GetCommandVersion() != is.GetCommandVersion(), fmt.Sprintf("accepts formats up to %d", is.GetCommandVersion()))
 	return what
+}
+
+// format records the end of an upgrade. A rise from 1 is part of founding a cluster.
+func (c *changes) format(was, is uint32) {
+	if was > 1 && was != is {
+		e := api.TimelineEvent{Kind: api.KindSettingChanged, Subject: "format", Old: fmt.Sprint(was), New: fmt.Sprint(is)}
+		c.add(e, "the format rose from %d to %d, which earlier releases cannot read", was, is)
+	}
 }
 
 var encryptionSteps = map[pb.Encryption]string{
