@@ -132,7 +132,7 @@ func syncFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(f.Sync(), evictLostPages(f), f.Close())
 }
 
 // trackedDisk passes the writes to its open files through [Options.Track].
