@@ -51,6 +51,7 @@
 //   - archive: the continuous backup, and its replay
 //   - internal/objectstore: directories and S3 buckets, for archives
 //   - internal/storecheck: tries a log store before a command ranks or recommends it
+//   - internal/scratch: names the temporary directories of commands in a data directory
 //   - demo: the interactive Raft demo
 //   - childprocess: runs a command while a lock is held
 //   - interchange: file formats for import and export

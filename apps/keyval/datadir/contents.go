@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/scratch"
 )
 
 const (
@@ -78,7 +80,7 @@ func (d *Dir) listContents() (marked bool, err error) {
 			err = fmt.Errorf("%s holds data of the original keyval (%s), which this one does not read: "+
 				"use another directory and copy the keys over with GET and POST", d.path, originalLog)
 		default:
-			if foreign == "" {
+			if foreign == "" && !scratch.Is(e.Name()) {
 				foreign = e.Name()
 			}
 		}

@@ -223,12 +223,17 @@ func (d *Dir) readMigration() (f migrationFile, there bool, err error) {
 	return f, true, nil
 }
 
+// AbortMigration removes a copy that has not become the node's log.
+func (d *Dir) AbortMigration(m Migration) error {
+	if d.readOnly {
+		return ErrReadOnly
+	}
+	return d.endMigration(m.file())
+}
+
 // Restart discards a partial copy and starts a new one.
 func (d *Dir) Restart(m Migration) (Migration, error) {
-	if d.readOnly {
-		return Migration{}, ErrReadOnly
-	}
-	if err := d.endMigration(m.file()); err != nil {
+	if err := d.AbortMigration(m); err != nil {
 		return Migration{}, err
 	}
 	return d.BeginMigration(m.LogStore, m.Arg)

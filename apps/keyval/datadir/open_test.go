@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/scratch"
 )
 
 var node0 = datadir.Options{DefaultNodeID: "node0", DefaultLogStore: "bolt"}
@@ -126,6 +127,7 @@ func TestForeignDirectories(t *testing.T) {
 	}{
 		{"empty", nil, nil},
 		{"root of a file system", []string{"lost+found/x"}, nil},
+		{"left by a killed doctor", []string{scratch.Prefix + "1/log"}, nil},
 		{"a start cut short after the lock", []string{"LOCK"}, nil},
 		{"a start cut short within the marker", []string{"LOCK", "keyval.json.tmp"}, nil},
 		{"the original's", []string{"raft.db", "snapshots/1-2-3/state.bin"}, []string{"original keyval", "another directory", "GET and POST"}},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/scratch"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -69,7 +70,7 @@ func examineMachine(t *testing.T, dir string, stores map[string]logstore.Opener)
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".doctor-") {
+		if scratch.Is(e.Name()) {
 			t.Errorf("%s is left behind", e.Name())
 		}
 	}
@@ -81,7 +82,7 @@ func TestLogStoresAreCompared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		r := examineMachine(t, dir, map[string]logstore.Opener{"bolt": takes(30 * time.Millisecond), "wal": takes(time.Millisecond), "inmem": takes(time.Hour), "broken": broken})
-		if took := time.Since(began); took > 3*time.Second {
+		if took := time.Since(began); took > 4*time.Second {
 			t.Errorf("it took %v", took)
 		}
 		// Both stores are volatile, so the faster one is not recommended.

@@ -136,6 +136,9 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return m.unchanged(err)
 	}
 	if err := m.tryTarget(ctx); err != nil {
+		if errors.Is(err, storecheck.ErrFails) { // there is nothing to resume
+			err = errors.Join(err, m.dir.AbortMigration(draft))
+		}
 		return m.unchanged(err)
 	}
 	if err := m.before("switch"); err != nil {

@@ -333,3 +333,22 @@ func TestMigrateRestartsUnresumableCopy(t *testing.T) {
 		t.Errorf("the store was opened %d times, want 7: in vain, to write, to compare, and four times on trial", opened)
 	}
 }
+
+type undeletable struct{ logstore.Store }
+
+func (undeletable) DeleteRange(_, _ uint64) error { return errors.ErrUnsupported }
+
+func TestMigrateDiscardsRefusedCopy(t *testing.T) {
+	path, table := member(t, "bolt", filled(t, 25)), plugs.Builtin()
+	table.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := walstore.Open(dir, o)
+		return undeletable{s}, err
+	}
+	if err := runMigration(t, path, table, nil); !errors.Is(err, errors.ErrUnsupported) {
+		t.Fatalf("got %v, want the truncation's error", err)
+	}
+	if _, err := os.Stat(filepath.Join(path, "log.2")); !os.IsNotExist(err) {
+		t.Errorf("the copy is left behind: %v", err)
+	}
+	wantLog(t, path, "bolt", 1, 25)
+}
