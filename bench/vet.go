@@ -98,10 +98,28 @@ func vet(tb testing.TB, name string, open logstore.Opener) (v verdict) {
 		}
 		plugs := withDefaults(app.Plugs{LogStores: map[string]logstore.Opener{name: open}})
 		one := setup{store: name, transport: "tcp", nodes: 1, value: 4 << 10, network: local}
-		_, err = workload{one, 1000, 200 * ms}.run(tb.TempDir(), plugs, v.volatile)
-		return err
+		if _, err := (workload{one, 1000, 200 * ms}).run(tb.TempDir(), plugs, v.volatile); err != nil {
+			return err
+		}
+		return withStore(open, tb.TempDir(), truncateLongLog)
 	})
 	return v
+}
+
+// truncateLongLog deletes as many entries at once as a node does by default. A short run deletes fewer.
+func truncateLongLog(s logstore.Store) error {
+	const batch, entries = 250, 10_000
+	l := &auditedLog{Store: s, fail: func(error) {}} // its methods return the error too
+	var logs []*raft.Log
+	for i := range uint64(entries + batch) {
+		logs = append(logs, &raft.Log{Index: i + 1, Term: 1, Data: make([]byte, 128)})
+	}
+	for chunk := range slices.Chunk(logs, batch) {
+		if err := l.StoreLogs(chunk); err != nil {
+			return err
+		}
+	}
+	return l.DeleteRange(1, entries)
 }
 
 func isVolatile(open logstore.Opener, dir string) (volatile bool, err error) {

@@ -72,3 +72,15 @@ func TestBadStoresAreNotApproved(t *testing.T) {
 		})
 	}
 }
+
+func TestVetTruncatesLongLog(t *testing.T) {
+	store := altered{deleteRange: func(s logstore.Store, low, high uint64) error {
+		if high-low > 8000 {
+			return errBroken
+		}
+		return s.DeleteRange(low, high)
+	}}
+	if v := vet(t, "limited", store.open); !errors.Is(v.err, errBroken) {
+		t.Errorf("got %v, want %v", v.err, errBroken)
+	}
+}

@@ -54,10 +54,11 @@ func TestTruncation(t *testing.T) {
 		{"works", func(*fake, uint64, uint64) error { return nil }, ""},
 		{"fails", func(*fake, uint64, uint64) error { return errBroken }, "broken"},
 		{"fails later", func(s *fake, _, _ uint64) error { return map[int]error{3: errBroken}[s.deletions] }, "broken"},
+		{"fails on a long log", func(_ *fake, low, high uint64) error { return map[bool]error{true: errBroken}[high-low > 8000] }, "broken"},
 		{"panics", func(*fake, uint64, uint64) error { panic("no") }, "panic: no"},
 		{"hangs", func(*fake, uint64, uint64) error { time.Sleep(time.Minute); return nil }, "a call has hung"},
-		{"deletes too much", func(s *fake, low, high uint64) error { return s.InmemStore.DeleteRange(low, high+1) }, "it has the entries 23 to"},
-		{"loses data", func(s *fake, _, high uint64) error { return s.StoreLog(&raft.Log{Index: high + 1, Term: 1}) }, "entry 22 differs"},
+		{"deletes too much", func(s *fake, low, high uint64) error { return s.InmemStore.DeleteRange(low, high+1) }, "it has the entries 464 to"},
+		{"loses data", func(s *fake, _, high uint64) error { return s.StoreLog(&raft.Log{Index: high + 1, Term: 1}) }, "entry 463 differs"},
 		{"loses a key", func(s *fake, _, _ uint64) error { return s.SetUint64([]byte(termKey), 0) }, "a key"},
 		{"does not reopen", func(s *fake, _, _ uint64) error { s.openErr = errBroken; return nil }, "open it again"},
 	} {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -15,7 +16,11 @@ import (
 )
 
 const (
-	batch = 32 // entries per append
+	batch = 256 // entries per append
+
+	// A node deletes about longLog entries after a snapshot. A slow store gets as many as fit in fillTime.
+	longLog  = 10_000
+	fillTime = 5 * time.Second
 
 	// The keys are not Raft's, because a store that ignores its directory may share them with a node.
 	termKey, voteKey = "storecheck-term", "storecheck-vote"
@@ -69,7 +74,8 @@ func (t *trial) run(dir string) (r syncprobe.Result, err error) {
 	}
 	err = errors.Join(t.steps(
 		t.reopen, t.extend, t.reopen, t.noteVolatile, t.setKeys, t.extend, t.verify,
-		t.deleteHead, t.verify, t.deleteTail, t.verify, t.extend, t.deleteHead, t.verify,
+		t.deleteHead, t.verify, t.deleteTail, t.verify, t.extend, t.verify,
+		t.fill, t.deleteHead, t.verify,
 		t.reopen, t.verify, t.extend, t.deleteAll, t.verify,
 	), t.close(), os.RemoveAll(t.dir))
 	if t.volatile {
@@ -175,7 +181,14 @@ func (t *trial) extend() error {
 	return t.store.StoreLogs(logs)
 }
 
-func (t *trial) deleteHead() error { return t.delete(t.want[:len(t.want)/3], t.want[len(t.want)/3:]) }
+func (t *trial) fill() (err error) {
+	for began := time.Now(); err == nil && len(t.want) < longLog && time.Since(began) < fillTime; {
+		err = t.steps(t.extend)
+	}
+	return err
+}
+
+func (t *trial) deleteHead() error { return t.delete(t.want[:len(t.want)-50], t.want[len(t.want)-50:]) }
 func (t *trial) deleteTail() error { return t.delete(t.want[len(t.want)-3:], t.want[:len(t.want)-3]) }
 func (t *trial) deleteAll() error  { return t.delete(t.want, nil) }
 
