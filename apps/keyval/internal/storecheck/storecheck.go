@@ -50,14 +50,14 @@ func RunIn(ctx context.Context, dir string, open logstore.Opener, arg string) (s
 	}
 
 	var r syncprobe.Result
-	done := make(chan error, 1)
+	var err error
+	done := make(chan struct{})
 	go func() {
-		var err error
 		r, err = t.run(dir)
-		done <- err
+		close(done)
 	}()
 	select {
-	case err := <-done:
+	case <-done:
 		if ctx.Err() == nil {
 			return r, err
 		}

@@ -188,9 +188,17 @@ func (t *trial) fill() (err error) {
 	return err
 }
 
-func (t *trial) deleteHead() error { return t.delete(t.want[:len(t.want)-50], t.want[len(t.want)-50:]) }
-func (t *trial) deleteTail() error { return t.delete(t.want[len(t.want)-3:], t.want[:len(t.want)-3]) }
-func (t *trial) deleteAll() error  { return t.delete(t.want, nil) }
+func (t *trial) deleteHead() error {
+	cut := len(t.want) - 50
+	return t.delete(t.want[:cut], t.want[cut:])
+}
+
+func (t *trial) deleteTail() error {
+	cut := len(t.want) - 3
+	return t.delete(t.want[cut:], t.want[:cut])
+}
+
+func (t *trial) deleteAll() error { return t.delete(t.want, nil) }
 
 func (t *trial) delete(logs, keep []*raft.Log) error {
 	t.truncating.Store(true)
