@@ -271,7 +271,7 @@ func (s *session) benchTargets(ctx context.Context, f *benchFlags) ([]*benchTarg
 		f.sizes = []int{3}
 	}
 	var all []*benchTarget
-	for _, store := range f.stores {
+	for _, store := range joinSettings(f.stores, s.plugs) {
 		var choice plugs.Choice
 		if err := s.plugs.ParseLogStore(&choice)(store); err != nil {
 			return nil, cmdline.Usagef("-log-stores: %w", err)
@@ -294,6 +294,19 @@ func (s *session) benchTargets(ctx context.Context, f *benchFlags) ([]*benchTarg
 		return nil, errors.New("none of the log stores works on this system")
 	}
 	return all, nil
+}
+
+// joinSettings undoes the split of -log-stores at the commas between a store's settings.
+func joinSettings(parts []string, known plugs.Table) (stores []string) {
+	for _, part := range parts {
+		name, _, _ := strings.Cut(part, ":")
+		if last := len(stores) - 1; last >= 0 && strings.Contains(stores[last], ":") && known.LogStores[name] == nil {
+			stores[last] += "," + part
+		} else {
+			stores = append(stores, part)
+		}
+	}
+	return stores
 }
 
 // tryLogStore checks what a short run would not show.

@@ -31,7 +31,7 @@ func TestBench(t *testing.T) {
 		want []string
 	}{
 		{"a cluster", []string{"-endpoints", n.haddr, "-read-ratio=0.5", "-rate=500"}, []string{n.haddr + "/0"}},
-		{"log stores", []string{"-log-stores=wal,bolt", "-nodes=1", "-turns=1", "-read-ratio=0.5", "-client=go"}, []string{"wal/1", "bolt/1"}},
+		{"log stores", []string{"-log-stores=pebble:memtable=32MiB,cache=16MiB,bolt", "-nodes=1", "-turns=1", "-read-ratio=0.5", "-client=go"}, []string{"pebble:memtable=32MiB,cache=16MiB/1", "bolt/1"}},
 		{"sizes", []string{"-nodes=1,3", "-turns=1", "-read-ratio=0.5", "-duration=1s"}, []string{"wal/1", "wal/3"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
