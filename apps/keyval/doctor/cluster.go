@@ -46,6 +46,7 @@ func (x *Examination) Diagnose(r *Report) {
 		return // no node reported the membership
 	}
 	x.judgeQuorum(r)
+	x.judgeForeignLeader(r)
 	x.judgeRoles(r)
 	x.judgeAnnouncements(r)
 	x.judgeReach(r, httpPort)
@@ -80,6 +81,20 @@ func (x *Examination) leader() (leader *Member) {
 		}
 	}
 	return leader
+}
+
+// judgeForeignLeader reports the members that follow a nonmember in the leader's term. A term has only
+// one leader, so the other is that of another cluster.
+func (x *Examination) judgeForeignLeader(r *Report) {
+	leader := x.leader()
+	if leader == nil {
+		return
+	}
+	for _, m := range filter(x.Members, func(m *Member) bool { return m.Status != nil && m.Status.Leader != nil }) {
+		if id := m.Status.Leader.ID; id != "" && m.Status.Term == leader.Status.Term && x.member(id) == nil {
+			r.add("state", m.ID, "follows the nonmember %s although %s leads term %d, so it may hold another cluster's data", id, leader.ID, m.Status.Term)
+		}
+	}
 }
 
 // judgeQuota reports on the quota, which applies to the whole cluster, as the most current member of

@@ -373,3 +373,15 @@ func TestThirdVoterIsJoining(t *testing.T) {
 		t.Errorf("got %+v, want the advice to wait", r.Findings)
 	}
 }
+
+func TestMemberFollowsAnotherCluster(t *testing.T) {
+	// In another term, its leader may have just left or joined.
+	for term, want := range map[uint64]bool{3: false, 4: true, 5: false} {
+		x, r := healthy(3), NewReport()
+		x.Members[0].Status.Term = 4
+		x.Members[1].Status.Term, x.Members[1].Status.Leader.ID = term, "stranger"
+		if x.Diagnose(r); slices.Contains(codes(r), "state") != want {
+			t.Errorf("in term %d: got %v, want a finding: %t", term, r.Findings, want)
+		}
+	}
+}

@@ -368,7 +368,7 @@ func (s *server) openTransport(context.Context) error {
 	}
 	s.id.transport = t
 	if name := s.cfg.Transport.Name; !ports.IsBuiltin(s.plugs.Transports[name]) {
-		s.log.Warn("unless this custom transport checks Config.ClusterID, two clusters can mix their data if one has members of an older release, or if the transport changes requests: test it with the conformance kit", "transport", name)
+		s.log.Warn("unless this custom transport checks Config.ClusterID, two clusters can mix their data if one has members of an older release, or if the transport changes requests: run the conformance kit with Strict, or see its rule other-cluster", "transport", name)
 	}
 	s.listeners.add(t.Close)
 	s.onClose(s.reach.close) // runs after the transport is closed, which ends its probes
