@@ -18,6 +18,9 @@ func TestMaxFormat(t *testing.T) {
 				if got := n.MinVersion(); n.up && (got != want || !n.Recorded()) {
 					t.Fatalf("%s: %s has format %d, want %d; recorded: %t", when, n.ID(), got, want, n.Recorded())
 				}
+				if got := versionIn(n.cfg.Store); n.up && got != want {
+					t.Fatalf("%s: the log of %s ends in format %d, want %d", when, n.ID(), got, want)
+				}
 			}
 		}
 		restart := func(maxFormat uint32) {
