@@ -348,9 +348,12 @@ func (x *Examination) receivesSnapshot(m *Member) bool {
 	return w.Snapshot
 }
 
-// judgeLag reports a member that is behind. The leader knows only what the member has stored, not
-// what it has applied.
+// judgeLag reports a member that is behind or ahead. The leader knows only what the member has stored,
+// not what it has applied.
 func (x *Examination) judgeLag(r *Report, m *Member) {
+	if m.ahead > 0 {
+		r.add("ahead", m.ID, "has applied %d log entries that the leader has not committed", m.ahead)
+	}
 	if w, behind := x.lagOf(m); behind {
 		w.Remedy = cmp.Or(w.Remedy, "wait for it, and stop no other member until then")
 		r.warn("behind", m.ID, w)

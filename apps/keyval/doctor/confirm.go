@@ -135,6 +135,33 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 	}
 }
 
+// findAhead notes the members that have applied more than the leader has committed. It asks the leader
+// again, because a member may have answered later, and once more because a new leader lags at first.
+func (cl *Client) findAhead(ctx context.Context, x *Examination) {
+	leader := x.leader()
+	if leader == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	latest := leader.Status
+	isAhead := func(m *Member) bool {
+		return m.Status != nil && m.Status.Term <= latest.Term && m.Status.AppliedIndex > latest.CommitIndex
+	}
+	for _, pause := range []time.Duration{0, x.window()} {
+		if !slices.ContainsFunc(x.Members, isAhead) || !sleep(ctx, pause) {
+			return
+		}
+		var err error
+		if latest, _, err = cl.status(ctx, x, leader); err != nil || latest.Node.State != "leader" {
+			return
+		}
+	}
+	for _, m := range filter(x.Members, isAhead) {
+		m.ahead = m.Status.AppliedIndex - latest.CommitIndex
+	}
+}
+
 // recheck fetches m's status and readiness again.
 func (cl *Client) recheck(ctx context.Context, x *Examination, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)

@@ -82,6 +82,7 @@ type Member struct {
 	observed time.Time   // when it responded, failed or probed its peers in the first round
 	lost     bool        // it responded only in the first round
 	returned bool        // it responded only in the second round
+	ahead    uint64      // entries that it had applied, and that the leader had not committed later on
 	raft     probeResult // in the second round
 }
 
@@ -145,6 +146,7 @@ func (cl *Client) Examine(ctx context.Context, endpoints []string) (*Examination
 	if x.ambiguous() {
 		cl.confirm(ctx, x)
 	}
+	cl.findAhead(ctx, x)
 	return x, nil
 }
 

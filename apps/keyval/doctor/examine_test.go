@@ -29,6 +29,8 @@ type network struct {
 	writes   int
 	foreign  string // the host that runs node2 of another cluster, without a leader
 	locked   bool   // that node refuses the credentials
+
+	status func(*api.Status) // changes each status; may be nil
 }
 
 var hosts = []string{"node0:1", "node1:1", "node2:1"}
@@ -70,7 +72,11 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 	case path == n.denies:
 		fail(http.StatusForbidden, "forbidden")
 	case path == "/status":
-		body = api.Status{Node: api.Node{ID: id}, Leader: &api.Node{ID: "node0"}, LogStore: "wal"}
+		s := api.Status{Node: api.Node{ID: id}, Leader: &api.Node{ID: "node0"}, LogStore: "wal"}
+		if n.status != nil {
+			n.status(&s)
+		}
+		body = s
 	case path == "/cluster":
 		c := api.Cluster{ClusterID: "c", Leader: "node0"}
 		for i, h := range hosts {
@@ -230,5 +236,26 @@ func TestSeveralClusters(t *testing.T) {
 	defer locked.Close()
 	if _, err := a.Examine(t.Context(), []string{locked.URL}); !errors.Is(err, client.ErrUnauthorized) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A follower that is ahead only until the leader is asked again is healthy.
+func TestMemberAheadOfTheLeader(t *testing.T) {
+	for catchesUpAt, want := range map[int]bool{2: false, 3: false, 100: true} {
+		synctest.Test(t, func(t *testing.T) {
+			n, asked := newNetwork(), 0
+			n.status = func(s *api.Status) {
+				if s.CommitIndex, s.AppliedIndex = 71, 71; s.Node.ID != "node0" {
+					return
+				}
+				s.Node.State = "leader"
+				if asked++; asked < catchesUpAt {
+					s.CommitIndex, s.AppliedIndex = 13, 13
+				}
+			}
+			if r, _ := n.examine(t, "http://node1:1"); slices.Contains(codes(r), "ahead") != want {
+				t.Errorf("the leader catches up at request %d: got %v, want a finding: %t", catchesUpAt, codes(r), want)
+			}
+		})
 	}
 }

@@ -161,6 +161,7 @@ var Conditions = []Condition{
 	{"joining", Warning, "a node has been joining for more than ten minutes", "check the log of NODE, or remove it with keyval members remove NODE"},
 	{"announced", Warning, "a member was added with etcdctl member add more than ten minutes ago, and has not joined", "start it, or remove it with etcdctl member remove"},
 	{"behind", Warning, "a member is many log entries behind, or has been catching up for several seconds", "check the disk, CPU and network of NODE"},
+	{"ahead", Warning, "a member has applied entries that the leader has not committed: the leader is new and slow, or they are another cluster's", "if this persists, save the data of NODE with keyval backup -stale, stop it, and run keyval rejoin DIR there"},
 	{"archive-behind", Warning, "an archive lacks more than five minutes beyond its interval, which would be lost with the cluster", "start its archiver, or check its log; if the archive is retired, run keyval archive forget URL"},
 	{"archive-failing", Warning, "an archiver reports an error, such as a failed upload or deletion", "check the archiver's log, and the store's credentials and free space"},
 	{"archive-unverified", Warning, "an archive has failed its last verification, or has had none for a week", "run keyval archive verify URL every night; if it fails, take a backup with keyval backup"},

@@ -242,6 +242,7 @@ func faults() []fault {
 		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
+		{"ahead", 3, func(x *Examination) { x.Members[1].ahead = 58 }, "58 log entries"},
 		{"format-held", 3, holdFormat(10, 10), "held at 10 by -max-format on node1, but not on node0, node2"},
 		{"format-not-held", 3, holdFormat(11, 10), "already uses format 11"},
 		{"format-not-held", 3, holdFormat(10, 11), "rise from 10"},
