@@ -79,7 +79,7 @@ func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ..
 		set(n.Node, &o)
 	}
 	h := httpapi.New(n.Node, o)
-	n.server = New(Config{Node: n.Node, HTTP: h})
+	n.server = New(Config{Node: n.Node, HTTP: h, Timeout: 45 * time.Second}) // the race detector slows password hashes down
 	web := httpapi.NewServer(n.server.Handler(h), o)
 	go web.Serve(httpapi.Listener(l)) //nolint:errcheck // returns when the server is closed
 	if n.conn, err = grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
