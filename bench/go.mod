@@ -3,12 +3,12 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
-	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535
-	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
 	github.com/hashicorp/raft v1.7.3
 	golang.org/x/sys v0.51.0

@@ -5,13 +5,13 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/dustin/go-humanize v1.1.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
-	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535
-	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3

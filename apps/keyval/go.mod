@@ -5,11 +5,11 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535
-	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
-	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102022651-573dc3179995
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	github.com/hashicorp/raft v1.7.3
 )
 
@@ -42,10 +42,10 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102054609-1400c3770535 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270102022651-573dc3179995 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect

@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102065731-f35792f4ae2c
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20270102022651-573dc3179995 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
