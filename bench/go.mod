@@ -9,7 +9,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988
+	github.com/forkbikash/keyval/transport v0.0.0-20270102133652-3d7aa0878729
 	github.com/hashicorp/raft v1.7.3
 	golang.org/x/sys v0.51.0
 )

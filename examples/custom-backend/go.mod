@@ -48,7 +48,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270102022727-a33ab7615988 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270102133652-3d7aa0878729 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
