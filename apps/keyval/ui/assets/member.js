@@ -106,7 +106,7 @@ function shadow(s) {
   const appends = store.latency.append?.shadow
   return [
     `shadow ${store.log_store}${appends && appends.count > 0 ? `: ${writes(appends)}` : ''}`,
-    store.sync ? `it ${store.sync}` : false,
+    store.sync !== undefined && `it ${store.sync}`,
     store.differences > 0 && `${count(store.differences, 'result')} differed from the primary`,
   ]
 }
