@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102134925-4ccf9bd2d7e8
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	github.com/hashicorp/raft v1.7.3
 )

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102134925-4ccf9bd2d7e8
 )
 
 require (
