@@ -179,19 +179,6 @@ func (a *archiver) readAfter(ctx context.Context, cluster string, index, hash ui
 	return log, err
 }
 
-// retry repeats a step until it succeeds, its error is final, or ctx ends.
-func (a *archiver) retry(ctx context.Context, t task, final func(error) bool, step func() error) error {
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		err := step()
-		if err != nil && (ctx.Err() != nil || final(err)) {
-			return err
-		}
-		if a.status.note(t, err); err == nil || !sleep(ctx, pause) {
-			return err
-		}
-	}
-}
-
 // sleep reports false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {

@@ -92,11 +92,7 @@ func (r *run) takeBase(ctx context.Context) (d fsm.Description, err error) {
 	if d.Time.IsZero() {
 		base.until = r.stored.Load().until
 	}
-	// A store that keeps refusing this base may take a newer one.
-	outdated := time.Now().Add(surveyEvery)
-	err = r.retry(ctx, taskBases, func(error) bool { return time.Now().After(outdated) }, func() error {
-		return r.store.Put(ctx, base.name(), io.NewSectionReader(f, 0, spooled.size), spooled.size)
-	})
+	err = r.put(ctx, taskBases, func(error) bool { return false }, base.name(), f, spooled.size)
 	if err == nil {
 		r.Logger.Info("stored a base", "revision", d.Revision, "keys", d.Keys, "bytes", spooled.size)
 	}

@@ -2,50 +2,10 @@ package archive
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"sync"
 )
-
-// errRead marks a failure of the store, which says nothing about the object.
-var errRead = errors.New("it may be intact, so try again")
-
-// readAttempts is how often an object is requested while the store fails.
-const readAttempts = 4
-
-// readStored calls use with the contents of an object, and again if the store has failed.
-func readStored(ctx context.Context, store Store, o *object, use func(io.Reader) error) error {
-	for try := 1; ; try++ {
-		r, failure := store.Get(ctx, o.name())
-		if failure == nil {
-			watched := &failureReader{r: r}
-			err := use(watched)
-			_ = r.Close() // read-only
-			if failure = watched.failure; failure == nil || err == nil {
-				return err
-			}
-		}
-		if try == readAttempts || !sleep(ctx, minPause<<try) {
-			return fmt.Errorf("%w; %w", failure, errRead)
-		}
-	}
-}
-
-// A failureReader remembers an error of its source, which a decoder would report as damage.
-type failureReader struct {
-	r       io.Reader
-	failure error
-}
-
-func (f *failureReader) Read(b []byte) (int, error) {
-	n, err := f.r.Read(b)
-	if err != nil && err != io.EOF { // a wrapped EOF is a failure
-		f.failure = err
-	}
-	return n, err
-}
 
 // read is like readStored, with the plain text.
 func (a *Archive) read(ctx context.Context, o *object, use func(io.Reader) error) error {

@@ -279,9 +279,7 @@ func (c *cutter) cut(ctx context.Context) error {
 
 func (r *run) upload(ctx context.Context) error {
 	for s := range r.queue {
-		err := r.retry(ctx, taskSegments, r.misconfigured, func() error {
-			return r.store.Put(ctx, s.name(), bytes.NewReader(s.data), int64(len(s.data)))
-		})
+		err := r.put(ctx, taskSegments, r.misconfigured, s.name(), bytes.NewReader(s.data), int64(len(s.data)))
 		if err != nil {
 			return fmt.Errorf("cannot store the entries after %d: %w", s.after, err)
 		}
