@@ -37,8 +37,8 @@ func (d directory) Put(_ context.Context, name string, r io.Reader, _ int64) err
 		return err
 	}
 	err := writeFile(d.path(name), r)
-	if errors.Is(err, syscall.ENOSPC) {
-		return fmt.Errorf("the disk of %s is full: add space, or run keyval archive prune and lower -keep", d)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("cannot write to %s: %w", d, errFull)
 	}
 	return err
 }

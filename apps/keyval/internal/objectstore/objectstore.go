@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 )
@@ -47,6 +49,14 @@ func (l Location) String() string {
 	return strings.TrimSuffix("s3://"+l.s3.bucket+"/"+l.s3.prefix, "/")
 }
 
+// SSE returns the URL's parameter sse, or "" if it has none.
+func (l Location) SSE() string {
+	if l.s3 == nil {
+		return ""
+	}
+	return l.s3.sseText
+}
+
 // Create creates a directory if it is missing. A bucket must exist.
 func (l Location) Create() (err error) {
 	if l.s3 == nil {
@@ -60,19 +70,24 @@ func (l Location) Open(getenv func(string) string) (archive.Store, error) {
 	if l.s3 == nil {
 		return watched{directory(l.dir)}, nil
 	}
-	b, err := l.s3.open(getenv)
+	network, err := minio.DefaultTransport(true)
 	if err != nil {
 		return nil, err
 	}
-	return watched{b}, nil
+	network.ResponseHeaderTimeout = 0 // it would count the time that an upload spends in buffers
+	b, err := l.s3.open(getenv, network)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
 }
 
-// stallTimeout is how long a call may make no progress. It allows for one part of an upload.
+// stallTimeout is how long a call may make no progress.
 const stallTimeout = 30 * time.Second
 
 var errStalled = fmt.Errorf("the store has not responded for %v: check it, and the connection to it", stallTimeout)
 
-// watched fails the calls of a store that hangs.
+// watched fails the calls of a directory that hangs. For a bucket, its transport does that.
 type watched struct{ store archive.Store }
 
 // watch runs a call until it returns or stalls. It then abandons the call's goroutine, because a hung file

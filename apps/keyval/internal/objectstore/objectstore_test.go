@@ -38,6 +38,9 @@ func TestParse(t *testing.T) {
 		"s3://backups?key=hunter2":       "invalid parameter",
 		"s3://backups?endpoint=":         "the endpoint must be",
 		"s3://backups?region=a&region=b": "duplicate parameter",
+		"s3://backups?addressing=dns":    "invalid parameter",
+		"s3://backups?sse=":              "sse must be",
+		"s3://backups?sse=aws:kms:":      "sse must be",
 	} {
 		l, err := Parse(text)
 		if err == nil && l.String() != want || err != nil && (!strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "hunter2")) {
@@ -46,15 +49,17 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func testKeys(name string) string {
+	return map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
+}
+
 func open(t *testing.T, url string) archive.Store {
 	t.Helper()
 	l, err := Parse(url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := l.Open(func(name string) string {
-		return map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
-	})
+	s, err := l.Open(testKeys)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +86,11 @@ func TestDirectory(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	s := open(t, dir)
 	wantError(t, s.Put(ctx, "a/b/whole", strings.NewReader("data"), 4), "<nil>")
-	wantError(t, s.Put(ctx, "a/b/half", io.MultiReader(strings.NewReader("da"), iotest.ErrReader(syscall.ENOSPC)), 4), "is full")
+	for _, full := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		if err := s.Put(ctx, "a/b/half", io.MultiReader(strings.NewReader("da"), iotest.ErrReader(full)), 4); !errors.Is(err, archive.ErrFull) {
+			t.Errorf("got %v, want %v", err, archive.ErrFull)
+		}
+	}
 	var names []string
 	wantError(t, s.List(ctx, "", func(name string) { names = append(names, name) }), "<nil>")
 	if got, err := get(ctx, s, "a/b/whole"); got != "data" || fmt.Sprint(names) != "[a/b/whole]" {
