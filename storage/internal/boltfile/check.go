@@ -67,10 +67,15 @@ func checkPages(path string, tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+	// bbolt extends and syncs the file before it commits. It maps only what the file holds, so even
+	// a missing free page would crash the process once it is reused.
+	if file.Size() < tx.Size() {
+		return fmt.Errorf("it has only %d of its %d bytes", file.Size(), tx.Size())
+	}
 	info := tx.DB().Info()
 	mapped := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data)) //nolint:gosec // bbolt's memory mapping of the file
 	p := pages{
-		data: unsafe.Slice((*byte)(mapped), min(tx.Size(), file.Size())),
+		data: unsafe.Slice((*byte)(mapped), tx.Size()),
 		size: uint64(info.PageSize),
 	}
 	p.used = make([]bool, uint64(len(p.data))/p.size)

@@ -95,3 +95,38 @@ func readAll(path string) (err error) {
 		return nil
 	})
 }
+
+// A cut that removes only free pages leaves every entry readable, but bbolt would reuse those pages
+// without mapping them.
+func TestFileWithoutItsFreePagesIsDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "raft.db")
+	write(t, path)
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoFreelistSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var size int64
+	// The large value extends the file, and the later ones move back to its start.
+	for _, n := range []int{1 << 20, 1, 1, 1} {
+		if err := db.Update(func(tx *bbolt.Tx) error {
+			size = tx.Size()
+			return tx.Bucket([]byte("logs")).Put([]byte("key"), make([]byte, n))
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, cut := range []int64{size, size - 1, size / 2} {
+		if err := os.Truncate(path, cut); err != nil {
+			t.Fatal(err)
+		}
+		if err := readAll(path); err != nil {
+			t.Fatalf("the cut at %d removed a page in use: %v", cut, err)
+		}
+		if err := Check(path); (err != nil) != (cut < size) {
+			t.Errorf("with %d of %d bytes, Check = %v", cut, size, err)
+		}
+	}
+}
