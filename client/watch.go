@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // WatchOption sets where a watch starts.
@@ -64,7 +65,8 @@ type interruptionKey struct{}
 
 // OnInterruption returns a context that makes [Client.Watch] call notify with the reason when
 // it has lost all nodes, and with nil when a node serves it again. Without it, an interrupted
-// watch looks the same as an idle one. The watch blocks until notify returns.
+// watch looks the same as an idle one. If a certificate is rejected later in an interruption,
+// notify gets that reason too, because waiting rarely helps. The watch blocks until notify returns.
 func OnInterruption(ctx context.Context, notify func(why error)) context.Context {
 	return context.WithValue(ctx, interruptionKey{}, notify)
 }
@@ -83,6 +85,7 @@ type watch struct {
 
 	interrupted func(why error) // see OnInterruption; may be nil
 	lost        bool            // the loss of all nodes was reported
+	untrusted   bool            // so was a rejected certificate
 }
 
 // run follows one node after another until the caller leaves the loop or the watch fails.
@@ -185,10 +188,12 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	}
 }
 
-// reportInterruption reports a change between interrupted (why is not nil) and served.
+// reportInterruption reports a change between interrupted (why is not nil) and served, and the first
+// rejected certificate of an interruption.
 func (w *watch) reportInterruption(why error) {
-	if w.interrupted != nil && w.lost != (why != nil) {
-		w.lost = why != nil
+	untrusted := isUntrusted(why) || errors.Is(why, pinned.ErrOtherAuthority)
+	if w.interrupted != nil && (w.lost != (why != nil) || untrusted && !w.untrusted) {
+		w.lost, w.untrusted = why != nil, untrusted
 		w.interrupted(why)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
@@ -174,6 +175,37 @@ func TestOnInterruption(t *testing.T) {
 		}
 		if len(told) != 2 || told[0] == nil || told[1] != nil {
 			t.Errorf("it told %v, want why and then nil", told)
+		}
+	})
+}
+
+// failingTransport fails each request with the error that it returns.
+type failingTransport func() error
+
+func (f failingTransport) RoundTrip(*http.Request) (*http.Response, error) { return nil, f() }
+
+// A node that returns with another CA is reported once, although the watch is already interrupted.
+func TestInterruptionNamesRejectedCertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		c, err := client.New([]string{"https://a"}, client.Options{WatchTimeout: 2 * time.Minute, Transport: failingTransport(func() error {
+			if time.Since(began) < time.Minute {
+				return io.EOF
+			}
+			return pinned.ErrOtherAuthority
+		})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		var told []error
+		for _, err := range c.Watch(client.OnInterruption(t.Context(), func(why error) { told = append(told, why) }), client.Key("k")) {
+			if !errors.Is(err, client.ErrUnavailable) {
+				t.Errorf("got %v, want %v", err, client.ErrUnavailable)
+			}
+		}
+		if len(told) != 2 || !errors.Is(told[1], pinned.ErrOtherAuthority) {
+			t.Errorf("it told %v, want the outage and then the certificate", told)
 		}
 	})
 }

@@ -168,6 +168,11 @@ func (s *session) reportInterruption(why error) {
 		_, _ = fmt.Fprintln(s.stderr, "keyval: the watch has resumed; no events were missed")
 		return
 	}
+	d := nodeDialer{token: s.token != nil, login: s.login != nil, withCA: s.tlsConfig != nil}
+	if words, _ := d.explainTLSError(strings.TrimPrefix(s.endpoints[0], "https://"), why); words != "" {
+		s.note("the watch is interrupted, and cannot use a node that answers: %s", words)
+		return
+	}
 	if !errors.As(why, new(*client.Error)) {
 		why = address.PlainError(why)
 	}
