@@ -26,6 +26,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -143,6 +144,9 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 	for {
 		enforced := s.node.Access().Enforced()
 		err := c.Serve(ctx, name, here, atLeader)
+		if err != nil && isHealthProbe(c, request, err) {
+			answer, err = s.serveHealthProbe(ctx, name, request, handler)
+		}
 		if err == nil {
 			return answer, nil
 		}
@@ -163,6 +167,28 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 			return nil, outOfTime(ctx)
 		}
 	}
+}
+
+// isHealthProbe reports whether a refused request lists the alarms for a valid certificate without a
+// user, as etcdctl endpoint health does. A follower forwards that without a user. It is served, because
+// /health shows the alarms to every client anyway.
+func isHealthProbe(c *Caller, request any, refusal error) bool {
+	r, ok := request.(*pb.AlarmRequest)
+	if !ok || r.GetAction() != pb.AlarmRequest_GET {
+		return false
+	}
+	return errors.Is(refusal, service.ErrCertificate) || c.Relayed() && errors.Is(refusal, service.ErrUnauthenticated)
+}
+
+// serveHealthProbe first confirms the quorum: etcdctl takes the refusal of its read as proof of one.
+func (s *Server) serveHealthProbe(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
+	if err := s.barrier(ctx, false); err != nil {
+		return nil, err
+	}
+	if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !callerIn(ctx).Forwarded() {
+		return s.forward(withCaller(ctx, s.anonymous), leader, name, request.(proto.Message))
+	}
+	return handler(ctx, request)
 }
 
 // noLeader reports whether the request had no effect and a new leader may serve it soon.

@@ -457,6 +457,28 @@ func TestClientCertificateAuthentication(t *testing.T) {
 	wantError(t, "carl", err, rpctypes.ErrGRPCPermissionDenied)
 }
 
+// etcdctl endpoint health lists the alarms. A certificate without a user may do that, and nothing more.
+func TestHealthProbeNeedsNoUser(t *testing.T) {
+	nodes := startNodes(t, 2, withPasswords, withCertificates(), func(_ *node.Node, o *httpapi.Options) {
+		o.CertificateUser = func(*http.Request) (string, bool) { return "monitor", true }
+	})
+	ctx := t.Context()
+	addUser(t, nodes[0], "root", "pw")
+	must[any](t)(nodes[1].AuthEnable(ctx, &pb.AuthEnableRequest{}))
+	must[any](t)(nodes[0].Put(as(t, nodes[0], "root", "pw"), &pb.PutRequest{Key: []byte("k")}))
+	nodes[0].server.refused.Store(1) // only the leader knows of this alarm
+	for _, n := range nodes {
+		m := pb.NewMaintenanceClient(n.conn)
+		if r := must[*pb.AlarmResponse](t)(m.Alarm(ctx, &pb.AlarmRequest{})); len(r.Alarms) != 1 {
+			t.Errorf("got the alarms %v, want the leader's", r.Alarms)
+		}
+		_, err := m.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE})
+		wantError(t, "alarm disarm", err, rpctypes.ErrGRPCPermissionDenied)
+		_, err = m.Status(ctx, &pb.StatusRequest{})
+		wantError(t, "endpoint status", err, rpctypes.ErrGRPCPermissionDenied)
+	}
+}
+
 // A range that starts at the empty key differs from one that starts at "\x00".
 func TestRevokeFromEmptyKey(t *testing.T) {
 	n, ctx := startNodes(t, 1)[0], t.Context()

@@ -129,6 +129,10 @@ func (tr *trial) sweep() error {
 	}
 	for _, method := range spelledOut(methodFormat, protectedMethods) {
 		empty := dynamicpb.NewMessage(describeMethod(method).Input())
+		if tr.credential.ofClient && strings.HasSuffix(method, "/Alarm") { // a certificate needs no user to list them
+			action := empty.Descriptor().Fields().ByName("action")
+			empty.Set(action, protoreflect.ValueOfEnum(action.Enum().Values().ByName("DEACTIVATE").Number()))
+		}
 		try(method, func(ctx context.Context) error { return overGRPC(ctx, v, method, empty, ignoreResponse) })
 		if path := jsonPath(method); path != "" {
 			try(path, func(ctx context.Context) error { return overJSON(ctx, v, method, empty, ignoreResponse) })

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -260,8 +261,20 @@ func (s *server) convert(ctx context.Context) error {
 	}
 	s.log.Info("converted etcd's data", "keys", c.from.Keys(), "leases", len(c.leases), "users", len(c.origin.Access.Users),
 		"authentication", c.origin.Access.Enforced, "etcd_revision", c.origin.Revision+1, "earlier_revisions", c.origin.Revisions)
+	if c.origin.Access.Enforced { // a restored snapshot may predate a revocation
+		s.log.Info("access is as in etcd's data: if that is from a snapshot, repeat any later revocation", "users", userNames(c.origin.Access))
+	}
 	s.warnOfLosses(c)
 	return c.close()
+}
+
+// userNames lists who has access under the rules.
+func userNames(rules access.Records) string {
+	var names []string
+	for _, u := range rules.Users {
+		names = append(names, u.GetName())
+	}
+	return strings.Join(names, ", ")
 }
 
 // warnOfLosses logs what works in etcd, but will not after the conversion.

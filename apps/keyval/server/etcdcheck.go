@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdcheck"
+	"github.com/forkbikash/keyval/core/access"
 )
 
 // CheckConversion adds to r what would happen if a node with cfg replaced a member of etcd. It changes
@@ -212,8 +213,23 @@ func (k *conversionCheck) describe(c *conversion, free *uint64) {
 	}
 	if rules.Enforced {
 		k.differs("etcd's tokens end, so clients log in again")
+		k.describeAccess(rules)
 	}
 	k.differs("the cluster gets a new id, and keys of the v2 API are dropped")
+}
+
+// describeAccess lists what etcd allows without a user, but keyval does not.
+func (k *conversionCheck) describeAccess(rules access.Records) {
+	k.report.Facts = append(k.report.Facts, [2]string{"access", userNames(rules)})
+	const grant = "keyval role add monitoring, keyval role grant-permission monitoring -right metrics, and keyval user grant-role NAME monitoring"
+	if k.cfg.HTTPS.Clients != "" && !k.cfg.HTTPS.IgnoreNames {
+		k.differs("a client certificate whose common name is not a user keeps endpoint health and alarm list, but loses endpoint status, member list, " +
+			"every --cluster flag and automatic endpoint sync, transactions without keys, and lease grant, keep-alive, timetolive, list and revoke: " +
+			"before the move, create its user with etcdctl user add NAME --no-password, which needs no role")
+	}
+	k.differs("/metrics on the client URLs needs a user with the metrics permission: scrape --listen-metrics-urls, or after the move run %s", grant)
+	k.differs("older releases of etcd allow some calls without any user, such as member list, endpoint status, alarms, leases and compaction: " +
+		"these need a user, and compaction and alarm disarm the role root or the settings permission")
 }
 
 // running checks a member through etcd's API. hasLog reports whether its log was found.
