@@ -77,6 +77,33 @@ func (c *Client) Access(ctx context.Context) (a api.Access, err error) {
 	return a, err
 }
 
+// AccessRules says who has access to a cluster. It holds no secrets.
+type AccessRules struct {
+	Enforced bool
+	Users    []api.User
+	// PasswordIDs is as in [api.Users]. An older release reports none.
+	PasswordIDs map[string]string
+	Roles       []api.Role
+	Tokens      []api.Token
+}
+
+// AccessRules returns all users, roles and tokens, which requires the root role. Unlike [Client.Users],
+// it needs a leader, and reflects every change that was acknowledged before the call.
+func (c *Client) AccessRules(ctx context.Context) (AccessRules, error) {
+	var all struct {
+		api.Access
+		api.Users
+		api.Roles
+		api.Tokens
+	}
+	for _, path := range []string{"/access?", "/users?", "/roles?", "/tokens?all=true&"} {
+		if err := c.getJSON(ctx, path+paramConsistency+"=linearizable", &all); err != nil {
+			return AccessRules{}, err
+		}
+	}
+	return AccessRules{all.Enforced, all.Users.Users, all.PasswordIDs, all.Roles.Roles, all.Tokens.Tokens}, nil
+}
+
 // EnforceAccess enables or disables authentication. The cluster refuses to enable it unless a
 // user has the root role, since only such a user can disable it again.
 func (c *Client) EnforceAccess(ctx context.Context, enforced bool) error {

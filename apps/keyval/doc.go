@@ -50,6 +50,7 @@
 //   - offline: commands for a stopped node's data directory: log and recover
 //   - archive: the continuous backup, and its replay
 //   - internal/objectstore: directories and S3 buckets, for archives
+//   - internal/accessdiff: who gains, loses or keeps access in a restore, an import or a recovery
 //   - internal/storecheck: tries a log store before a command ranks or recommends it
 //   - internal/scratch: names the temporary directories of commands in a data directory
 //   - demo: the interactive Raft demo

@@ -33,6 +33,8 @@ type User struct {
 // Users is the response to GET /users.
 type Users struct {
 	Users []User `json:"users"`
+	// PasswordIDs has an opaque value for each user with a password, which changes whenever that is set.
+	PasswordIDs map[string]string `json:"password_ids,omitempty"`
 }
 
 // NewUser is the body of POST /users.

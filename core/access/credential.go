@@ -1,6 +1,9 @@
 package access
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+
 	"github.com/cespare/xxhash/v2"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -55,4 +58,14 @@ func (r *Rules) PasswordUser(u *User, c Credential) uint64 {
 		return u.ID()
 	}
 	return t.GetPasswordUser()
+}
+
+// PasswordID identifies a password hash, so that clients can compare it with that in a backup. It
+// reveals neither the hash nor its salt, so guesses cannot be tested against it. It is "" for no hash.
+func PasswordID(hash string) string {
+	if hash == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(hash))
+	return hex.EncodeToString(sum[:12])
 }

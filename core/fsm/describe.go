@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
@@ -28,6 +29,9 @@ type Description struct {
 	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
 	Settings *pb.Settings
 	Quotas   []Quota // of prefixes
+
+	Access    *access.Records // the users, roles and tokens
+	Authority string          // the fingerprint of the cluster's own CA, if it had one
 }
 
 // Verify reads a whole snapshot and checks each block, without building the state in memory. Its
@@ -39,7 +43,7 @@ func Verify(r io.Reader) error {
 
 // Describe is like Verify, but also returns the snapshot's metadata.
 func Describe(r io.Reader) (Description, error) {
-	var d Description
+	d := Description{Access: new(access.Records)}
 	if err := d.read(r); err != nil {
 		return Description{}, err
 	}
@@ -124,10 +128,14 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	if err := unmarshalKnown(raw, m); err != nil {
 		return b.damaged("%w", err)
 	}
+	if a := d.Access; a != nil { // nil while an upload is measured, which may not fit in memory
+		a.Enforced, a.Changes = a.Enforced || h.GetEnforced(), max(a.Changes, h.GetAccessChanges())
+		a.Roles, a.Users, a.Tokens = append(a.Roles, o.GetRoles()...), append(a.Users, o.GetUsers()...), append(a.Tokens, o.GetTokens()...)
+	}
 	switch kind {
 	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
-		d.Time = timeOf(h.GetTimeMs())
+		d.Time, d.Authority = timeOf(h.GetTimeMs()), h.GetEncryptionAuthority()
 		d.Settings = proto.CloneOf(newCluster().settings)
 		proto.Merge(d.Settings, h.GetSettings())
 		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())

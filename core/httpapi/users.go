@@ -23,9 +23,12 @@ func wireUser(u *access.User) api.User {
 func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo) error {
 	h.setStateHeaders(w, info)
 	rules := h.rules()
-	all := api.Users{Users: []api.User{}}
+	all := api.Users{Users: []api.User{}, PasswordIDs: map[string]string{}}
 	for _, u := range rules.Users() {
 		all.Users = append(all.Users, wireUser(u))
+		if id := access.PasswordID(u.Password()); id != "" {
+			all.PasswordIDs[u.Name()] = id
+		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }

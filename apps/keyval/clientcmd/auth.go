@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -457,30 +457,9 @@ func describeGrant(g api.Grant, withAccess bool) string {
 	case g.Permission == nil:
 		return g.Right
 	case withAccess:
-		return g.Permission.Access + " " + describeKeys(*g.Permission)
+		return g.Permission.Access + " " + accessdiff.Keys(*g.Permission)
 	}
-	return describeKeys(*g.Permission)
-}
-
-// describeKeys describes the keys that a permission covers.
-func describeKeys(p api.Permission) string {
-	shown := func(key string) string {
-		if strings.ContainsAny(key, " *") { // these are special in this notation
-			return strconv.Quote(key)
-		}
-		return cell(key, len(key))
-	}
-	switch {
-	case p.From == "" && p.To == "":
-		return "all keys"
-	case p == api.OneKey(p.Access, p.From):
-		return shown(p.From)
-	case p == api.WithPrefix(p.Access, p.From):
-		return shown(p.From) + "*"
-	case p.To == "":
-		return shown(p.From) + " and after"
-	}
-	return shown(p.From) + " up to " + shown(p.To) + " (exclusive)"
+	return accessdiff.Keys(*g.Permission)
 }
 
 // roles prints roles, with a row for each permission.
@@ -489,7 +468,7 @@ func (s *session) roles(all []api.Role) error {
 	for _, r := range all {
 		name, before := cell(r.Name, len(r.Name)), len(rows)
 		for _, p := range r.Permissions {
-			rows = append(rows, []string{name, p.Access, describeKeys(p)})
+			rows = append(rows, []string{name, p.Access, accessdiff.Keys(p)})
 		}
 		for _, right := range slices.Concat(r.Rights, r.MoreRights) {
 			rows = append(rows, []string{name, right, "-"})

@@ -1,80 +1,228 @@
 package clientcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/accessdiff"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 )
 
-// changesUsers reports whether importAccess may add users or roles.
-func (i *etcdImport) changesUsers(ctx context.Context) bool {
-	if self, err := i.Self(ctx); err != nil || self.Enforced && !slices.Contains(self.Roles, access.Root) {
-		return false
-	}
-	there, err := i.source.Access(ctx)
-	return err == nil && len(there.Users)+len(there.Roles) > 0
+// accessPlan is what an import does with etcd's users and roles.
+type accessPlan struct {
+	announced bool
+	there     etcdsource.Access // as announced
+
+	// The outcome, which follows that of the keys.
+	summary string
+	err     error
 }
 
-// importAccess adds etcd's users and roles to the cluster. It leaves existing ones unchanged, since
-// an administrator may have given them different permissions.
-func (i *etcdImport) importAccess(ctx context.Context) error {
+// announceAccess decides whether the import adds etcd's users and roles, and names who gains access, and
+// whose access will differ from that in etcd.
+func (i *etcdImport) announceAccess(ctx context.Context) error {
+	i.plan.announced = true
 	there, err := i.source.Access(ctx)
-	if errors.Is(err, etcdsource.ErrDenied) {
+	empty := len(there.Users)+len(there.Roles) == 0
+	switch denied := errors.Is(err, etcdsource.ErrDenied); {
+	case denied && i.etcdFlags.access:
+		return errors.New("only etcd's root user can read its users and roles; nothing was changed: name that user with -from-user, or omit -access")
+	case denied:
 		i.note("skipped etcd's users and roles: only its root user can read them")
+		here, err := i.Access(ctx)
+		i.noteUnprotected("etcd", err == nil, here.Enforced)
+		return nil
+	case err != nil:
+		return fmt.Errorf("cannot read etcd's users: %w; nothing was changed", err)
+	case empty && i.partial():
+		i.replacement.changes = []accessdiff.Change{}
 		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("the keys were imported, but etcd's users could not be read: %w", err)
-	}
-	if len(there.Users)+len(there.Roles) == 0 {
+	now, err := i.AccessRules(ctx)
+	forbidden := errors.Is(err, client.ErrForbidden)
+	withheld := i.declinesAccess() || i.partial() && (now.Enforced || forbidden) && !i.etcdFlags.access
+	switch {
+	case forbidden && i.etcdFlags.access:
+		return errAccessNeedsRoot("import")
+	case forbidden:
+		if i.note(accessNotCompared); !empty && !withheld {
+			i.plan.err = err
+		}
 		return nil
+	case err != nil:
+		return err
 	}
-	i.completeAccess(&there)
-	roles, users, err := i.present(ctx)
-	if rules := i.extras.rules; err == nil && rules != nil { // they came with the keys
-		err = i.line(fmt.Sprintf("imported %s, %s and %s", counted(len(there.Users), "user"), counted(len(there.Roles), "role"), counted(len(rules.Tokens()), "token")))
-	} else if err == nil {
-		err = i.addAccess(ctx, there, roles, users)
+	if i.replacement.users = !empty && !withheld; i.replacement.users {
+		i.completeAccess(&there)
 	}
-	if err != nil {
-		return fmt.Errorf("the keys were imported, but not all of etcd's users: %w", err)
+	i.plan.there = there
+	i.replacement.changes = i.compareAccess(now)
+	i.noteAccess(i.replacement.changes)
+	if withheld && !empty {
+		i.note("this import changes no access: to add etcd's users, roles and passwords, use -access")
 	}
-	if here, err := i.Access(ctx); there.Enforced && err == nil && !here.Enforced {
-		i.note("etcd requires authentication, but this cluster does not: any client can do anything until you run keyval access enable")
+	i.noteUnprotected("etcd", there.Enforced, now.Enforced)
+	return nil
+}
+
+// compareAccess predicts the effect of the import on a cluster with the given rules.
+func (i *etcdImport) compareAccess(now client.AccessRules) []accessdiff.Change {
+	after := now
+	switch {
+	case i.extras.rules != nil:
+		after = accessdiff.Restored(accessdiff.FromRecords(i.extras.rules.Records()))
+	case i.replacement.users:
+		after = withEtcdAccess(now, i.plan.there)
+	}
+	source := i.sourceRules(i.plan.there, after)
+	changes := accessdiff.Compare(now, after, source)
+	if !i.partial() {
+		return changes
+	}
+	// Users and roles that etcd does not know are expected to stay.
+	roles, users := byName(source)
+	return slices.DeleteFunc(changes, func(c accessdiff.Change) bool {
+		_, known := users[c.Name]
+		if c.Subject == accessdiff.Role(c.Name) {
+			_, known = roles[c.Name]
+		}
+		return c.Change == accessdiff.Keeps && !known
+	})
+}
+
+// withEtcdAccess returns the rules that [etcdImport.addAccess] makes of now.
+func withEtcdAccess(now client.AccessRules, there etcdsource.Access) client.AccessRules {
+	invalid := func(name string) bool { return access.CheckName(name) != nil }
+	roles, users := byName(now)
+	passwords := map[string]string{}
+	maps.Copy(passwords, now.PasswordIDs)
+	for _, r := range there.Roles {
+		if _, found := roles[r.Name]; !found && !invalid(r.Name) {
+			roles[r.Name] = r
+		}
+	}
+	for _, u := range there.Users {
+		here, found := users[u.Name]
+		if !found {
+			here = api.User{Name: u.Name, Roles: slices.DeleteFunc(slices.Clone(u.Roles), invalid)}
+		}
+		if !here.HasPassword {
+			here.HasPassword, passwords[u.Name] = u.Hash != "", access.PasswordID(u.Hash)
+		}
+		if !invalid(u.Name) {
+			users[u.Name] = here
+		}
+	}
+	now.Roles, now.Users, now.PasswordIDs = slices.Collect(maps.Values(roles)), slices.Collect(maps.Values(users)), passwords
+	return now
+}
+
+// sourceRules returns etcd's access, for a comparison with the rules here.
+func (i *etcdImport) sourceRules(there etcdsource.Access, here client.AccessRules) client.AccessRules {
+	if e := i.extras.Extras; e != nil && e.Access != nil {
+		own := accessdiff.Restored(accessdiff.FromRecords(*e.Access))
+		for _, u := range there.Users { // the snapshot has two hashes of a password
+			if id := access.PasswordID(u.Hash); id != "" && id == here.PasswordIDs[u.Name] {
+				own.PasswordIDs[u.Name] = id
+			}
+		}
+		return own
+	}
+	_, users := byName(here)
+	r := client.AccessRules{Roles: there.Roles, PasswordIDs: map[string]string{}}
+	for _, u := range there.Users {
+		has, id := u.Hash != "", access.PasswordID(u.Hash)
+		if hidesPassword(u) {
+			has, id = users[u.Name].HasPassword, here.PasswordIDs[u.Name]
+		}
+		r.Users, r.PasswordIDs[u.Name] = append(r.Users, api.User{Name: u.Name, Roles: u.Roles, HasPassword: has}), id
+	}
+	return r
+}
+
+// hidesPassword reports whether etcd has not revealed a user's password.
+func hidesPassword(u etcdsource.User) bool { return u.Hash == "" && !u.NoPassword }
+
+func byName(r client.AccessRules) (roles map[string]api.Role, users map[string]api.User) {
+	roles, users = map[string]api.Role{}, map[string]api.User{}
+	for _, role := range r.Roles {
+		roles[role.Name] = role
+	}
+	for _, u := range r.Users {
+		users[u.Name] = u
+	}
+	return roles, users
+}
+
+// importAccess adds the users and roles that were announced. It leaves the permissions of existing ones
+// unchanged, since an administrator may have chosen them.
+func (i *etcdImport) importAccess(ctx context.Context) {
+	p := &i.plan
+	if !i.replacement.users {
+		return
+	}
+	if rules := i.extras.rules; rules != nil { // they came with the keys
+		p.summary = fmt.Sprintf("imported %s, %s and %s", counted(len(p.there.Users), "user"), counted(len(p.there.Roles), "role"), counted(len(rules.Tokens()), "token"))
+		return
+	}
+	now, err := i.AccessRules(ctx)
+	if err == nil {
+		err = accessdiff.CheckAnnounced(i.replacement.changes, i.compareAccess(now))
+	}
+	if p.err = err; err == nil {
+		roles, users := byName(now)
+		p.err = i.addAccess(ctx, p.there, roles, users)
+	}
+}
+
+// finishAccess reports the outcome of [etcdImport.importAccess].
+func (i *etcdImport) finishAccess() error {
+	switch {
+	case i.plan.err != nil:
+		return fmt.Errorf("the keys were imported, but not all of etcd's users: %w", i.plan.err)
+	case i.plan.summary != "":
+		return i.line(i.plan.summary)
 	}
 	return nil
 }
 
-// present returns the cluster's roles and users by name.
-func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, users map[string]api.User, err error) {
-	roles, users = map[string]api.Role{}, map[string]api.User{}
-	allRoles, err := i.Roles(ctx)
+// verifyAccess reads the users and roles of both sides again. It returns why they are not equal, or "".
+func (i *etcdImport) verifyAccess(ctx context.Context) string {
+	there, err := i.source.Access(ctx)
+	var here client.AccessRules
+	if err == nil {
+		here, err = i.AccessRules(ctx)
+	}
 	if err != nil {
-		return nil, nil, err
+		return "users and roles were not compared: " + cause(err)
 	}
-	for _, r := range allRoles {
-		roles[r.Name] = r
+	if i.extras.Extras == nil && slices.ContainsFunc(there.Users, hidesPassword) {
+		i.note("passwords were not compared, since only a snapshot file contains them")
 	}
-	allUsers, err := i.Users(ctx)
-	for _, u := range allUsers {
-		users[u.Name] = u
+	var differing []string
+	for _, s := range accessdiff.Differing(here, i.sourceRules(there, here)) {
+		if s != accessdiff.User(authority.RootUser) || len(there.Users) > 0 { // a secured cluster has that user in any case
+			differing = append(differing, s.String())
+		}
 	}
-	return roles, users, err
+	if len(differing) == 0 {
+		return ""
+	}
+	return "access differs for " + strings.Join(differing, ", ")
 }
 
 // accessReport is the outcome of importing etcd's users and roles.
 type accessReport struct {
 	roles, users, passwords int      // how many were added
-	other, without, invalid []string // differ from etcd, have no password, or have invalid names
+	without, invalid        []string // have no password, or have invalid names
 	refusal                 string   // why the last invalid name was rejected
 }
 
@@ -104,20 +252,17 @@ func (i *etcdImport) addAccess(ctx context.Context, there etcdsource.Access, rol
 		}
 	}
 	for _, u := range there.Users {
-		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return left[name] })
+		u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(name string) bool { return left[name] })
 		if err := i.addUser(ctx, u, users, &report); err != nil && !report.refused("user", u.Name, err) {
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}
-	return i.reportAccess(&report)
+	i.plan.summary = i.reportAccess(&report)
+	return nil
 }
 
 func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string]api.Role, report *accessReport) error {
-	slices.SortFunc(r.Permissions, func(a, b api.Permission) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-	if here, found := present[r.Name]; found {
-		if !reflect.DeepEqual(here.Permissions, r.Permissions) {
-			report.other = append(report.other, "role "+r.Name)
-		}
+	if _, found := present[r.Name]; found {
 		return nil
 	}
 	if err := access.CheckName(r.Name); err != nil {
@@ -131,11 +276,7 @@ func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string
 }
 
 func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map[string]api.User, report *accessReport) error {
-	slices.Sort(u.Roles)
 	if here, found := present[u.Name]; found {
-		if !slices.Equal(here.Roles, u.Roles) {
-			report.other = append(report.other, "user "+u.Name)
-		}
 		if here.HasPassword || u.Hash == "" {
 			return nil
 		}
@@ -149,16 +290,14 @@ func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map
 		return err
 	}
 	report.users++
-	if u.Hash == "" && !u.NoPassword {
+	if hidesPassword(u) {
 		report.without = append(report.without, u.Name)
 	}
 	return nil
 }
 
-func (i *etcdImport) reportAccess(r *accessReport) error {
-	if len(r.other) > 0 {
-		i.note("kept these existing users and roles, whose permissions differ from those in etcd: %s", strings.Join(r.other, ", "))
-	}
+// reportAccess prints what is left to do, and returns a summary of what was added, or "".
+func (i *etcdImport) reportAccess(r *accessReport) string {
 	if len(r.without) > 0 {
 		i.note("these users have no password, since only a snapshot file contains passwords: %s. Set one with keyval user passwd NAME", strings.Join(r.without, ", "))
 	}
@@ -166,11 +305,11 @@ func (i *etcdImport) reportAccess(r *accessReport) error {
 		i.note("skipped %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
 	}
 	if r.users+r.roles+r.passwords == 0 {
-		return nil
+		return ""
 	}
 	text := fmt.Sprintf("imported %s and %s", counted(r.users, "user"), counted(r.roles, "role"))
 	if r.passwords > 0 {
 		text += fmt.Sprintf(", and %s for users who had none", counted(r.passwords, "password"))
 	}
-	return i.line(text)
+	return text
 }

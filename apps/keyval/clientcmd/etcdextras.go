@@ -51,11 +51,14 @@ func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 	if err := i.noteOwnLimits(ctx); err != nil {
 		return err
 	}
-	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 || !recent {
+	if err := i.noteRevivedCA(ctx, "snapshot", ""); err != nil {
+		return err
+	}
+	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 || !recent || i.declinesAccess() {
 		return nil
 	}
-	roles, users, err := i.present(ctx)
-	if delete(roles, access.Root); err != nil || len(roles)+len(users) > 0 {
+	now, err := i.AccessRules(ctx)
+	if err != nil || len(now.Users) > 0 || len(now.Roles) > 1 { // the role root always exists
 		return nil //nolint:nilerr // importAccess adds to them, or reports the error
 	}
 	e.rules, err = access.Load(*e.Access, e.LastID)

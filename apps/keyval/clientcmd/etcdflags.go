@@ -20,6 +20,7 @@ type etcdFlags struct {
 	user, passwordFile string
 	files              certs.Files
 	replace, merge     bool
+	access             bool
 
 	gate   gate
 	source *cmdline.Setting
@@ -36,6 +37,7 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 		{Name: "prefix", Arg: "PREFIX", NoEnv: true, Usage: "with -from-etcd, import only keys with this prefix", Parse: cmdline.Text(&f.prefix, cmdline.AnyText)},
 		{Name: "replace", NoEnv: true, Usage: "with -from-etcd, replace all of the cluster's keys, leases and history, also outside -prefix", Parse: cmdline.Bool(&f.replace)},
 		{Name: "merge", NoEnv: true, Usage: "with -from-etcd, add to the existing keys, at new revisions and without leases", Parse: cmdline.Bool(&f.merge)},
+		{Name: "access", NoEnv: true, Usage: "with -merge or -prefix, add etcd's users, roles and passwords even if the cluster requires authentication", Parse: cmdline.Bool(&f.access)},
 		{Name: "from-user", Arg: "NAME", NoEnv: true, Usage: "etcd user name; prompts for the password", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
 		{Name: "from-password-file", Arg: "FILE", NoEnv: true, Usage: "file that contains only the etcd password", Parse: cmdline.Text(&f.passwordFile, cmdline.CheckFile)},
 		{Name: "from-ca", Arg: "FILE", NoEnv: true, Usage: "CA certificate that signed etcd's certificates", Shown: "the system's CAs", Parse: cmdline.Text(&f.files.CA, cmdline.CheckFile)},
@@ -47,6 +49,12 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 	passphrase := f.gate.age.passphraseSetting("with -from-etcd, encrypt the saved state with the passphrase in this file")
 	return slices.Concat([]*cmdline.Setting{f.source}, f.others, []*cmdline.Setting{passphrase})
 }
+
+// partial reports whether the import adds to the cluster's keys, or takes only some of etcd's.
+func (f *etcdFlags) partial() bool { return f.merge || f.prefix != "" }
+
+// declinesAccess reports whether -access=false was given.
+func (f *etcdFlags) declinesAccess() bool { return !f.access && f.gate.cmd.flag("-access").Given() }
 
 // check rejects invalid combinations of flags and arguments.
 func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {

@@ -32,6 +32,7 @@ type etcdImport struct {
 	*etcdFlags
 	source etcdsource.Source
 	extras ownExtras
+	plan   accessPlan
 
 	replacement replacement
 	admitted    bool // it has passed the gate, so an attempt that starts over does not ask again
@@ -72,6 +73,9 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 		if err == nil {
 			err = i.checkSource(ctx, contents)
 		}
+		if err == nil && !i.plan.announced {
+			err = i.announceAccess(ctx)
+		}
 		if err == nil {
 			err = apply(ctx, contents)
 		}
@@ -82,7 +86,7 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 		if err != nil || dry {
 			return err
 		}
-		return errors.Join(i.importAccess(ctx), i.reportChanges(ctx, contents.Revision()))
+		return errors.Join(i.finishAccess(), i.reportChanges(ctx, contents.Revision()))
 	}
 }
 
@@ -152,7 +156,6 @@ func (i *etcdImport) pass(ctx context.Context, from etcdsource.Contents) error {
 		if err != nil {
 			return err
 		}
-		r.users = i.changesUsers(ctx)
 		r.summary = func(context.Context) (string, error) {
 			return fmt.Sprintf("etcd has     %s and %s at revision %d\nchange       %v\n", keyCount(r.backup.Keys), counted(r.backup.Leases, "lease"), r.backup.Revision, change), nil
 		}
@@ -205,8 +208,14 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 	}
 	quotas, _ := i.Quotas(ctx) // an older release has none, and the import has succeeded
 	i.noteExceededPrefixes("import", quotas)
-	return i.result(fields{"stored": was.keys, "leases": len(was.leases), "revision": revision}, fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: equal, checksum %016x",
-		keyCount(was.keys), counted(len(was.leases), "lease"), revision, was.sum.Sum64()))
+	i.importAccess(ctx)
+	verdict, differs := "equal", i.verifyAccess(ctx)
+	if differs != "" {
+		verdict, differs = "same keys and leases", "; "+differs
+	}
+	result := fields{"stored": was.keys, "leases": len(was.leases), "revision": revision, "equal": differs == "", "access_changes": i.replacement.changes}
+	return i.result(result, fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: %s, checksum %016x%s",
+		keyCount(was.keys), counted(len(was.leases), "lease"), revision, verdict, was.sum.Sum64(), differs))
 }
 
 // compose writes the backup, and calls visit for each key.
@@ -356,7 +365,8 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		return to.incomplete(ctx, err)
 	}
 	show.End()
-	return i.imported(to.stored, leased, false)
+	i.importAccess(ctx)
+	return i.imported(to.stored, leased, false, fields{"access_changes": i.replacement.changes})
 }
 
 // counted formats n with the singular or plural of noun.
@@ -419,7 +429,7 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 	if has != "" {
 		i.note("the cluster has %s, so this import needs -replace", has)
 	}
-	return i.printDryRun(change)
+	return i.printDryRun(change, i.replacement.changes)
 }
 
 // inspect describes the backup that the import would restore, and compares its keys with the cluster's.
@@ -454,7 +464,7 @@ func (i *etcdImport) previewMerge(ctx context.Context, from etcdsource.Contents)
 		return err
 	}
 	c.same, c.deleted = c.same+c.deleted, 0
-	return i.result(c.fields(), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(c.added), c.changed, c.same))
+	return i.result(c.fields(i.replacement.changes), fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(c.added), c.changed, c.same))
 }
 
 // compare compares the cluster's keys with those that read visits. Both come in the same order, so it

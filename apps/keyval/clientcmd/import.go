@@ -36,6 +36,10 @@ and leases, users and roles. The result is then compared with etcd. See docs/etc
 Without -merge, this replaces the cluster's state, and takes the same steps as keyval restore: it checks
 that the data fits, and at a terminal asks and saves the current state. A cluster with keys, leases or a
 history needs -replace.
+
+An import from etcd first names each user and role that gains access, or whose access differs from etcd's.
+It adds missing users, roles and passwords, and removes none. With -merge or -prefix, a cluster that
+requires authentication gets them only with -access. With -access=false, no cluster does.
 `
 
 // importCommand is keyval import.
@@ -125,7 +129,7 @@ func (i *importer) run(ctx context.Context) error {
 	if err != nil {
 		return i.batch.incomplete(ctx, err)
 	}
-	return i.imported(i.batch.stored, i.leased, false)
+	return i.imported(i.batch.stored, i.leased, false, fields{})
 }
 
 // check validates the whole input if it can be read twice, so that nothing is stored from an
@@ -170,7 +174,7 @@ func (i *importer) preview(ctx context.Context) error {
 			return err
 		}
 	}
-	return i.imported(count, i.leased, true)
+	return i.imported(count, i.leased, true, fields{})
 }
 
 // read calls take for each key to store, and returns their count. Unless reported is set, it prints
@@ -241,8 +245,9 @@ func (s *session) note(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.stderr, "keyval: "+format+"\n", args...)
 }
 
-// imported prints how many keys an import stored, and how many it skipped for their leases.
-func (s *session) imported(stored, leased uint64, dryRun bool) error {
+// imported prints how many keys an import stored, and how many it skipped for their leases. As JSON,
+// it adds that to f.
+func (s *session) imported(stored, leased uint64, dryRun bool, f fields) error {
 	text := "stored " + keyCount(stored)
 	if dryRun {
 		text = "would store " + keyCount(stored)
@@ -250,7 +255,8 @@ func (s *session) imported(stored, leased uint64, dryRun bool) error {
 	if leased > 0 {
 		text += " and skipped " + keyCount(leased) + " with a lease"
 	}
-	return s.result(fields{"stored": stored, "skipped": leased, "dry_run": dryRun}, text)
+	f["stored"], f["skipped"], f["dry_run"] = stored, leased, dryRun
+	return s.result(f, text)
 }
 
 // progressReader updates a progress bar as a file is read.

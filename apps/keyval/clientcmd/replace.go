@@ -14,7 +14,9 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -38,6 +40,10 @@ type replacement struct {
 	options client.RestoreOptions
 	// users reports whether the command changes users and roles, so that undoing it must restore them.
 	users bool
+	// changes is the effect on access that was announced, or nil if it could not be compared.
+	changes []accessdiff.Change
+	// undoLogin is valid in the new state. It is nil unless the undo needs it.
+	undoLogin *client.Login
 	// summary returns the lines that precede the question.
 	summary func(ctx context.Context) (string, error)
 }
@@ -176,7 +182,7 @@ func (g *gate) ask(ctx context.Context, r *replacement) error {
 	_, _ = fmt.Fprintf(g.stderr, "cluster      %s\n%s", clusterName(target.ClusterID, members), summary)
 	warning := "this " + g.cmd.name + " replaces all keys, their history, the leases and the settings"
 	if r.options.Access {
-		warning += ", and all users, roles and tokens, which may log you out"
+		warning += ", and all users, roles and tokens"
 	}
 	return g.confirm(ctx, warning, false)
 }
@@ -185,6 +191,9 @@ func (g *gate) ask(ctx context.Context, r *replacement) error {
 func clusterName(id string, members []string) string {
 	return escapeUnprintable(fmt.Sprintf("%s (%s)", id, strings.Join(members, ", ")))
 }
+
+// undoLoginSuffix follows the name of a saved state in that of the login for its undo.
+const undoLoginSuffix = ".login"
 
 // save writes a backup of the present state to a new private file, and tells how to return to it.
 func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err error) {
@@ -197,8 +206,16 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	if err := dirsync.Finish(f, cmp.Or(err, to.Flush())); err != nil {
 		return d, err
 	}
+	if r.undoLogin != nil {
+		if _, err := logins.Save(f.Name()+undoLoginSuffix, *r.undoLogin); err != nil {
+			return d, err
+		}
+	}
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
+	if r.undoLogin != nil {
+		g.note("that command uses a new login with the role root, which is valid for a day; to end it sooner, run keyval logout -login %s", shellWord(fullName(f.Name()+undoLoginSuffix)))
+	}
 	if !g.upgraded(ctx) {
 		g.note("warning: until all members are upgraded and run without -max-format, that command leaves settings and quotas that only the new state has")
 	}
@@ -224,6 +241,8 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 	}
 	for _, f := range g.cmd.settings {
 		switch {
+		case f.Name == "login" && r.undoLogin != nil:
+			words = append(words, "-login", shellWord(fullName(file+undoLoginSuffix)))
 		case !f.Chosen() || f.Name == "endpoints" || !slices.Contains(repeated, f.Name):
 		case f.IsBoolFlag():
 			words = append(words, "-"+f.Name+"="+f.String())
@@ -280,11 +299,11 @@ func (c keyChanges) String() string {
 	return fmt.Sprintf("add %s, change %d, delete %d and keep %d", keyCount(c.added), c.changed, c.deleted, c.same)
 }
 
-func (c keyChanges) fields() fields {
-	return fields{"added": c.added, "changed": c.changed, "deleted": c.deleted, "kept": c.same, "dry_run": true}
+func (c keyChanges) fields(access []accessdiff.Change) fields {
+	return fields{"added": c.added, "changed": c.changed, "deleted": c.deleted, "kept": c.same, "access_changes": access, "dry_run": true}
 }
 
 // printDryRun prints how a restore or an import would change the cluster's keys.
-func (s *session) printDryRun(c keyChanges) error {
-	return s.result(c.fields(), fmt.Sprintf("would %v; nothing was changed", c))
+func (s *session) printDryRun(c keyChanges, access []accessdiff.Change) error {
+	return s.result(c.fields(access), fmt.Sprintf("would %v; nothing was changed", c))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -20,6 +21,8 @@ const restoreAbout = `Atomically replaces the cluster's keys, history, leases an
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
 The file must fit the cluster's quota, which the backup's quota then replaces, and every member must
 have memory for both states. To create a new cluster from a backup, start a new node and restore into it.
+
+It first names each user and role that gains or loses access, or whose access differs from the backup's.
 
 At a terminal, it shows what would change and asks. It then saves the current state to a new file in
 the current directory, and prints the command that returns to it. With standard input or error
@@ -81,15 +84,25 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		r.options.Exact = false
 		r.noteInexact()
 	}
+	self, err := r.Self(ctx)
+	if err != nil {
+		return err
+	}
 	if r.dryRun {
-		return r.evaluate(ctx)
+		return r.evaluate(ctx, self)
 	}
 	r.noteLimitChanges(r.limits, r.limits.after(r.backup, r.options.Exact), "backup")
 	if !r.asks() {
 		r.noteOrigin(ctx)
 	}
+	if err := r.announceAccess(ctx, self); err != nil {
+		return err
+	}
 	r.users, r.summary = r.options.Access, r.summarize
 	if err := r.admit(ctx, &r.replacement); err != nil {
+		return err
+	}
+	if err := r.recheckAccess(ctx); err != nil {
 		return err
 	}
 	return r.restore(ctx)
@@ -114,11 +127,7 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 }
 
 // evaluate is the dry run. It fails if the restore would.
-func (r *restorer) evaluate(ctx context.Context) error {
-	self, err := r.Self(ctx)
-	if err != nil {
-		return err
-	}
+func (r *restorer) evaluate(ctx context.Context, self api.Self) error {
 	if err := r.checkAccepted(self); err != nil {
 		return err
 	}
@@ -129,7 +138,7 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkStaysRoot(self, backup); err != nil {
+	if err := r.announceAccess(ctx, self); err != nil {
 		return err
 	}
 	c, err := r.compare(ctx, backup)
@@ -140,9 +149,9 @@ func (r *restorer) evaluate(ctx context.Context) error {
 	r.noteLimitChanges(r.limits, r.limits.after(r.backup, r.options.Exact), "backup")
 	r.noteExceeded(backup)
 	if r.options.Access {
-		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d), which may log you out", r.backup.Users)
+		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d)", r.backup.Users)
 	}
-	return r.printDryRun(c)
+	return r.printDryRun(c, r.changes)
 }
 
 // noteOrigin warns if the backup is known to be of another cluster.
@@ -271,13 +280,8 @@ func (r *restorer) restore(ctx context.Context) error {
 	if r.options.Access {
 		users = "restored the backup's users"
 	}
-	done := fields{"keys": d.Keys, "backup_revision": d.Revision, "revision": revision, "access": r.options.Access}
-	if err := r.result(done, fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !r.options.Access || d.Users == 0 {
-		return err
-	}
-	r.note("only the backup's logins and tokens are valid now, and its token files work only if this cluster has the same CA: if yours is refused, log in with a password from the backup. " +
-		"If root has none, set one on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
-	return nil
+	done := fields{"keys": d.Keys, "backup_revision": d.Revision, "revision": revision, "access": r.options.Access, "access_changes": r.changes}
+	return r.result(done, fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users))
 }
 
 // openTwice opens a file so that it can be read twice. Standard input or a pipe is copied to a

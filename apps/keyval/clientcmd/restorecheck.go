@@ -159,7 +159,7 @@ func (r *restorer) checkAccepted(self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
 	switch quota := r.limits.settings["quota_bytes"]; {
 	case self.Enforced && !root && r.options.Access:
-		return errors.New("restore -access requires the role root; nothing was changed")
+		return errAccessNeedsRoot("restore")
 	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
 		return errors.New("a restore requires the backup permission; nothing was changed")
 	case quota != 0 && !r.options.Exact && uint64(r.backup.Bytes) > quota:
@@ -168,15 +168,24 @@ func (r *restorer) checkAccepted(self api.Self) error {
 	return nil
 }
 
+func errAccessNeedsRoot(command string) error {
+	return fmt.Errorf("%s -access requires the role root; nothing was changed", command)
+}
+
 var errNotRootInBackup = errors.New("your user is not root in the backup; nothing was changed: log in as a user who is, adding one of that name if needed, or omit -access")
 
 // checkStaysRoot rejects a backup whose users would lock out the user who restores them.
-func (r *restorer) checkStaysRoot(self api.Self, backup *fsm.State) error {
+func (r *restorer) checkStaysRoot(self api.Self) error {
 	if !r.options.Access || !self.Enforced || self.Name == "" {
 		return nil
 	}
-	if u, found := backup.Access().User(self.Name); !found || !u.IsRoot() {
-		return errNotRootInBackup
+	if !slices.Contains(self.Roles, access.Root) {
+		return errAccessNeedsRoot("restore")
 	}
-	return nil
+	for _, u := range r.backup.Access.Users {
+		if u.GetName() == self.Name && slices.Contains(u.GetRoles(), access.Root) {
+			return nil
+		}
+	}
+	return errNotRootInBackup
 }

@@ -137,6 +137,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}
 	p.printRemains(m, remains, self, result.OtherMembers)
+	p.noteAccess(remains)
 	if from, recovered := rejoin.ReadRecovery(dir); recovered {
 		p.PrintLine("\nThis node was recovered before, at entry %d of term %d.", from.Index, from.Term)
 	}

@@ -100,8 +100,8 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 		t.Errorf("restore -access as ops: got %+v, want exit code 1 and a remedy", got)
 	}
 	o.logIn(o.nodes[0])
-	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 0 || !strings.Contains(got.stderr, "keyval user passwd") {
-		t.Fatalf("restore -access: got %+v, want exit code 0 and the command that sets a password", got)
+	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 0 || !strings.Contains(got.stderr, "keyval user passwd") || !strings.Contains(got.stderr, "keyval cert rotate") {
+		t.Fatalf("restore -access: got %+v, want exit code 0 and the commands that set a password and replace the CA", got)
 	}
 	password := filepath.Join(o.dir, "password")
 	if err := os.WriteFile(password, []byte("geheim"), 0o600); err != nil {
