@@ -124,7 +124,11 @@ func TestArchiveCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	play(t, node,
-		step{"archive verify " + dir + identity, "missing from its listing\nexit code 1"},
+		step{"archive verify " + dir + identity, "were not pruned.*-accept-loss.*\nexit code 1"},
+		step{"archive verify -accept-loss " + dir + identity, "accepted the loss.*\nverified"},
+		step{"archive verify " + dir + identity, "^verified"},
+		step{"archive run " + dir, "is encrypted.*-recipient none.*\nexit code 1"},
+		step{"status -o json", "has exited: the archive is encrypted"},
 		step{"archive forget " + dir, "no longer monitors"},
 		step{"archive verify " + dir + identity, "no archiver has reported"},
 	)

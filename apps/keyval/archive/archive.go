@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // A Store holds objects, whose names are paths with slashes. Its methods are called concurrently, and
@@ -32,30 +34,39 @@ type Store interface {
 type Archive struct {
 	store      Store
 	identities []age.Identity
-	folders    map[string]*folder // by cluster and id
-	unfinished map[string]*object // what interrupted uploads have left, by name
+	folders    map[string]*folder     // by cluster and id
+	unfinished map[string]*object     // what interrupted uploads have left, by name
+	unlisted   map[*folder]error      // folders that may only seem empty
+	reported   map[string]api.Archive // by cluster
 	timelines  []*timeline
 	spans      []*span // of all timelines, in the order in which they end
 }
 
 // Open lists an archive. The identities are needed only to read encrypted objects.
 func Open(ctx context.Context, store Store, identities ...age.Identity) (*Archive, error) {
-	a := &Archive{store: store, identities: identities, folders: map[string]*folder{}, unfinished: map[string]*object{}}
-	if err := store.List(ctx, "", a.add); err != nil {
+	a := &Archive{
+		store: store, identities: identities,
+		folders: map[string]*folder{}, unfinished: map[string]*object{}, unlisted: map[*folder]error{}, reported: map[string]api.Archive{},
+	}
+	if err := a.list(ctx); err != nil {
 		return nil, fmt.Errorf("cannot list the archive: %w", err)
 	}
 	a.findTimelines()
 	return a, nil
 }
 
-// add records an object, and ignores other names.
+// add records an object or a note, and ignores other names.
 func (a *Archive) add(name string) {
 	f := parseFolder(path.Dir(name))
 	if f == nil {
 		return
 	}
-	key := f.cluster + "/" + f.id
+	key := f.key()
 	f = cmp.Or(a.folders[key], f)
+	if n, ok := parseNote(path.Base(name)); ok {
+		a.folders[key], f.notes = f, append(f.notes, n)
+		return
+	}
 	file, _, unfinished := strings.Cut(path.Base(name), "~")
 	switch o := parseObject(f, file); {
 	case o == nil:
@@ -68,30 +79,37 @@ func (a *Archive) add(name string) {
 
 func (a *Archive) parent(f *folder) *folder { return a.folders[f.cluster+"/"+f.parent] }
 
-// A timeline is one history of a cluster: a run and its ancestors.
+func (a *Archive) foldersOf(cluster string) []*folder {
+	return filter(slices.Collect(maps.Values(a.folders)), func(f *folder) bool { return f.cluster == cluster })
+}
+
+// A timeline is one history of a cluster: a folder and its ancestors.
 type timeline struct {
 	cluster string
-	runs    []string  // ids, newest first
+	folders []*folder // newest first
 	objects []*object // in the order of the log
 }
 
-func (t *timeline) id() string { return t.runs[0] }
+func (t *timeline) id() string { return t.folders[0].run() }
 
 // inLogOrder puts a base after the segment that has its index, and before the empty ones there.
 func inLogOrder(a, b *object) int {
 	return cmp.Or(cmp.Compare(a.after, b.after), cmp.Compare(a.last, b.last), cmp.Compare(a.until, b.until))
 }
 
-// findTimelines makes a timeline of each run that no other continues from its end.
+// findTimelines makes a timeline of each folder that no other continues from its end.
 func (a *Archive) findTimelines() {
 	continued := map[*folder]bool{}
 	for _, f := range a.folders {
+		if len(f.objects) == 0 {
+			continue
+		}
 		if p := a.parent(f); p != nil && !slices.ContainsFunc(p.objects, func(o *object) bool { return o.last > f.fork }) {
 			continued[p] = true
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.folders)) {
-		if f := a.folders[key]; !continued[f] {
+		if f := a.folders[key]; !continued[f] && len(f.objects) > 0 {
 			t := a.timelineOf(f)
 			a.timelines, a.spans = append(a.timelines, t), append(a.spans, t.split()...)
 		}
@@ -101,13 +119,13 @@ func (a *Archive) findTimelines() {
 
 func (a *Archive) timelineOf(f *folder) *timeline {
 	t := &timeline{cluster: f.cluster}
-	for limit := ^uint64(0); f != nil && !slices.Contains(t.runs, f.id); f = a.parent(f) {
+	for limit := ^uint64(0); f != nil && len(f.objects) > 0 && !slices.Contains(t.folders, f); f = a.parent(f) {
 		for _, o := range f.objects {
 			if o.last <= limit {
 				t.objects = append(t.objects, o)
 			}
 		}
-		t.runs, limit = append(t.runs, f.id), min(limit, f.fork)
+		t.folders, limit = append(t.folders, f), min(limit, f.fork)
 	}
 	slices.SortFunc(t.objects, inLogOrder)
 	return t
@@ -116,7 +134,9 @@ func (a *Archive) timelineOf(f *folder) *timeline {
 // A span is a part of a timeline in which no entry is missing. It can be restored from its first base on.
 type span struct {
 	timeline        *timeline
-	bases, segments []*object
+	objects         []*object // in the order of the log
+	bases, segments []*object // likewise
+	eras            []*era    // from the first base on
 	after, last     uint64
 	revision, until int64 // at last
 }
@@ -128,7 +148,7 @@ func (t *timeline) split() (spans []*span) {
 			s = &span{timeline: t, after: o.after}
 			spans = append(spans, s)
 		}
-		if o.base {
+		if s.objects = append(s.objects, o); o.base {
 			s.bases = append(s.bases, o)
 		} else {
 			s.segments = append(s.segments, o)
@@ -140,18 +160,24 @@ func (t *timeline) split() (spans []*span) {
 			s.revision, s.until = max(s.revision, o.revision), max(s.until, o.until)
 		}
 	}
+	for _, s := range spans {
+		if len(s.bases) > 0 {
+			s.eras = findEras(s.objects, s.bases[0])
+		}
+	}
 	return spans
 }
 
 // lastRevision returns the newest revision that is known without a replay.
 func (s *span) lastRevision() (revision int64) {
-	for _, o := range slices.Concat(s.bases, s.segments) {
+	for _, o := range s.objects {
 		revision = max(revision, o.revision)
 	}
 	return revision
 }
 
-// A Range is a period in which every moment can be restored.
+// A Range is a period in which every moment can be restored. Times that the cluster's clock showed twice
+// divide a range into several, which have the same indexes and revisions.
 type Range struct {
 	Cluster       string    `json:"cluster_id"`
 	Timeline      string    `json:"timeline"`
@@ -172,11 +198,16 @@ func rangesOf(spans []*span) (all []Range) {
 		if len(s.bases) == 0 {
 			continue
 		}
-		base := s.bases[0]
-		all = append(all, Range{
-			Cluster: s.timeline.cluster, Timeline: s.timeline.id(), From: time.UnixMilli(base.until), To: time.UnixMilli(s.until),
-			FirstIndex: base.last, LastIndex: s.last, FirstRevision: uint64(base.revision), LastRevision: uint64(s.lastRevision()),
-		})
+		base, times := s.bases[0], s.restorable()
+		if len(times) == 0 { // its revisions can still be restored
+			times = periods{{s.until, s.until}}
+		}
+		for _, p := range times {
+			all = append(all, Range{
+				Cluster: s.timeline.cluster, Timeline: s.timeline.id(), From: time.UnixMilli(p.from), To: time.UnixMilli(p.to),
+				FirstIndex: base.last, LastIndex: s.last, FirstRevision: uint64(base.revision), LastRevision: uint64(s.lastRevision()),
+			})
+		}
 	}
 	return all
 }
@@ -188,7 +219,7 @@ func (a *Archive) spansOf(id string) []*span {
 		return exact
 	}
 	return filter(a.spans, func(s *span) bool {
-		return id == "" || s.timeline.cluster == id || slices.Contains(s.timeline.runs, id)
+		return id == "" || s.timeline.cluster == id || slices.ContainsFunc(s.timeline.folders, func(f *folder) bool { return f.id == id || f.run() == id })
 	})
 }
 

@@ -30,11 +30,16 @@ type Cluster interface {
 type Options struct {
 	// Name is what the cluster calls the archive.
 	Name string
-	// Recipients are the age public keys to which all objects are encrypted. There may be none.
+	// Recipients are the age public keys to which all objects are encrypted. Without any, Run refuses an
+	// archive that was encrypted, unless Plaintext is set.
 	Recipients []string
-	// Interval is the time between uploads. The default is 10 seconds.
+	Plaintext  bool
+	// ServerEncryption is whether the store asks its server to encrypt the objects. If it is nil, Run
+	// refuses an archive for which it was true.
+	ServerEncryption *bool
+	// Interval is the time between uploads. The default is the archive's, or 10 seconds for a new one.
 	Interval time.Duration
-	// Keep is how far back the cluster can be restored. The default is 7 days.
+	// Keep is how far back the cluster can be restored. The default is the archive's, or 7 days for a new one.
 	Keep time.Duration
 	// Logger may be nil.
 	Logger *slog.Logger
@@ -62,15 +67,17 @@ type archiver struct {
 	compressor *zstd.Encoder
 	status     *status
 	storeWorks bool // it has stored an object
+
+	settings    settings             // zero before the first run
+	inventories map[string]inventory // by cluster; during a run, they belong to maintain
 }
 
 // Run archives a cluster until ctx ends, and then stores the remaining entries. It outlasts failures of the
 // cluster and of the store. It returns early if the cluster refuses its credentials, or if the store fails
 // before it has taken an object, because then the configuration is probably wrong.
 func Run(ctx context.Context, cluster Cluster, store Store, o Options) (err error) {
-	o.Interval, o.Keep = cmp.Or(o.Interval, 10*time.Second), cmp.Or(o.Keep, 7*24*time.Hour)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	a := &archiver{Options: o, cluster: cluster, store: store, status: newStatus(o)}
+	a := &archiver{Options: o, cluster: cluster, store: store, status: newStatus(o), inventories: map[string]inventory{}}
 	if a.recipients, err = parseRecipients(o.Recipients); err != nil {
 		return err
 	}
@@ -99,32 +106,85 @@ func Run(ctx context.Context, cluster Cluster, store Store, o Options) (err erro
 	}
 }
 
-// begin prepares a run. It continues the cluster's newest timeline if it can.
+// begin prepares a run, and compares the archive with what it was before the run changes it.
 func (a *archiver) begin(ctx context.Context) (*run, error) {
-	var listed *Archive
-	err := a.retry(ctx, taskSegments, a.misconfigured, func() (err error) {
-		listed, err = Open(ctx, a.store)
+	head, err := a.readLog(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	listed, err := a.open(ctx, head.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	a.status.begin(head.ClusterID)
+	if a.settings == (settings{}) {
+		if err := a.configure(listed, head.ClusterID); err != nil {
+			return nil, err
+		}
+	}
+	r, err := a.resume(ctx, listed, head.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	r.began = head.Time.UnixMilli()
+	return r, a.retry(ctx, taskSegments, a.misconfigured, func() error {
+		_, err := a.compare(ctx, listed, head.ClusterID, r.start.until)
+		return err
+	})
+}
+
+// open lists the archive, and adds what the cluster knows about it.
+func (a *archiver) open(ctx context.Context, cluster string) (listed *Archive, err error) {
+	var monitored []api.ArchiveStatus
+	err = a.retry(ctx, taskLog, isRefusal, func() (err error) {
+		monitored, err = a.cluster.Archives(ctx)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	head, err := a.readLog(ctx, 0)
-	if err != nil {
-		return nil, err
+	err = a.retry(ctx, taskSegments, a.misconfigured, func() (err error) {
+		listed, err = Open(ctx, a.store)
+		return err
+	})
+	for _, m := range monitored {
+		if err == nil && m.Name == a.Name {
+			listed.Expect(cluster, m.Archive)
+		}
 	}
-	f := &folder{cluster: head.ClusterID, id: time.Now().UTC().Format("20060102T150405") + "-" + rand.Text()[:6]}
+	return listed, err
+}
+
+// configure chooses the settings. A start that is refused reports those that the archive has.
+func (a *archiver) configure(listed *Archive, cluster string) error {
+	monitored := listed.reported[cluster].KeepSeconds > 0
+	if err := listed.checkEncryption(cluster, a.Options); err != nil {
+		a.status.setLoss(lossError(listed.lost(cluster)))
+		a.status.configure(listed.settingsOf(cluster), monitored)
+		return err
+	}
+	a.settings = listed.settingsFor(cluster, a.Options)
+	a.status.configure(a.settings, false)
+	a.Logger.Info("starting the archiver", "keep", a.settings.keep.String(), "interval", a.settings.interval.String())
+	if !a.settings.encrypted {
+		a.Logger.Warn("the archive is not encrypted: use -recipient, unless all who can read it may see all values")
+	}
+	return nil
+}
+
+// resume returns a run that continues the cluster's newest timeline if it can.
+func (a *archiver) resume(ctx context.Context, listed *Archive, cluster string) (*run, error) {
+	f := &folder{cluster: cluster, id: folderID(time.Now().UTC().Format("20060102T150405")+"-"+rand.Text()[:6], 0)}
 	if parseFolder(f.name()) == nil {
 		return nil, fmt.Errorf("the cluster's id %q cannot be the name of a folder", f.cluster)
 	}
-	a.status.begin(f.cluster)
 	if spans := filter(listed.spansOf(f.cluster), func(s *span) bool { return len(s.segments) > 0 }); len(spans) > 0 {
 		s := spans[len(spans)-1]
 		tip := *s.segments[len(s.segments)-1]
 		_, err := a.readAfter(ctx, f.cluster, tip.last, tip.hash)
 		if err == nil {
-			f.parent, f.fork, tip.folder = s.timeline.id(), tip.last, f
-			a.Logger.Info("continuing the archive", "archive", a.Name, "cluster", f.cluster, "timeline", f.id, "index", tip.last)
+			f.parent, f.fork, tip.folder = s.timeline.folders[0].id, tip.last, f
+			a.Logger.Info("continuing the archive", "archive", a.Name, "cluster", f.cluster, "timeline", f.run(), "index", tip.last)
 			return a.newRun(tip, a.nextBase(s)), nil
 		}
 		if !errors.Is(err, errDiscontinued) {
@@ -132,7 +192,15 @@ func (a *archiver) begin(ctx context.Context) (*run, error) {
 		}
 		a.Logger.Warn("the archive has a gap until the next base", "since", time.UnixMilli(s.until), "error", err)
 	}
-	a.Logger.Info("beginning a timeline", "archive", a.Name, "cluster", f.cluster, "timeline", f.id, "index", head.Previous.Index)
+	// The listing may have taken longer than the members keep an entry.
+	head, err := a.readLog(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if head.ClusterID != f.cluster {
+		return nil, fmt.Errorf("%w: the cluster %s has replaced %s", errDiscontinued, head.ClusterID, f.cluster)
+	}
+	a.Logger.Info("beginning a timeline", "archive", a.Name, "cluster", f.cluster, "timeline", f.run(), "index", head.Previous.Index)
 	tip := object{folder: f, last: head.Previous.Index, hash: entryHash(head.Previous), revision: unknownRevision}
 	tip.complete(head)
 	return a.newRun(tip, time.Time{}), nil
@@ -152,10 +220,14 @@ func (a *archiver) nextBase(s *span) time.Time {
 
 func (a *archiver) misconfigured(error) bool { return !a.storeWorks }
 
+func isRefusal(err error) bool {
+	return errors.Is(err, client.ErrUnauthorized) || errors.Is(err, client.ErrForbidden)
+}
+
 // readLog waits until a member answers.
 func (a *archiver) readLog(ctx context.Context, after uint64) (log api.Log, err error) {
 	final := func(err error) bool {
-		return errors.Is(err, client.ErrUnauthorized) || errors.Is(err, client.ErrForbidden) || after > 0 && errors.Is(err, client.ErrLogGone)
+		return isRefusal(err) || after > 0 && errors.Is(err, client.ErrLogGone)
 	}
 	err = a.retry(ctx, taskLog, final, func() (err error) {
 		log, err = a.cluster.Log(ctx, after)

@@ -54,7 +54,7 @@ func TestIdleArchiveAdvancesOnlyWhileClusterAnswers(t *testing.T) {
 		start(t, c, s, Options{})
 		time.Sleep(10 * time.Minute)
 		wantState(t, s.open(), Target{Time: time.Now().Add(-2 * time.Minute)}, c, 1)
-		if age, objects := time.Since(c.reported().To), len(s.names("")); age > 3*time.Minute || objects > 12 {
+		if age, objects := time.Since(c.reported().To), len(s.names(".log")); age > 3*time.Minute || objects > 12 {
 			t.Errorf("the archive is %v old and has %d objects, want about one per minute", age, objects)
 		}
 		c.with(func() { c.failure = client.ErrUnavailable })
@@ -109,7 +109,7 @@ func TestFullQueueStopsReading(t *testing.T) {
 // The archiver is killed after each of its uploads in turn.
 func TestResumesAfterCrash(t *testing.T) {
 	simulate(t, func(t *testing.T, _ *fakeCluster, _ *memoryStore) {
-		for uploads := range 5 {
+		for uploads := range 8 {
 			c, s, left := newCluster("ONE"), newStore(t), uploads
 			s.setFault(func(string) (bool, error) {
 				if left--; left < 0 {
@@ -180,7 +180,7 @@ func TestNewKeyGetsNewBase(t *testing.T) {
 		archiveWrites(t, c, s, Options{Recipients: []string{old.Recipient().String()}}, 3)
 		archiveWrites(t, c, s, Options{Recipients: []string{key.Recipient().String(), spare.Recipient().String()}}, 3)
 		for name, data := range s.objects {
-			if !strings.HasPrefix(string(data), "age-encryption.org/") {
+			if len(data) > 0 && !strings.HasPrefix(string(data), "age-encryption.org/") {
 				t.Errorf("%s is not encrypted", name)
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/forkbikash/keyval/core/fsm"
@@ -21,48 +20,87 @@ const (
 	baseAfterBytes = 64 << 20
 	// maxBasePause limits the backoff after failed bases, each of which costs the cluster a backup.
 	maxBasePause = 5 * time.Minute
-	// surveyEvery is how often the archive is listed and pruned.
-	surveyEvery = time.Hour
 )
 
-var errNotListed = errors.New("the store does not list objects that it has acknowledged: check that no lifecycle rule or other program deletes them")
+// A schedule is when a task is next due. It backs off while the task fails.
+type schedule struct {
+	next  time.Time
+	pause time.Duration
+}
 
-// maintain takes bases and prunes, until the uploads end. It works only after a segment was stored, so a
-// dead store costs the cluster no backups.
+func (s *schedule) due() bool { return !time.Now().Before(s.next) }
+
+func (s *schedule) done(err error, again time.Duration) {
+	if err == nil {
+		*s = schedule{next: time.Now().Add(again)}
+		return
+	}
+	s.pause = min(max(time.Second, 2*s.pause), maxBasePause)
+	s.next = time.Now().Add(s.pause)
+}
+
+// maintain surveys the archive and takes bases, until the uploads end. It works only after a segment was
+// stored, so a dead store costs the cluster no backups.
 func (r *run) maintain(ctx context.Context) {
 	var base fsm.Description // the last of this run
-	var surveyDue, notBefore time.Time
-	pause := time.Second
-	for range r.progress {
-		if ctx.Err() != nil || time.Now().Before(notBefore) {
-			continue
-		}
-		if r.status.damaged.Swap(false) {
-			r.baseDue = time.Time{}
-		}
-		var err error
-		purge := r.storedPurge.Load()
-		if !time.Now().Before(r.baseDue) || purge > 0 && purge >= base.Index || r.storedBytes.Load() > max(baseAfterBytes, base.Bytes) {
-			r.baseDue, surveyDue = time.Time{}, time.Time{}
-			if base, err = r.takeBase(ctx); err == nil {
-				r.baseDue = time.Now().Add(baseEvery)
-			}
-		}
-		if err == nil && (!time.Now().Before(surveyDue) || r.shortened(ctx)) {
-			surveyDue = time.Time{}
-			if err = r.survey(ctx); err == nil {
-				surveyDue = time.Now().Add(surveyEvery)
-			}
-		}
-		if ctx.Err() != nil || errors.Is(err, errDiscontinued) {
-			continue
-		}
-		if r.status.note(taskBases, err); err == nil {
-			pause = time.Second
-		} else {
-			notBefore, pause = time.Now().Add(pause), min(2*pause, maxBasePause)
+	var surveys, bases schedule
+	survey := func() {
+		err := r.survey(ctx)
+		if surveys.done(err, surveyEvery); ctx.Err() == nil {
+			r.status.note(taskSurvey, err)
 		}
 	}
+	clock := r.start.lastTime
+	for range r.progress {
+		if ctx.Err() != nil {
+			continue
+		}
+		before := clock
+		clock = r.stored.Load().lastTime
+		if r.status.verified.Swap(false) || surveys.due() || wentBack(before, clock) || r.shortened(ctx) {
+			survey()
+		}
+		if !bases.due() || !r.needsBase(base) {
+			continue
+		}
+		var err error
+		r.baseDue = time.Time{}
+		if base, err = r.takeBase(ctx); err == nil {
+			r.baseDue = time.Now().Add(baseEvery)
+			if survey(); r.baseDue.IsZero() {
+				err = errNotListed
+			}
+		}
+		if bases.done(err, 0); ctx.Err() == nil && !errors.Is(err, errDiscontinued) {
+			r.status.note(taskBases, err)
+		}
+	}
+}
+
+func (r *run) needsBase(last fsm.Description) bool {
+	purge := r.storedPurge.Load()
+	purged := purge > 0 && purge >= last.Index && r.stored.Load().last > last.Index
+	return r.status.damaged.Swap(false) || purged || !time.Now().Before(r.baseDue) || r.storedBytes.Load() > max(baseAfterBytes, last.Bytes)
+}
+
+// beginFolder makes the run continue in a new folder at the end of the log, unless it has just done so. Pruning
+// then deletes whole folders, and leaves hardly any delete markers before an object.
+func (r *run) beginFolder(ctx context.Context) error {
+	head, err := r.cluster.Log(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if head.ClusterID != r.start.folder.cluster || !r.awaitStored(head.Previous.Index) {
+		return errDiscontinued
+	}
+	if r.inFolder.Load() == 1 {
+		return nil
+	}
+	old := r.stored.Load().folder
+	if signal(r.rotate); !r.await(func(o *object) bool { return o.folder != old }) {
+		return errDiscontinued
+	}
+	return nil
 }
 
 // takeBase stores a backup. It goes through a temporary file, because its name and size are known only at
@@ -76,6 +114,9 @@ func (r *run) takeBase(ctx context.Context) (d fsm.Description, err error) {
 		defer os.Remove(f.Name()) //nolint:errcheck // temporary
 	}
 	defer f.Close() //nolint:errcheck // likewise
+	if err := r.beginFolder(ctx); err != nil {
+		return d, err
+	}
 	r.storedBytes.Store(0)
 	spooled := &spool{file: f}
 	err = r.recipients.encrypt(spooled, func(w io.Writer) (err error) {
@@ -88,11 +129,12 @@ func (r *run) takeBase(ctx context.Context) (d fsm.Description, err error) {
 	if d.ClusterID != r.start.folder.cluster || d.Index < r.start.last || !r.awaitStored(d.Index) {
 		return d, errDiscontinued
 	}
-	base := object{folder: r.start.folder, base: true, last: d.Index, revision: int64(d.Revision), until: d.Time.UnixMilli(), hash: r.recipients.hash, crc: spooled.crc}
+	base := object{folder: r.stored.Load().folder, base: true, last: d.Index, revision: int64(d.Revision), until: d.Time.UnixMilli(), hash: r.recipients.hash, crc: spooled.crc}
 	if d.Time.IsZero() {
 		base.until = r.stored.Load().until
 	}
-	err = r.put(ctx, taskBases, func(error) bool { return false }, base.name(), f, spooled.size)
+	r.inFolder.Add(1)
+	err = r.put(ctx, taskBases, r.makingRoom(ctx, false), base.name(), f, spooled.size)
 	if err == nil {
 		r.Logger.Info("stored a base", "revision", d.Revision, "keys", d.Keys, "bytes", spooled.size)
 	}
@@ -137,49 +179,15 @@ func (r *run) downloadBase(ctx context.Context, w io.Writer) (fsm.Description, e
 func (r *run) awaitStored(index uint64) bool {
 	r.cutAt.Store(index)
 	signal(r.cutSoon)
-	for r.stored.Load().last < index {
+	return r.await(func(o *object) bool { return o.last >= index })
+}
+
+// await reports whether the newest stored segment has met a condition before the run ended.
+func (r *run) await(met func(*object) bool) bool {
+	for !met(r.stored.Load()) {
 		if _, running := <-r.progress; !running {
 			return false
 		}
 	}
 	return true
-}
-
-// shortened reports whether the oldest base may be gone, as after keyval archive prune, so that the reported
-// range is wrong. It asks the store once per report, which is far cheaper than a survey.
-func (r *run) shortened(ctx context.Context) bool {
-	if time.Since(r.lookedAt) < reportEvery {
-		return false
-	}
-	r.lookedAt = time.Now()
-	found := false
-	return r.store.List(ctx, r.oldestBase, func(name string) { found = found || name == r.oldestBase }) != nil || !found
-}
-
-// survey checks that the newest segment can be restored, prunes, and notes what is left.
-func (r *run) survey(ctx context.Context) error {
-	newest := r.stored.Load()
-	listed, err := Open(ctx, r.store)
-	if err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(listed.spansOf(newest.folder.id), func(s *span) bool { return len(s.bases) > 0 && s.last >= newest.last }) {
-		r.baseDue = time.Time{} // it makes the following entries restorable again
-		r.status.surveyed(nil)
-		return errNotListed
-	}
-	// Both this clock and the cluster's must have passed the retention.
-	now := time.UnixMilli(min(time.Now().UnixMilli(), newest.until))
-	plan := listed.PlanPruning(newest.folder.cluster, now.Add(-r.Keep))
-	r.status.surveyed(plan.Ranges)
-	if plan.oldest != nil {
-		r.oldestBase = plan.oldest.name()
-	}
-	if err := plan.Apply(ctx); err != nil {
-		return err
-	}
-	if plan.Objects > 0 {
-		r.Logger.Info("deleted expired objects", "objects", plan.Objects)
-	}
-	return nil
 }

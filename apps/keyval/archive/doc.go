@@ -4,15 +4,23 @@
 //
 // # Layout
 //
-//	CLUSTER/RUN[.PARENT.INDEX]/INDEX_REVISION_TIME_RECIPIENTS_CRC.base
-//	CLUSTER/RUN[.PARENT.INDEX]/AFTER_LAST_REVISION_FIRSTTIME_LASTTIME_UNTIL_HASH.log
+//	CLUSTER/RUN_NUMBER[.PARENT.INDEX]/INDEX_REVISION_TIME_RECIPIENTS_CRC.base
+//	CLUSTER/RUN_NUMBER[.PARENT.INDEX]/AFTER_LAST_REVISION_FIRSTTIME_LASTTIME_UNTIL_HASH.log
+//	CLUSTER/RUN_NUMBER[.PARENT.INDEX]/0-KIND_VALUES.note
 //
 // A .log object is a segment of the log. One that ends with a purge is named .purge instead. Names
 // suffice to plan a restore, to resume and to prune, so the archiver needs no private key.
 //
-// Objects are never changed, merged or locked. Each start of the archiver is a run with a folder of its
-// own, so two writers cannot collide. A run continues a parent after INDEX if the cluster still has that
-// entry with the same hash. A chain of runs is a timeline.
+// Objects are never changed, merged or locked. Each start of the archiver is a run with folders of its
+// own, so two writers cannot collide. It begins a folder for each base. A folder continues a parent after
+// INDEX if the cluster still has that entry with the same hash. A chain of folders is a timeline.
+//
+// # Losses
+//
+// Notes are empty objects. They record the archiver's settings, the periods that could be restored, and
+// those that were given up on purpose. A period is lost if the notes, the cluster's last report or the
+// running archiver know of it, and it is neither listed, given up nor expired. That is computed from each
+// listing, so a loss ends when its objects return.
 //
 // # Invariants
 //
@@ -20,5 +28,5 @@
 //   - A base is stored only after the segments up to its index, so it belongs to their history.
 //   - Pruning deletes only what precedes a base that it has seen, so an incomplete listing makes it
 //     delete less.
-//   - Within a segment, the clock never goes back by more than [fsm.ClockTolerance].
+//   - Within a segment, the clock never goes back by more than [fsm.ClockTolerance], and never leaps.
 package archive

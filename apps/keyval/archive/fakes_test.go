@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,11 +63,15 @@ func (c *fakeCluster) with(change func()) {
 }
 
 func (c *fakeCluster) commit(commands ...*pb.Command) {
+	c.with(func() { c.apply(entry(time.Now().Add(c.skew), commands...)) })
+}
+
+func entry(at time.Time, commands ...*pb.Command) []byte {
 	data := []byte{command.Version}
 	for _, one := range commands {
 		data = must(command.Append(data, one))
 	}
-	c.with(func() { c.apply(command.AppendTime(data, time.Now().Add(c.skew))) })
+	return command.AppendTime(data, at)
 }
 
 func (c *fakeCluster) apply(data []byte) {
@@ -144,12 +149,18 @@ func (c *fakeCluster) LogBase(_ context.Context, to io.Writer) error {
 }
 
 func (c *fakeCluster) ReportArchive(_ context.Context, report api.Archive) error {
-	c.with(func() { c.report = report })
+	c.with(func() {
+		report.From, report.To, report.LastGap = cmp.Or(report.From, c.report.From), cmp.Or(report.To, c.report.To), cmp.Or(report.LastGap, c.report.LastGap)
+		c.report = report
+	})
 	return nil
 }
 
 func (c *fakeCluster) Archives(context.Context) (all []api.ArchiveStatus, _ error) {
-	c.with(func() { all = []api.ArchiveStatus{{Archive: c.verification}} })
+	c.with(func() {
+		all = []api.ArchiveStatus{{Archive: c.report}}
+		all[0].Verified, all[0].VerifyError = c.verification.Verified, c.verification.VerifyError
+	})
 	return all, nil
 }
 

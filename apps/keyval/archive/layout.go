@@ -7,18 +7,33 @@ import (
 	"strings"
 )
 
-// A folder holds the objects of one run.
+// A folder holds the objects of one run, from one base to the next.
 type folder struct {
 	cluster, id string
-	parent      string // empty if the run began a timeline
-	fork        uint64 // the parent's last entry that belongs to this run's timeline
+	parent      string // empty if the folder began a timeline
+	fork        uint64 // the parent's last entry that belongs to this folder's timeline
 
 	objects []*object
+	notes   []note
 }
+
+func folderID(run string, number int) string { return fmt.Sprintf("%s_%06d", run, number) }
+
+func (f *folder) run() string {
+	run, _, _ := strings.Cut(f.id, "_")
+	return run
+}
+
+// isWholeRun reports whether the folder is from an earlier release, which wrote one for all bases of a run.
+func (f *folder) isWholeRun() bool { return f.id == f.run() }
+
+func (f *folder) key() string { return f.cluster + "/" + f.id }
+
+func (f *folder) bases() []*object { return filter(f.objects, func(o *object) bool { return o.base }) }
 
 func (f *folder) name() string {
 	if f.parent == "" {
-		return f.cluster + "/" + f.id
+		return f.key()
 	}
 	return fmt.Sprintf("%s/%s.%s.%d", f.cluster, f.id, f.parent, f.fork)
 }

@@ -24,14 +24,25 @@ type Pruning struct {
 
 	store       Store
 	bases, rest []string
-	anchors     []object // the bases with which the remaining timelines begin
-	oldest      *object  // of the remaining bases
+	// remnants are the notes and last segments of the deleted folders. Until released is noted in head, they
+	// show that this was a prune: see [Archive.silentlyPruned].
+	remnants []string
+	released periods
+	head     *folder
+
+	anchors []object // the bases with which the remaining timelines begin
+	oldest  *object  // of the remaining bases
 }
 
 // PlanPruning plans to delete a cluster's past before a time. Each timeline keeps its newest base up to
 // that time, and all that follows. A timeline that ended before such a base is deleted entirely, unless the
 // archiver has written it last.
 func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
+	return a.planPruning(cluster, before, false)
+}
+
+// planPruning takes more from a full store: each timeline that ended before that time, and before any base.
+func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Pruning {
 	timelines := filter(a.timelines, func(t *timeline) bool { return t.cluster == cluster })
 	anchors := make([]object, len(timelines))
 	var horizon, newestBase int64
@@ -40,8 +51,12 @@ func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 		horizon = max(horizon, anchors[i].until)
 		newestBase = max(newestBase, t.anchor(time.Now()).until)
 	}
-	p := &Pruning{store: a.store}
-	kept := map[*object]bool{}
+	p := &Pruning{store: a.store, released: a.silentlyPruned(cluster).with(earlierThan(horizon))}
+	if full {
+		horizon = max(horizon, min(before.UnixMilli(), newestBase))
+	}
+	var remaining []*span
+	kept := map[*object]bool{} // false for a remnant
 	for i, t := range timelines {
 		if i < len(timelines)-1 && !slices.ContainsFunc(t.objects, func(o *object) bool { return o.until >= horizon }) {
 			continue
@@ -51,33 +66,61 @@ func (a *Archive) PlanPruning(cluster string, before time.Time) *Pruning {
 		}
 		rest := *t
 		rest.objects = filter(t.objects, func(o *object) bool { return o.last >= anchors[i].last })
-		p.Ranges = append(p.Ranges, rangesOf(rest.split())...)
+		remaining, p.head = append(remaining, rest.split()...), t.folders[0]
 		for _, o := range rest.objects {
-			if kept[o] = true; o.purge {
+			if kept[o] = kept[o] || !t.isRemnant(o, &anchors[i]); o.purge {
 				p.KeptPurge = time.UnixMilli(o.lastTime)
 			}
 		}
 	}
-	p.oldest = oldestBase(kept)
-	var expired []*object
-	for _, f := range a.folders {
-		expired = append(expired, filter(f.objects, func(o *object) bool { return f.cluster == cluster && !kept[o] })...)
-	}
-	slices.SortFunc(expired, inLogOrder)
-	for _, o := range expired {
-		if o.base {
-			p.bases = append(p.bases, o.name())
-		} else {
-			p.rest = append(p.rest, o.name())
-		}
+	p.Ranges, p.oldest = rangesOf(remaining), oldestBase(kept)
+	p.released = p.released.with(timesOf(a.spansOf(cluster)).without(timesOf(remaining)...)...).without(laterThan(time.Now().UnixMilli()))
+	if p.head != nil {
+		p.deleteOthers(a.foldersOf(cluster), kept)
 	}
 	for name, o := range a.unfinished {
 		if o.folder.cluster == cluster && o.until < newestBase {
 			p.rest = append(p.rest, name)
 		}
 	}
-	p.Objects = len(p.bases) + len(p.rest)
+	p.Objects = len(p.bases) + len(p.rest) + len(p.remnants)
 	return p
+}
+
+// isRemnant reports whether an object is a segment that ends at the anchor, in a folder before the anchor's.
+func (t *timeline) isRemnant(o, anchor *object) bool {
+	if !anchor.base || o.base || o.purge || o.last != anchor.last {
+		return false
+	}
+	continues := slices.ContainsFunc(anchor.folder.objects, func(o *object) bool { return !o.base })
+	return continues && slices.Index(t.folders, o.folder) > slices.Index(t.folders, anchor.folder)
+}
+
+// deleteOthers plans to delete all objects that are not kept, and the notes of the folders that this empties.
+func (p *Pruning) deleteOthers(folders []*folder, kept map[*object]bool) {
+	slices.SortFunc(folders, func(a, b *folder) int { return cmp.Compare(a.id, b.id) })
+	leading := true // no folder so far remains
+	for _, f := range folders {
+		expired := filter(f.objects, func(o *object) bool { return !kept[o] })
+		slices.SortFunc(expired, inLogOrder)
+		for _, o := range slices.Backward(expired) { // so that no delete markers hide what an interruption leaves
+			switch _, remnant := kept[o]; {
+			case remnant:
+				p.remnants = append(p.remnants, o.name())
+			case o.base:
+				p.bases = append(p.bases, o.name())
+			default:
+				p.rest = append(p.rest, o.name())
+			}
+		}
+		if len(expired) < len(f.objects) || f == p.head {
+			leading = false
+		} else if leading || len(expired) > 0 { // otherwise the notes tell of a loss
+			for _, n := range f.notes {
+				p.remnants = append(p.remnants, n.nameIn(f))
+			}
+		}
+	}
 }
 
 func oldestBase(objects map[*object]bool) (oldest *object) {
@@ -123,11 +166,24 @@ func (p *Pruning) Check(ctx context.Context) error {
 	return nil
 }
 
-// Apply deletes the objects. Bases go first, so that an interruption leaves no range with holes.
+// Apply notes the pruning in the archive, and deletes the objects. Bases go first, so that an interruption
+// leaves no range with holes. It also works if the store takes no note, because it is full or forbids that.
 func (p *Pruning) Apply(ctx context.Context) error {
-	for _, names := range [][]string{p.bases, p.rest} {
+	if p.Objects == 0 {
+		return nil
+	}
+	note := func() bool { return p.head.addNotes(ctx, p.store, periodNotes(noteReleased, p.released)...) == nil }
+	noted := note()
+	if err := p.delete(ctx, p.bases, p.rest); err != nil || !noted && !note() {
+		return err
+	}
+	return p.delete(ctx, p.remnants)
+}
+
+func (p *Pruning) delete(ctx context.Context, groups ...[]string) error {
+	for _, names := range groups {
 		deleting, failed := errgroup.WithContext(ctx)
-		deleting.SetLimit(8)
+		deleting.SetLimit(parallelRequests)
 		for _, name := range names {
 			if failed.Err() == nil {
 				deleting.Go(func() error { return p.store.Delete(failed, name) })

@@ -162,3 +162,31 @@ func TestUnfinishedBaseGoesWithNextOne(t *testing.T) {
 		}
 	})
 }
+
+func TestFullStoreIsPrunedFirst(t *testing.T) {
+	for name, tt := range map[string]struct {
+		free int
+		gap  bool // before each old base
+		left int  // bases
+	}{"for a segment": {0, false, 3}, "for a base": {4, false, 3}, "of ended timelines": {0, true, 2}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				for range 3 {
+					if c.write(1, time.Second); tt.gap {
+						c.first = uint64(len(c.log))
+					}
+					archiveWrites(t, c, s, Options{}, 9)
+					time.Sleep(4 * day)
+				}
+				b, inWindow := &versionedBucket{memoryStore: s}, len(c.log)-9
+				b.quota.Store(int64(len(s.objects) + tt.free))
+				c.write(1, time.Second)
+				archiveWrites(t, c, b, Options{}, 1)
+				wantAll(t, s.open(), c, inWindow)
+				if wantLoss(t, c, s, false); c.bases != 4 || len(s.names(".base")) != tt.left {
+					t.Errorf("got %q, want %d bases", s.names(".base"), tt.left)
+				}
+			})
+		})
+	}
+}

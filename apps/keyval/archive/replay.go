@@ -33,6 +33,11 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	if t = t.in(s); t.isNewest() {
+		if err := a.checkNewest(s, t.Timeline); err != nil {
+			return s.result(), withRanges(err, a.spans)
+		}
+	}
 	var warnings []string
 	var first error
 	var damaged []*object
@@ -62,6 +67,7 @@ const verifiedPeriod = 26 * time.Hour
 
 // Verify replays the last day of a timeline or a cluster, or with all its whole past. It also checks that each
 // later base equals the replayed state. After damage it continues at the next base, and reports the newest damage.
+// It fails if the cluster has lost restore points of any age, until they expire or [Archive.AcceptLoss] is called.
 func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restored, error) {
 	if spans := a.spansOf(timeline); len(spans) > 0 {
 		timeline = spans[len(spans)-1].timeline.id()
@@ -78,9 +84,8 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	if err != nil {
 		return s.result(), err
 	}
-	if ranges := rangesOf(a.spansOf(timeline)); len(ranges) > 1 && first < 0 {
-		err := fmt.Errorf("the entries %d to %d are missing from the store, or from its listing", ranges[len(ranges)-2].LastIndex+1, s.after)
-		return s.result(), withRanges(withIntact(err, s.bases), a.spans)
+	if err := lossError(a.lost(r.Cluster)); err != nil {
+		return s.result(), withRanges(err, a.spans)
 	}
 	return r, nil
 }
@@ -257,8 +262,8 @@ func (r *replayer) apply(rec storedRecord) (done bool, err error) {
 	switch t := r.target; {
 	case rec.Index == t.Index && t.commands > 0:
 		commands, rec.checksum = commands[:t.commands], 0 // no member had this state
-	case t.Time.IsZero():
-	case r.decoder.Time().After(t.Time):
+	case t.era == nil, rec.Index <= t.era.after:
+	case rec.Index > t.era.last, r.decoder.Time().After(t.Time):
 		return true, nil
 	case r.decoder.Time().IsZero() && rec.segment.until > t.Time.UnixMilli():
 		return false, errors.New("the cluster did not record times yet: give a revision")

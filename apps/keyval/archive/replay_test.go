@@ -136,11 +136,20 @@ func (c *fakeCluster) purge() {
 	c.write(1, 15*time.Second)
 }
 
+// newBase is like purge, but causes exactly one base, because the archiver sees both entries at once.
+func (c *fakeCluster) newBase() {
+	c.with(func() {
+		c.apply(entry(time.Now(), command.Purge([]byte("secret"), []byte("secret\x00"))))
+		c.apply(entry(time.Now().Add(10*time.Millisecond), put("key0", "")))
+	})
+	time.Sleep(15 * time.Second)
+}
+
 // Whichever object is damaged, a restore is right or fails, and Verify notices.
 func TestDamagedObjects(t *testing.T) {
 	simulate(t, func(t *testing.T, c *fakeCluster, whole *memoryStore) {
 		archiveWrites(t, c, whole, Options{}, 5)
-		c.purge()
+		c.newBase()
 		archiveWrites(t, c, whole, Options{}, 8)
 		if r := must(whole.open().Verify(t.Context(), "", true)); r.Entries != len(c.log)-1 || r.Checksums == 0 {
 			t.Fatalf("got %+v, want all %d entries", r, len(c.log)-1)
@@ -176,7 +185,7 @@ func TestUnlistedRunIsNotSkipped(t *testing.T) {
 		for range 3 {
 			archiveWrites(t, c, s, Options{}, 2)
 		}
-		middle := "ONE/" + s.open().timelines[0].runs[1]
+		middle := "ONE/" + s.open().timelines[0].folders[1].id
 		for name := range s.objects {
 			if strings.HasPrefix(name, middle) {
 				delete(s.objects, name)
@@ -240,7 +249,7 @@ func TestVerifyCoversLastDay(t *testing.T) {
 		}
 		damaged, missing := verify(false)
 		wantError(t, damaged, "cannot use .*purge.* is intact from")
-		wantError(t, missing, "are missing .* is intact from")
+		wantError(t, missing, "are missing.* can be restored")
 
 		twice := s.clone()
 		for _, name := range s.names(".purge")[:2] {
@@ -254,8 +263,8 @@ func TestVerifyCoversLastDay(t *testing.T) {
 		wantRefusal(t, twice.open(), Target{}, "nothing can be restored")
 
 		c.write(26, time.Hour)
-		if damaged, missing = verify(false); damaged != nil || missing != nil {
-			t.Errorf("a day later: got %v and %v, want no errors", damaged, missing)
+		if damaged, missing = verify(false); damaged != nil || missing == nil {
+			t.Errorf("a day later: got %v and %v, want only the second error", damaged, missing)
 		}
 		if damaged, missing = verify(true); damaged == nil || missing == nil {
 			t.Errorf("with all: got %v and %v, want two errors", damaged, missing)

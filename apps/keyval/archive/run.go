@@ -30,26 +30,30 @@ const (
 	queueSegments = 8192
 )
 
-// A run writes one folder. Its entries pass three goroutines, so that neither a dead cluster nor a slow
+// A run writes a chain of folders. Its entries pass three goroutines, so that neither a dead cluster nor a slow
 // store delays the other: fetch, a cutter, and upload. A fourth takes the bases.
 type run struct {
 	*archiver
 	start object // the end of the log before the run
+	began int64  // by the cluster's clock
 
 	// These belong to maintain.
-	baseDue    time.Time
-	oldestBase string    // at the last survey
-	lookedAt   time.Time // for that base
+	baseDue      time.Time
+	oldestBase   string    // at the last survey
+	lookedAt     time.Time // for that base
+	restorableTo int64     // the end of the run at the last survey, or 0 if it lacked a base
 
 	batches chan api.Log
 	queue   chan segment
 	room    *semaphore.Weighted // bytes in the queue
 	cutAt   atomic.Uint64       // a base waits for the entries up to this index
 	cutSoon chan struct{}       // cutAt has changed
+	rotate  chan struct{}       // a base waits for a new folder
 
 	stored      atomic.Pointer[object] // the newest segment in the store
 	storedPurge atomic.Uint64          // index of the newest purge there
 	storedBytes atomic.Int64           // since the last base
+	inFolder    atomic.Int64           // objects in that segment's folder
 	progress    chan struct{}          // those have changed; closed when the uploads end
 }
 
@@ -65,7 +69,7 @@ func (a *archiver) newRun(start object, baseDue time.Time) *run {
 	return &run{
 		archiver: a, start: start, baseDue: baseDue,
 		batches: make(chan api.Log), queue: make(chan segment, queueSegments), room: semaphore.NewWeighted(queueBytes),
-		cutSoon: make(chan struct{}, 1), progress: make(chan struct{}, 1),
+		cutSoon: make(chan struct{}, 1), rotate: make(chan struct{}, 1), progress: make(chan struct{}, 1),
 	}
 }
 
@@ -168,13 +172,14 @@ type cutter struct {
 	open    object
 	records []byte
 	until   int64 // of the previous segment
+	folders int   // that it has ended
 	decoder command.Decoder
 }
 
 func (c *cutter) cutAll(ctx context.Context) error {
 	c.openAfter(c.start)
 	err := c.cut(ctx) // an empty segment tests the store at once
-	ticker := time.NewTicker(c.Interval)
+	ticker := time.NewTicker(c.settings.interval)
 	defer ticker.Stop()
 	for ended := false; err == nil && !ended; {
 		due := false
@@ -188,6 +193,10 @@ func (c *cutter) cutAll(ctx context.Context) error {
 		case <-ticker.C:
 			due = c.open.hasEntries() || c.open.until-c.until >= idleEvery.Milliseconds()
 		case <-c.cutSoon:
+		case <-c.rotate:
+			c.folders++
+			f := c.open.folder
+			c.open.folder, due = &folder{cluster: f.cluster, id: folderID(f.run(), c.folders), parent: f.id, fork: c.open.after}, true
 		}
 		if at := c.cutAt.Load(); due || c.open.after < at && at <= c.open.last {
 			err = cmp.Or(err, c.cut(ctx))
@@ -211,13 +220,26 @@ func (c *cutter) addAll(ctx context.Context, log api.Log) error {
 			return err
 		}
 	}
+	if log.More || !c.leapsTo(min(log.Time.UnixMilli(), time.Now().UnixMilli())) {
+		c.open.complete(log)
+		return nil
+	}
+	if err := c.cut(ctx); err != nil {
+		return err
+	}
 	c.open.complete(log)
-	return nil
+	return c.cut(ctx)
 }
+
+// leapsTo reports whether the open segment must end, so that the names show a leap to a time.
+func (c *cutter) leapsTo(t int64) bool { return c.open.hasEntries() && t-c.open.until > minLeap }
 
 // complete records what a response says about the end of the log, which o has reached.
 func (o *object) complete(log api.Log) {
 	if !log.More {
+		if wentBack(o.until, max(log.Time.UnixMilli(), time.Now().UnixMilli())) { // both clocks were ahead
+			o.until = o.lastTime
+		}
 		// One clock that is ahead must not make the archive claim times that it lacks.
 		o.until = max(o.until, min(log.Time.UnixMilli(), time.Now().UnixMilli()))
 		o.revision = int64(log.Revision)
@@ -237,12 +259,13 @@ func (c *cutter) add(ctx context.Context, r record) error {
 			at = t.UnixMilli()
 		}
 	}
-	if wentBack(o.lastTime, at) {
-		if o.hasEntries() {
-			if err := c.cut(ctx); err != nil {
-				return err
-			}
+	back := wentBack(o.lastTime, at)
+	if back && o.hasEntries() || c.leapsTo(at) {
+		if err := c.cut(ctx); err != nil {
+			return err
 		}
+	}
+	if back {
 		o.lastTime, o.until = at, at
 	}
 	if !o.hasEntries() {
@@ -279,7 +302,7 @@ func (c *cutter) cut(ctx context.Context) error {
 
 func (r *run) upload(ctx context.Context) error {
 	for s := range r.queue {
-		err := r.put(ctx, taskSegments, r.misconfigured, s.name(), bytes.NewReader(s.data), int64(len(s.data)))
+		err := r.put(ctx, taskSegments, r.makingRoom(ctx, !r.storeWorks), s.name(), bytes.NewReader(s.data), int64(len(s.data)))
 		if err != nil {
 			return fmt.Errorf("cannot store the entries after %d: %w", s.after, err)
 		}
@@ -289,8 +312,12 @@ func (r *run) upload(ctx context.Context) error {
 			r.storedPurge.Store(s.last)
 		}
 		r.storedBytes.Add(int64(len(s.data)))
-		r.stored.Store(new(s.object))
+		if before := r.stored.Load(); before == nil || before.folder != s.folder {
+			r.inFolder.Store(0)
+		}
+		r.inFolder.Add(1)
 		r.status.stored(time.UnixMilli(s.until))
+		r.stored.Store(new(s.object))
 		signal(r.progress)
 	}
 	return nil

@@ -17,7 +17,8 @@ type task string
 
 const (
 	taskSegments task = "write to the archive"
-	taskBases    task = "store a base or prune"
+	taskBases    task = "store a base"
+	taskSurvey   task = "check or prune the archive"
 	taskLog      task = "read the cluster's log"
 	taskReport   task = "report to the cluster"
 )
@@ -30,23 +31,41 @@ type status struct {
 	log     *slog.Logger
 	changed chan struct{} // asks for a report
 
-	failedAt time.Time   // of the last failed verification; belongs to reportTo
-	damaged  atomic.Bool // that verification still needs a base
+	verifiedAt time.Time   // of the last verification; belongs to reportTo
+	verified   atomic.Bool // that verification, which may have found or accepted a loss, still needs a survey
+	damaged    atomic.Bool // it has failed, and still needs a base
 
 	mu         sync.Mutex
 	cluster    string
 	report     api.Archive
 	until      time.Time // of the newest segment in the store; zero before the first
 	restorable bool      // that segment follows a base
+	refused    bool      // the start was refused, and the cluster monitors the archive
+	loss       string
 	failures   map[task]string
 	logged     map[task]time.Time
 }
 
 func newStatus(o Options) *status {
-	seconds := func(d time.Duration) uint32 { return uint32((d + time.Second - 1) / time.Second) }
 	return &status{
 		log: o.Logger, changed: make(chan struct{}, 1), failures: map[task]string{}, logged: map[task]time.Time{},
-		report: api.Archive{Name: o.Name, KeepSeconds: seconds(o.Keep), IntervalSeconds: seconds(o.Interval)},
+		report: api.Archive{Name: o.Name},
+	}
+}
+
+func (s *status) configure(with settings, refused bool) {
+	seconds := func(d time.Duration) uint32 { return uint32((d + time.Second - 1) / time.Second) }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.report.KeepSeconds, s.report.IntervalSeconds, s.refused = seconds(with.keep), seconds(with.interval), refused
+}
+
+// setLoss notes which restore points are missing, or nil.
+func (s *status) setLoss(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.loss = ""; err != nil {
+		s.loss = err.Error()
 	}
 }
 
@@ -71,15 +90,26 @@ func (s *status) stored(until time.Time) {
 	}
 }
 
-// surveyed notes the cluster's ranges, or nil if the newest segment cannot be restored.
-func (s *status) surveyed(ranges []Range) {
+// surveyed notes the cluster's ranges, and whether the newest segment is in one.
+func (s *status) surveyed(ranges []Range, restorable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.restorable = len(ranges) > 0; !s.restorable {
+	s.restorable = restorable
+	s.setRanges(ranges)
+}
+
+// pruned notes the ranges that a pruning between surveys leaves.
+func (s *status) pruned(ranges []Range) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setRanges(ranges)
+}
+
+func (s *status) setRanges(ranges []Range) {
+	if len(ranges) == 0 {
 		return
 	}
 	slices.SortFunc(ranges, func(a, b Range) int { return a.From.Compare(b.From) })
-	s.report.From, s.report.To = ranges[0].From, s.until
 	covered := ranges[0].To
 	for _, r := range ranges[1:] {
 		if r.From.After(covered) {
@@ -88,6 +118,9 @@ func (s *status) surveyed(ranges []Range) {
 		if r.To.After(covered) {
 			covered = r.To
 		}
+	}
+	if s.report.From, s.report.To = ranges[0].From, covered; s.restorable {
+		s.report.To = s.until
 	}
 	signal(s.changed)
 }
@@ -150,14 +183,17 @@ func (s *status) reportTo(ctx context.Context, c Cluster) {
 	_ = s.send(ctx, c) // the cluster notices the silence
 }
 
-// checkVerification asks for a base after each failed verification. Without one, nothing after a damaged
-// object could be restored.
+// checkVerification asks for a survey after each verification, and for a base if it has failed. Without one,
+// nothing after a damaged object could be restored.
 func (s *status) checkVerification(ctx context.Context, c Cluster) {
 	archives, _ := c.Archives(ctx) // the next report asks again
 	for _, a := range archives {
-		if a.Name == s.report.Name && a.VerifyError != "" && a.Verified.After(s.failedAt) {
+		if a.Name != s.report.Name || a.Verified.Equal(s.verifiedAt) {
+			continue
+		}
+		s.verifiedAt = a.Verified
+		if s.verified.Store(true); a.VerifyError != "" {
 			s.log.Warn("taking a base, because a verification has failed", "error", a.VerifyError)
-			s.failedAt = a.Verified
 			s.damaged.Store(true)
 		}
 	}
@@ -165,8 +201,11 @@ func (s *status) checkVerification(ctx context.Context, c Cluster) {
 
 func (s *status) send(ctx context.Context, c Cluster) error {
 	s.mu.Lock()
-	report, started := s.report, !s.until.IsZero()
-	report.Error = cmp.Or(report.Error, s.failures[taskSegments], s.failures[taskBases], s.failures[taskLog])
+	report, started := s.report, s.refused || !s.until.IsZero()
+	failure := cmp.Or(report.Error, s.failures[taskSegments], s.failures[taskBases], s.failures[taskSurvey], s.failures[taskLog])
+	if report.Error = cmp.Or(s.loss, failure); s.loss != "" && failure != "" {
+		report.Error += "; " + failure
+	}
 	s.mu.Unlock()
 	if !started { // the cluster would keep warning of a mistyped URL
 		return nil

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/forkbikash/keyval/core/fsm"
 )
 
 // A Target selects a state by at most one of Time, Revision and Index. The zero value is the newest state.
@@ -19,7 +17,16 @@ type Target struct {
 	Revision *uint64
 	Index    uint64 // of a log entry
 
-	commands int // how many commands of the entry at Index to apply; 0 for all
+	commands int  // how many commands of the entry at Index to apply; 0 for all
+	era      *era // that has Time
+}
+
+// in returns the target with its era in a span, if that has one.
+func (t Target) in(s *span) Target {
+	if eras := s.erasAt(t.Time); eras != nil {
+		t.era = eras[0]
+	}
+	return t
 }
 
 func (t Target) isNewest() bool { return t.Time.IsZero() && t.Revision == nil && t.Index == 0 }
@@ -46,8 +53,10 @@ func (t Target) follows(base *object) bool {
 		return uint64(base.revision) <= *t.Revision
 	case t.Index != 0:
 		return base.last <= t.Index
+	case t.era != nil:
+		return base.last <= t.era.after || base.last <= t.era.last && base.until <= t.Time.UnixMilli()
 	}
-	return t.isNewest() || base.until <= t.Time.UnixMilli()
+	return t.isNewest()
 }
 
 // endsBy reports whether the target is known to be no later than the end of a segment.
@@ -58,30 +67,19 @@ func (t Target) endsBy(o *object) bool {
 	case t.Index != 0:
 		return t.Index <= o.last
 	}
-	return !t.isNewest() && t.Time.UnixMilli() <= o.until
+	return t.era != nil && o.last > t.era.after && t.Time.UnixMilli() <= o.until
 }
 
 // mayHave reports whether a span may have the target. The newest state is in a span even if that lacks a
 // base, so that an older state is not mistaken for it.
 func (s *span) mayHave(t Target) bool {
+	if !t.Time.IsZero() {
+		return s.erasAt(t.Time) != nil
+	}
 	end := &object{last: s.last, revision: s.revision, until: s.until}
 	return t.isNewest() || len(s.bases) > 0 && t.follows(s.bases[0]) &&
 		(t.endsBy(end) || t.Revision != nil && s.revision == unknownRevision)
 }
-
-// checkClock refuses a time that the leaders' clocks have shown twice.
-func (s *span) checkClock(t time.Time) error {
-	for i := 1; i < len(s.segments) && !t.IsZero(); i++ {
-		from, to := s.segments[i-1].until, s.segments[i].firstTime
-		if wentBack(s.segments[i-1].lastTime, to) && to <= t.UnixMilli() && t.UnixMilli() <= from {
-			return fmt.Errorf("%s is ambiguous, because the cluster's clock went back from %s to %s: give a revision",
-				formatTime(t), formatTime(time.UnixMilli(from)), formatTime(time.UnixMilli(to)))
-		}
-	}
-	return nil
-}
-
-func wentBack(from, to int64) bool { return to != 0 && to < from-fsm.ClockTolerance.Milliseconds() }
 
 // choose returns the one span that has the target.
 func (a *Archive) choose(ctx context.Context, t Target) (*span, error) {
@@ -125,7 +123,7 @@ func (a *Archive) supersedes(ctx context.Context, newer, older *span, t Target) 
 		return false
 	}
 	end := older.segments[len(older.segments)-1]
-	if i := slices.IndexFunc(older.segments, t.endsBy); i >= 0 {
+	if i := slices.IndexFunc(older.segments, t.in(older).endsBy); i >= 0 {
 		end = older.segments[i]
 	}
 	i := slices.IndexFunc(newer.segments, func(o *object) bool { return o.last >= end.last })

@@ -68,6 +68,9 @@ const archiveRunAbout = `Copies every write to an archive until it is stopped, f
 second. It also stores a full backup, the base, every day, and deletes what is older than -keep. Run it on
 a machine outside the cluster, with the archive permission. A base passes through a file in TMPDIR.
 
+Without -keep or -interval, an existing archive keeps its own. An encrypted archive needs -recipient at each
+start, and one with server-side encryption needs the sse parameter. The value none ends either.
+
 It exits if the cluster or the store fails at the start, or if the cluster refuses its token. It retries
 after other failures, and keyval doctor reports them.
 
@@ -77,18 +80,23 @@ func archiveRunCommand() *command {
 	var o archive.Options
 	var recipients string
 	recipient := &cmdline.Setting{
-		Name: "recipient", Arg: "KEY,...", NoEnv: true, Usage: "encrypt the archive to these public keys from age-keygen (age1...)",
+		Name: "recipient", Arg: "KEY,...", NoEnv: true, Usage: "encrypt the archive to these public keys from age-keygen (age1...); none ends its encryption",
 		Parse: cmdline.Text(&recipients, cmdline.AnyText), // an error here would print a private key
 	}
+	interval := &cmdline.Setting{Name: "interval", Arg: "TIME", NoEnv: true, Default: "10s", Usage: "time between uploads, and so the writes that are lost with the cluster", Parse: cmdline.Duration(&o.Interval, 100*time.Millisecond, time.Hour)}
+	keep := &cmdline.Setting{Name: "keep", Arg: "TIME", NoEnv: true, Default: "7d", Usage: "how far back the cluster can be restored, such as 36h or 30d", Parse: retention(&o.Keep)}
 	return &command{
 		name: "archive run", args: "URL", summary: "back up the cluster continuously", about: archiveRunAbout,
-		settings: []*cmdline.Setting{
-			recipient,
-			{Name: "interval", Arg: "TIME", NoEnv: true, Default: "10s", Usage: "time between uploads, and so the writes that are lost with the cluster", Parse: cmdline.Duration(&o.Interval, 100*time.Millisecond, time.Hour)},
-			{Name: "keep", Arg: "TIME", NoEnv: true, Default: "7d", Usage: "how far back the cluster can be restored, such as 36h or 30d", Parse: retention(&o.Keep)},
-		},
+		settings: []*cmdline.Setting{recipient, interval, keep},
 		run: func(ctx context.Context, s *session) (err error) {
-			if recipient.Given() {
+			// The defaults are only for a new archive.
+			if !interval.Given() {
+				o.Interval = 0
+			}
+			if !keep.Given() {
+				o.Keep = 0
+			}
+			if o.Plaintext = recipients == "none"; recipient.Given() && !o.Plaintext {
 				if o.Recipients, err = publicKeys(recipients); err != nil {
 					return err
 				}
@@ -139,8 +147,8 @@ func (s *session) runArchiver(ctx context.Context, o archive.Options) error {
 	log := logqueue.New(s.stderr, s.newLogger) // a log that is not read must not stop the backup
 	defer log.Close()
 	o.Name, o.Logger = at.String(), s.newLogger(log)
-	if o.Recipients == nil {
-		o.Logger.Warn("the archive is not encrypted: use -recipient, unless all who can read it may see all values")
+	if sse := at.SSE(); sse != "" {
+		o.ServerEncryption = new(sse != "none")
 	}
 	if err = archive.Run(ctx, s.Client, store, o); err != nil && ctx.Err() != nil {
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("stopped before the store had all entries, which the next start reads again: %w", err)}
@@ -192,7 +200,7 @@ func (s *session) printRanges(ranges []archive.Range) error {
 
 const archiveVerifyAbout = `Proves that a restore works. It replays at least the last day of the archive, and compares the state
 with the members' checksums and with each later base. It needs memory for one copy of the data.
-The exit code is 1 if an object is missing or damaged.
+The exit code is 1 if an object is damaged, or if restore points of any age have vanished without a prune.
 
 It needs no cluster. If the archived cluster is reachable, it also checks that the archive has all that the
 archiver has reported, and records the result for keyval doctor.
@@ -202,18 +210,21 @@ archiver has reported, and records the result for keyval doctor.
 func archiveVerifyCommand() *command {
 	var from archiveSource
 	var keys ageOptions
-	var all bool
+	var all, acceptLoss bool
 	return &command{
 		name: "archive verify", args: "URL", summary: "check that an archive can be restored", about: archiveVerifyAbout, allowMixedClusters: true,
 		settings: []*cmdline.Setting{
 			keys.identitySetting("archive"), from.timelineSetting(),
 			{Name: "all", NoEnv: true, Usage: "replay the timeline from its oldest base", Parse: cmdline.Bool(&all)},
+			{Name: "accept-loss", NoEnv: true, Usage: "stop reporting the restore points that are missing now; writes to the archive", Parse: cmdline.Bool(&acceptLoss)},
 		},
-		run: func(ctx context.Context, s *session) error { return s.verifyArchive(ctx, from.timeline, all, &keys) },
+		run: func(ctx context.Context, s *session) error {
+			return s.verifyArchive(ctx, from.timeline, all, acceptLoss, &keys)
+		},
 	}
 }
 
-func (s *session) verifyArchive(ctx context.Context, timeline string, all bool, keys *ageOptions) error {
+func (s *session) verifyArchive(ctx context.Context, timeline string, all, acceptLoss bool, keys *ageOptions) error {
 	at, err := parseArchiveURL(s.args[0])
 	if err != nil {
 		return err
@@ -223,10 +234,12 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all bool, 
 	var r archive.Restored
 	a, err := s.openArchive(ctx, s.args[0], keys)
 	if err == nil {
-		r, err = a.Verify(ctx, cmp.Or(timeline, cluster), all)
+		if a.Expect(cluster, reported); acceptLoss {
+			err = s.acceptLoss(ctx, a, cmp.Or(timeline, cluster))
+		}
 	}
-	if err == nil && timeline == "" && r.End.Before(reported.To) {
-		err = fmt.Errorf("the archive ends at %s, but the store has acknowledged entries up to %s: objects were deleted, or are missing from its listing", zonedTime(r.End), zonedTime(reported.To))
+	if err == nil {
+		r, err = a.Verify(ctx, cmp.Or(timeline, cluster), all)
 	}
 	if timeline == "" && ctx.Err() == nil && !errors.As(err, new(cmdline.ExitError)) {
 		report := api.Archive{Name: at.String(), Verified: time.Now()}
@@ -250,9 +263,21 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all bool, 
 			r.Timeline, zonedTime(r.End), keyCount(r.State.Keys()), r.State.Revision(), r.Entries, r.Checksums))
 }
 
+func (s *session) acceptLoss(ctx context.Context, a *archive.Archive, timeline string) error {
+	accepted, err := a.AcceptLoss(ctx, timeline)
+	if err != nil {
+		return fmt.Errorf("the loss was not accepted: %w", err)
+	}
+	for _, period := range accepted {
+		s.note("accepted the loss of the restore points %s; a running archiver ends its warning within a few minutes", period)
+	}
+	return nil
+}
+
 // noteUnverified says what a successful verification does not show.
 func (s *session) noteUnverified(a *archive.Archive, r archive.Restored, reported api.Archive) {
-	if ranges := a.Ranges(); len(ranges) > 1 {
+	sameEntries := func(a, b archive.Range) bool { return a.Timeline == b.Timeline && a.FirstIndex == b.FirstIndex }
+	if ranges := a.Ranges(); len(slices.CompactFunc(slices.Clone(ranges), sameEntries)) > 1 {
 		s.note("only one of the archive's %d ranges was verified: keyval archive list shows the others, and the gaps between them", len(ranges))
 	}
 	if behind := time.Since(r.End); behind > 5*time.Minute+time.Duration(reported.IntervalSeconds)*time.Second {

@@ -88,8 +88,12 @@ func (b *bucket) List(ctx context.Context, prefix string, visit func(string)) er
 }
 
 func (b *bucket) list(ctx context.Context, prefix string, visit func(minio.ObjectInfo)) error {
+	return b.listWith(ctx, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}, visit)
+}
+
+func (b *bucket) listWith(ctx context.Context, options minio.ListObjectsOptions, visit func(minio.ObjectInfo)) error {
 	return b.do(ctx, actionList, func(ctx context.Context) error {
-		for o := range b.client.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
+		for o := range b.client.ListObjectsIter(ctx, b.bucket, options) {
 			if o.Err != nil {
 				return o.Err
 			}

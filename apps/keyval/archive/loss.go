@@ -1,0 +1,129 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// Expect adds what a cluster knows about the archive to what [Archive.Verify] requires of it. Only the cluster
+// can tell that the newest objects are gone, or all. Ask it before [Open].
+func (a *Archive) Expect(cluster string, reported api.Archive) {
+	a.reported[cluster] = reported
+}
+
+// AcceptLoss records that the restore points which a timeline's cluster has lost are no longer expected. It
+// describes each lost period.
+func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []string, err error) {
+	spans := a.spansOf(timeline)
+	if len(spans) == 0 {
+		return nil, nil
+	}
+	head := spans[len(spans)-1].timeline.folders[0]
+	lost := a.lost(head.cluster)
+	for _, p := range lost {
+		accepted = append(accepted, p.String())
+	}
+	return accepted, head.addNotes(ctx, a.store, periodNotes(noteReleased, lost)...)
+}
+
+// lost returns the times that a cluster's archive should have, but lacks.
+func (a *Archive) lost(cluster string) periods {
+	return a.expected(cluster, a.settingsOf(cluster).keep, nil).without(timesOf(a.spansOf(cluster))...)
+}
+
+// lossError returns nil if nothing is lost. It is short, because it shares a report with other errors.
+func lossError(lost periods) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	which := "the restore points"
+	if len(lost) > 1 {
+		which = fmt.Sprintf("%d ranges of restore points", len(lost))
+	}
+	return fmt.Errorf("%s %v are missing, but were not pruned: check the store's mount and lifecycle rules; if they are lost, run keyval archive verify -accept-loss",
+		which, period{lost[0].from, lost.end()})
+}
+
+func timesOf(spans []*span) (all periods) {
+	for _, s := range spans {
+		shown, _ := s.shown()
+		all = all.with(shown...)
+	}
+	return all
+}
+
+// expected returns the times that a cluster's archive has or once had, including those that the caller
+// knows of, unless they were released or have expired.
+func (a *Archive) expected(cluster string, keep time.Duration, known periods) periods {
+	spans := a.spansOf(cluster)
+	var ahead periods // what a clock showed before it was corrected
+	for _, s := range spans {
+		shown, _ := s.shown()
+		ahead = ahead.with(shown.within(laterThan(s.until))...)
+	}
+	claims := slices.Concat(known, a.noted(cluster, noteHeld), a.reportedTimes(cluster), a.holes(cluster))
+	all := timesOf(spans).with(filter(claims, func(p period) bool { return !ahead.has(p.to) })...)
+	now := min(time.Now().UnixMilli(), all.end()) // nothing expires without an archiver
+	return all.without(earlierThan(now - keep.Milliseconds())).without(a.noted(cluster, noteReleased)...).without(a.silentlyPruned(cluster)...)
+}
+
+// reportedTimes returns what a cluster believes to be restorable. It knows only the newest gap. A recovered
+// cluster begins with the reports of its predecessor, whose folder may be deleted.
+func (a *Archive) reportedTimes(cluster string) periods {
+	r := a.reported[cluster]
+	if r.From.IsZero() || len(a.spansOf(cluster)) == 0 && timesOf(a.spans).has(r.To.UnixMilli()) {
+		return nil
+	}
+	from, others := r.From.UnixMilli(), filter(a.spans, func(s *span) bool { return s.timeline.cluster != cluster })
+	return periods{{from, from}}.with(period{max(from, r.LastGap.UnixMilli()), r.To.UnixMilli()}).without(timesOf(others)...)
+}
+
+// holes returns the times that are missing within a cluster's timelines, because no archiver leaves any, and
+// the first time of each folder that has only its notes left.
+func (a *Archive) holes(cluster string) (all periods) {
+	emptied := filter(a.foldersOf(cluster), func(f *folder) bool { return len(f.objects) == 0 })
+	reached := map[*timeline]*span{}
+	for _, s := range a.spansOf(cluster) {
+		if len(s.bases) > 0 && slices.ContainsFunc(emptied, func(f *folder) bool { return a.parent(f) == s.timeline.folders[0] && f.fork == s.last }) {
+			all = all.with(period{s.until, s.until + 1})
+		}
+		if before := reached[s.timeline]; before != nil && before.last < s.after {
+			all = all.with(period{before.until, s.until})
+		} else if len(s.bases) > 0 {
+			reached[s.timeline] = s
+		}
+	}
+	return all
+}
+
+// silentlyPruned returns the times that were pruned without a note: by an earlier release, or without the
+// permission to write. Unlike a lifecycle rule or a deleted folder, that removes exactly the objects before
+// a base, and leaves their notes.
+func (a *Archive) silentlyPruned(cluster string) (pruned periods) {
+	spans := filter(a.spansOf(cluster), func(s *span) bool { return len(s.bases) > 0 })
+	if len(spans) == 0 {
+		return nil
+	}
+	s := slices.MinFunc(spans, func(a, b *span) int { return cmp.Compare(a.bases[0].until, b.bases[0].until) })
+	base, root := s.bases[0], s.timeline.folders[len(s.timeline.folders)-1]
+	if s.after == base.last && root.parent != "" { // the segment with the base's own entry is gone
+		return nil
+	}
+	for _, f := range a.foldersOf(cluster) {
+		if slices.ContainsFunc(f.objects, func(o *object) bool { return o.last < base.last && o.until <= base.until }) {
+			return nil
+		}
+		for _, n := range f.notesOf(noteBase) {
+			pruned = pruned.with(period{n.values[0], base.until - 1})
+		}
+	}
+	if base.folder.isWholeRun() && len(base.folder.notes) == 0 { // there may never have been notes
+		return pruned.with(earlierThan(base.until))
+	}
+	return pruned
+}

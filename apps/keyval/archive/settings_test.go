@@ -1,0 +1,84 @@
+package archive
+
+import (
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+func TestOmittedOptionsWeakenNothing(t *testing.T) {
+	for name, meanwhile := range map[string]func(c *fakeCluster, s *memoryStore) *fakeCluster{
+		"forgotten":       func(c *fakeCluster, _ *memoryStore) *fakeCluster { c.report = api.Archive{}; return c },
+		"rebuilt":         func(*fakeCluster, *memoryStore) *fakeCluster { return newCluster("TWO") },
+		"earlier release": func(c *fakeCluster, s *memoryStore) *fakeCluster { s.flatten(); return c },
+		"emptied":         func(c *fakeCluster, s *memoryStore) *fakeCluster { clear(s.objects); return c },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				keys := []string{must(age.GenerateX25519Identity()).Recipient().String()}
+				want := func(keep, interval uint32) {
+					t.Helper()
+					if got := c.reported(); got.KeepSeconds != keep || got.IntervalSeconds != interval {
+						t.Fatalf("got %+v, want to keep %ds, and to upload every %ds", got, keep, interval)
+					}
+				}
+				archiveWrites(t, c, s, Options{Recipients: keys, Keep: 1000 * time.Hour, Interval: time.Second}, 2)
+				c = meanwhile(c, s)
+				before := len(s.objects)
+				if wantError(t, start(t, c, s, Options{})(), "encrypted.*-recipient none"); len(s.objects) != before {
+					t.Fatal("the refused start has changed the archive")
+				}
+				archiveWrites(t, c, s, Options{Recipients: keys}, 2)
+				want(3600_000, 1)
+				archiveWrites(t, c, s, Options{Plaintext: true, Keep: time.Hour, Interval: time.Minute}, 2)
+				archiveWrites(t, c, s, Options{}, 2)
+				want(3600, 60)
+			})
+		})
+	}
+}
+
+func TestServerEncryptionEndsOnlyOnRequest(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		archiveWrites(t, c, s, Options{ServerEncryption: new(true)}, 1)
+		wantError(t, start(t, c, s, Options{})(), "sse=none")
+		archiveWrites(t, c, s, Options{ServerEncryption: new(false)}, 1)
+		archiveWrites(t, c, s, Options{}, 1)
+	})
+}
+
+func TestUnknownRetentionPrunesNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		for range 4 {
+			time.Sleep(5 * day)
+			c.write(1, time.Second)
+			archiveWrites(t, c, s, Options{Keep: 30 * day}, 1)
+		}
+		s.remove(matching(`note$`))
+		c.report = api.Archive{}
+		archiveWrites(t, c, s, Options{}, 1)
+		wantAll(t, s.open(), c, 2)
+	})
+}
+
+// Later releases must read these names.
+func TestNoteFormat(t *testing.T) {
+	for file, want := range map[string]note{
+		"0-settings_3600000_1000_0_1.note": settings{time.Hour, time.Second, false, true}.note(),
+		"0-stored_10.note":                 baseNote(&object{until: 10}),
+		"0-held_10_20.note":                {noteHeld, [4]int64{10, 20}},
+		"0-released_0_20.note":             {noteReleased, [4]int64{0, 20}},
+	} {
+		if got, ok := parseNote(file); !ok || got != want || parseObject(&folder{}, file) != nil {
+			t.Errorf("%s: got %v, want %v and no object", file, got, want)
+		}
+	}
+	for _, file := range []string{"0-held_1_2.note~3", "0-held_-1_2.note", "0-held_1_2_3_4_5.note", "0-held_9223372036854775807.note"} {
+		if got, ok := parseNote(file); ok {
+			t.Errorf("%s: got %v, want no note", file, got)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+const (
+	// surveyEvery is how often the archive is listed and pruned.
+	surveyEvery = time.Hour
+	// settlePause is the time between the listings that confirm a loss.
+	settlePause = 2 * time.Second
+	// roomEvery is how often a store is pruned while it refuses an upload.
+	roomEvery = 10 * time.Minute
+)
+
+var errNotListed = errors.New("the store does not list objects that it has acknowledged: check that no lifecycle rule or other program deletes them")
+
+// An inventory is what an archiver remembers of a cluster's archive, in case the notes vanish too.
+type inventory struct {
+	expected, lost periods
+}
+
+// compare updates the inventory up to a time, after which the entries are yet to be stored. A prune in progress
+// can look like a loss, so it lists the archive again until nothing more disappears.
+func (a *archiver) compare(ctx context.Context, listed *Archive, cluster string, until int64) (*Archive, error) {
+	known := a.inventories[cluster]
+	for settled := false; ; {
+		expected := listed.expected(cluster, a.settings.keep, known.expected)
+		lost := expected.without(timesOf(listed.spansOf(cluster))...).without(laterThan(until))
+		news := lossError(lost.without(known.lost...))
+		if news == nil || settled {
+			if news != nil {
+				a.Logger.Error("the archive has lost restore points", "error", news)
+			}
+			a.inventories[cluster] = inventory{expected, lost}
+			a.status.setLoss(lossError(lost))
+			return listed, nil
+		}
+		sleep(ctx, settlePause)
+		again, err := Open(ctx, a.store)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		again.reported = listed.reported
+		listed, settled = again, again.countUpTo(lost.end()) >= listed.countUpTo(lost.end())
+	}
+}
+
+func (a *Archive) countUpTo(t int64) (objects int) {
+	for _, f := range a.folders {
+		objects += len(filter(f.objects, func(o *object) bool { return o.until <= t }))
+	}
+	return objects
+}
+
+// shortened reports whether the oldest base may be gone, as after keyval archive prune, so that the reported
+// range is wrong. It asks the store once per report, which is far cheaper than a survey.
+func (r *run) shortened(ctx context.Context) bool {
+	if r.oldestBase == "" || time.Since(r.lookedAt) < reportEvery {
+		return false
+	}
+	r.lookedAt = time.Now()
+	found := false
+	return r.store.List(ctx, r.oldestBase, func(name string) { found = found || name == r.oldestBase }) != nil || !found
+}
+
+// survey compares the archive with what it was, prunes it, and reports what is left. If the newest segment
+// cannot be restored, it asks for a base.
+func (r *run) survey(ctx context.Context) error {
+	newest := r.stored.Load()
+	cluster := newest.folder.cluster
+	if known := r.inventories[cluster]; r.restorableTo != 0 {
+		r.inventories[cluster] = inventory{known.expected.with(period{r.restorableTo, newest.until}), known.lost}
+	}
+	listed, err := Open(ctx, r.store)
+	if err == nil {
+		listed, err = r.compare(ctx, listed, cluster, newest.until)
+	}
+	if err != nil {
+		return err
+	}
+	unnoted := r.writeNotes(ctx, listed, *newest.folder)
+	own := filter(listed.spansOf(newest.folder.id), func(s *span) bool { return len(s.bases) > 0 && s.last >= newest.last })
+	if r.restorableTo = 0; own == nil {
+		r.baseDue = time.Time{}
+	} else {
+		r.restorableTo = max(own[0].until, own[0].restorable().end())
+	}
+	plan := listed.planPruning(cluster, r.windowStart(max(r.began, newest.until)), false)
+	r.status.surveyed(plan.Ranges, own != nil)
+	if r.oldestBase = ""; plan.oldest != nil {
+		r.oldestBase = plan.oldest.name()
+	}
+	return cmp.Or(r.prune(ctx, plan), unnoted)
+}
+
+// writeNotes records what the next archiver and a verification must know. Each folder repeats it, so that
+// any others can vanish.
+func (r *run) writeNotes(ctx context.Context, listed *Archive, current folder) error {
+	cluster, known := current.cluster, r.inventories[current.cluster]
+	f := cmp.Or(listed.folders[current.key()], &current)
+	held := known.lost.without(listed.noted(cluster, noteHeld)...)
+	if f.notesOf(noteHeld) == nil {
+		held = known.expected
+	}
+	released := listed.silentlyPruned(cluster).without(listed.noted(cluster, noteReleased)...)
+	notes := slices.Concat([]note{r.settings.note()}, periodNotes(noteHeld, held), periodNotes(noteReleased, released))
+	err := f.addNotes(ctx, r.store, notes...)
+	for _, f := range listed.foldersOf(cluster) {
+		for _, base := range f.bases() {
+			if err == nil {
+				err = f.addNotes(ctx, r.store, baseNote(base))
+			}
+		}
+	}
+	return err
+}
+
+// windowStart returns the oldest time to keep. Both this clock and the cluster's must have passed the retention.
+func (a *archiver) windowStart(clusterTime int64) time.Time {
+	return time.UnixMilli(min(time.Now().UnixMilli(), clusterTime)).Add(-a.settings.keep)
+}
+
+func (a *archiver) prune(ctx context.Context, plan *Pruning) error {
+	err := plan.Apply(ctx)
+	if err == nil && plan.Objects > 0 {
+		a.Logger.Info("deleted expired objects", "objects", plan.Objects)
+	}
+	return err
+}
+
+// makingRoom returns a function that sees each failure of one upload, and prunes the store if that may be
+// full. Not every store says so. The function reports a failure as final if failFast is set and nothing was deleted.
+func (r *run) makingRoom(ctx context.Context, failFast bool) func(error) bool {
+	began := time.Now()
+	var pruned time.Time
+	return func(err error) bool {
+		full := errors.Is(err, ErrFull)
+		if (full || failFast || time.Since(began) >= reportEvery) && time.Since(pruned) >= roomEvery {
+			if pruned = time.Now(); r.makeRoom(ctx, full) {
+				failFast = false
+			}
+		}
+		return failFast
+	}
+}
+
+// makeRoom reports whether it has deleted objects. The upload reports the store's errors.
+func (r *run) makeRoom(ctx context.Context, full bool) bool {
+	head, err := r.cluster.Log(ctx, 0)
+	if err != nil || head.ClusterID != r.start.folder.cluster {
+		return false
+	}
+	listed, err := Open(ctx, r.store)
+	if err != nil {
+		return false
+	}
+	plan := listed.planPruning(head.ClusterID, r.windowStart(head.Time.UnixMilli()), full)
+	if plan.Objects == 0 {
+		return false
+	}
+	r.status.pruned(plan.Ranges)
+	return r.prune(ctx, plan) == nil
+}
