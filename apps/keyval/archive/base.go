@@ -40,11 +40,11 @@ func (s *schedule) done(err error, again time.Duration) {
 }
 
 // maintain surveys the archive and takes bases, until the uploads end. It works only after a segment was
-// stored, so a dead store costs the cluster no backups.
-func (r *run) maintain(ctx context.Context) {
+// stored, so a dead store costs the cluster no backups. A base that is stored is also recorded, unless grace ends.
+func (r *run) maintain(ctx, grace context.Context) {
 	var base fsm.Description // the last of this run
 	var surveys, bases schedule
-	survey := func() {
+	survey := func(ctx context.Context) {
 		err := r.survey(ctx)
 		if surveys.done(err, surveyEvery); ctx.Err() == nil {
 			r.status.note(taskSurvey, err)
@@ -58,7 +58,7 @@ func (r *run) maintain(ctx context.Context) {
 		before := clock
 		clock = r.stored.Load().lastTime
 		if r.status.verified.Swap(false) || surveys.due() || wentBack(before, clock) || r.shortened(ctx) {
-			survey()
+			survey(ctx)
 		}
 		if !bases.due() || !r.needsBase(base) {
 			continue
@@ -67,7 +67,7 @@ func (r *run) maintain(ctx context.Context) {
 		r.baseDue = time.Time{}
 		if base, err = r.takeBase(ctx); err == nil {
 			r.baseDue = time.Now().Add(baseEvery)
-			if survey(); r.baseDue.IsZero() {
+			if survey(grace); r.baseDue.IsZero() {
 				err = errNotListed
 			}
 		}

@@ -87,7 +87,6 @@ func (r *run) archive(ctx context.Context) error {
 		case <-grace.Done():
 		}
 	})
-	helpers.Go(func() { r.maintain(ctx) })
 
 	// Only a failed upload cancels the other stages. They close their output, and the next one drains it.
 	var fetchErr, cutErr error
@@ -109,6 +108,7 @@ func (r *run) archive(ctx context.Context) error {
 		defer close(r.progress)
 		return r.upload(uploading)
 	})
+	r.maintain(ctx, grace)
 	uploadErr := stages.Wait()
 	return cmp.Or(uploadErr, cutErr, fetchErr)
 }

@@ -163,7 +163,7 @@ var Conditions = []Condition{
 	{"behind", Warning, "a member is many log entries behind, or has been catching up for several seconds", "check the disk, CPU and network of NODE"},
 	{"ahead", Warning, "a member has applied entries that the leader has not committed: the leader is new and slow, or they are another cluster's", "if this persists, save the data of NODE with keyval backup -stale, stop it, and run keyval rejoin DIR there"},
 	{"archive-behind", Warning, "an archive lacks more than five minutes beyond its interval, which would be lost with the cluster", "start its archiver, or check its log; if the archive is retired, run keyval archive forget URL"},
-	{"archive-failing", Warning, "an archiver reports an error, such as a failed upload or deletion", "check the archiver's log, and the store's credentials and free space"},
+	{"archive-failing", Warning, "an archiver reports an error, such as a failed upload, or restore points that have vanished", "check the archiver's log, and the store's credentials and free space"},
 	{"archive-unverified", Warning, "an archive has failed its last verification, or has had none for a week", "run keyval archive verify URL every night; if it fails, take a backup with keyval backup"},
 	{"archive-gap", Warning, "a period within the last day cannot be restored from an archive", "see keyval archive list URL for what can be restored, and the archiver's log for the cause"},
 	{"two-voters", Warning, "there are two voters, and the loss of either stops all writes", "add a third node"},
