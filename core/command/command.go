@@ -114,6 +114,12 @@ func RevokeLease(id, generation uint64) *pb.Command {
 	return &pb.Command{Op: &pb.Command_RevokeLease{RevokeLease: &pb.RevokeLease{Id: id, Generation: generation}}}
 }
 
+// AgeLeases returns a command that counts time against the leases that the leader of term has
+// inherited, and that have not been renewed since. It changes nothing in an entry of another term.
+func AgeLeases(term uint64, elapsed time.Duration) *pb.Command {
+	return &pb.Command{Op: &pb.Command_AgeLeases{AgeLeases: &pb.AgeLeases{Term: term, ElapsedMs: uint64(max(0, elapsed.Milliseconds()))}}}
+}
+
 // OpenSession returns a command that creates a session. The result holds its id.
 func OpenSession() *pb.Command {
 	return &pb.Command{Op: &pb.Command_OpenSession{OpenSession: &pb.OpenSession{}}}

@@ -44,7 +44,7 @@ func everyCommand() []*pb.Command {
 		),
 		Txn(nil, []*pb.Operation{Do(Put([]byte("key"), nil)), Do(Delete([]byte("gone")))}, nil),
 		GrantLeaseWithID(9, time.Minute), Compact(3), CompactLossless(3),
-		GrantLease(time.Minute), KeepLease(3), RevokeLease(3, 1),
+		GrantLease(time.Minute), KeepLease(3), RevokeLease(3, 1), AgeLeases(2, time.Second),
 		OpenSession(), CloseSession(4), InSession(Noop(), 4, 2, 1),
 		Configure(&pb.Settings{QuotaBytes: proto.Uint64(1 << 30)}),
 		StageBackup(1, 2, []byte("part")), RestoreBackup(1, 6, true),

@@ -229,6 +229,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s, origin, index, s.noteOf(c))
 	n.reassignLeases(then, s)
+	n.restartLeases()
 	n.purged = s.purged
 	limits := n.quotas.allLimits()
 	keepQuotas := len(limits) == 0 && !exact // as in older backups and imports
@@ -311,12 +312,19 @@ func counterAbove(known uint64, nowMs int64) uint64 {
 // reassignLeases gives the backup's leases to the current users of the same names. It also advances
 // generations, so that a pending revocation of another lease with the same id is rejected.
 func (s *State) reassignLeases(then *access.Rules, before *State) {
+	if s.since(version11) { // the restore ends all earlier leases
+		s.leases.leaseMarks = before.leases.leaseMarks
+		for _, l := range before.leases.all {
+			s.leases.endedGeneration = max(s.leases.endedGeneration, l.generation)
+		}
+	}
 	for i := range s.leases.all {
 		l := &s.leases.all[i]
 		s.otherSum -= l.hash()
 		if at, found := before.leases.find(l.id); found {
 			l.generation = max(l.generation, before.leases.all[at].generation) + 1
 		}
+		l.generation = max(l.generation, s.leases.endedGeneration+1)
 		if l.owner != 0 {
 			owner, _ := then.UserByID(l.owner)
 			l.owner = noUser

@@ -321,6 +321,7 @@ func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, su
 	nowMs := max(0, now.UnixMilli()) //nolint:forbidigo // the history shows wall-clock times
 	s.continueAt(counterAfterRecovery(s.revision, nowMs), nowMs, nil, nil)
 	s.lastID = counterAfterRecovery(s.lastID, nowMs)
+	s.restartLeases()
 	s.staged = staged{}
 }
 

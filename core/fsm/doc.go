@@ -59,8 +59,9 @@
 //
 // The state does not time leases. The leader reads [State.Leases], times each lease's TTL from when it
 // first saw the lease's generation, and then proposes to revoke that generation. A renewal starts a
-// new generation, so a renewal that is applied first wins. A new leader gives every lease its full
-// TTL again. When a lease ends, its keys are deleted at one revision.
+// new generation, so a renewal that is applied first wins. A new leader gives every lease its TTL
+// again, less the time that earlier leaders have counted in the log; see leaseage.go.
+// When a lease ends, its keys are deleted at one revision.
 //
 // # Reading
 //

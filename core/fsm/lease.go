@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // Lease keeps its keys alive for a limited time. The state has no clock: the leader measures the
@@ -19,20 +20,27 @@ type Lease struct {
 	ID uint64
 	// TTL is how long it lasts after the grant and each renewal.
 	TTL time.Duration
-	// Generation counts from 1, and goes up with each renewal.
+	// Generation is at least 1, and goes up with each renewal. Since version 11, it begins above
+	// that of every lease that has ended.
 	Generation uint64
 	// Keys is the number of attached keys.
 	Keys int
 	// Owner is the id of the owning user, or 0 for none.
 	Owner uint64
+	// Elapsed is how much of the TTL has certainly passed since the last renewal. It is 0 before
+	// version 11.
+	Elapsed time.Duration
 }
 
-type lease struct{ id, ttl, generation, owner uint64 }
+type lease struct {
+	id, ttl, generation, owner uint64
+	age                        leaseAge
+}
 
 func (l lease) hash() uint64 {
 	b := appendFrame(nil, 'l', l.id)
 	b = appendFrame(b, 't', l.ttl)
-	return xxhash.Sum64(appendOwner(appendFrame(b, 'g', l.generation), l.owner))
+	return xxhash.Sum64(appendOwner(appendFrame(b, 'g', l.generation), l.owner)) + l.age.hash(l.id)
 }
 
 const (
@@ -48,6 +56,7 @@ type leases struct {
 	ended int     // number of ended leases in all
 	keys  map[uint64]map[slot]struct{}
 	trees map[uint64]*indexTree // replaces keys for a lease with many keys
+	leaseMarks
 }
 
 func (l *leases) find(id uint64) (at int, found bool) {
@@ -135,7 +144,7 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 		return 0, ErrLeaseExists
 	}
 	s.enterReserve(&d)
-	s.addLease(lease{id: id, ttl: g.GetTtlMs(), generation: 1, owner: owner})
+	s.addLease(lease{id: id, ttl: g.GetTtlMs(), generation: s.leases.endedGeneration + 1, owner: owner})
 	return id, nil
 }
 
@@ -173,6 +182,9 @@ func (s *State) keepLease(id uint64) error {
 	l := &s.leases.all[at]
 	s.otherSum -= l.hash()
 	l.generation++
+	if !rule.Off(rule.AgeReset) {
+		l.age = leaseAge{}
+	}
 	s.otherSum += l.hash()
 	return nil
 }
@@ -200,6 +212,9 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 	}
 	if deleted > 0 {
 		s.revision++
+	}
+	if s.since(version11) && !rule.Off(rule.LeaseGeneration) {
+		s.leases.endedGeneration = max(s.leases.endedGeneration, l.generation)
 	}
 	s.leases.end(at)
 	s.size -= leaseBytes
@@ -229,7 +244,10 @@ func (s *State) lease(l lease) Lease {
 			}
 		}
 	}
-	return Lease{ID: l.id, TTL: time.Duration(l.ttl) * time.Millisecond, Generation: l.generation, Keys: keys, Owner: l.owner}
+	return Lease{
+		ID: l.id, TTL: time.Duration(l.ttl) * time.Millisecond, Generation: l.generation, Keys: keys, Owner: l.owner,
+		Elapsed: time.Duration(l.age.elapsed) * time.Millisecond,
+	}
 }
 
 // Leases returns all leases, in the order of their grants.

@@ -438,6 +438,7 @@ func holdsOf(kv KeyValue, exists bool, c *pb.Compare) bool {
 // modelOthers holds the leases and the remembered answers.
 type modelOthers struct {
 	lastID   uint64
+	ended    uint64 // the highest generation of a lease that has ended
 	leases   map[uint64]Lease
 	sessions map[uint64]modelSession
 	answers  []modelAnswer // in the order that they were given
@@ -471,7 +472,7 @@ func (m *model) applyOther(c *pb.Command) (r Result) {
 			m.lastID++
 			id = m.lastID
 		}
-		m.leases[id] = Lease{ID: id, TTL: time.Duration(ttl) * time.Millisecond, Generation: 1}
+		m.leases[id] = Lease{ID: id, TTL: time.Duration(ttl) * time.Millisecond, Generation: m.ended + 1}
 		return Result{ID: id}
 	case *pb.Command_KeepLease:
 		l, granted := m.leases[op.KeepLease.GetId()]
@@ -496,6 +497,9 @@ func (m *model) applyOther(c *pb.Command) (r Result) {
 			m.revision++
 		}
 		delete(m.leases, l.ID)
+		if m.version >= version11 {
+			m.ended = max(m.ended, l.Generation)
+		}
 	case *pb.Command_OpenSession:
 		for uint64(len(m.sessions)) >= m.settings.GetMaxSessions() {
 			m.closeSession(m.idlest())

@@ -126,6 +126,7 @@ func (rs *restorer) header(raw []byte) error {
 	if rs.since(version10) {
 		rs.history.compacted = h.GetCompacted()
 	}
+	rs.leases.leaseMarks = leaseMarks{h.GetLeaseTerm(), h.GetEndedGeneration()}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
 		return err

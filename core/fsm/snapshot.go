@@ -185,6 +185,8 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		Purged:              sn.others.purged,
 		Quotas:              quotas,
 		Baselines:           baselines,
+		LeaseTerm:           sn.others.marks.term,
+		EndedGeneration:     sn.others.marks.endedGeneration,
 	}
 }
 
@@ -264,6 +266,7 @@ type others struct {
 	lastID   uint64
 	answered uint64
 	leases   []lease
+	marks    leaseMarks
 	sessions []session
 	keyed    answers
 	access   *access.Rules
@@ -277,7 +280,7 @@ type others struct {
 
 func (s *State) copyOthers() others {
 	o := others{
-		lastID: s.lastID, answered: s.dedup.answered, leases: s.leases.list(),
+		lastID: s.lastID, answered: s.dedup.answered, leases: s.leases.list(), marks: s.leases.leaseMarks,
 		sessions: slices.Clone(s.dedup.sessions), keyed: s.dedup.keyed.clone(), access: s.Access(),
 		staged: s.staged, restored: s.restored, hold: s.hold,
 		clock: s.clock.view(), journal: s.journal.view(), purged: s.purged,
@@ -297,7 +300,9 @@ type othersWriter struct {
 
 func (w *othersWriter) write(o *others) error {
 	for _, l := range o.leases {
-		w.m.Leases = append(w.m.Leases, &snapshotpb.Lease{Id: l.id, TtlMs: l.ttl, Generation: l.generation, Owner: l.owner})
+		w.m.Leases = append(w.m.Leases, &snapshotpb.Lease{
+			Id: l.id, TtlMs: l.ttl, Generation: l.generation, Owner: l.owner, InheritedMs: l.age.inherited, ElapsedMs: l.age.elapsed,
+		})
 		if err := w.added(leaseBytes); err != nil {
 			return err
 		}
@@ -380,7 +385,7 @@ func (rs *restorer) others(raw []byte) error {
 		if n := len(rs.leases.all); l.GetId() > rs.lastID && !rs.since(version4) || l.GetGeneration() == 0 || l.GetId() == 0 || n > 0 && l.GetId() <= rs.leases.all[n-1].id {
 			return errors.New("its leases are invalid")
 		}
-		rs.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner()})
+		rs.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner(), leaseAge{l.GetInheritedMs(), l.GetElapsedMs()}})
 	}
 	for _, own := range m.GetSessions() {
 		if n := len(rs.dedup.sessions); own.GetId() > rs.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= rs.dedup.sessions[n-1].id {

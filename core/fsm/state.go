@@ -132,6 +132,7 @@ func (s *State) begin(e Entry) {
 	if s.clock.now/sharesRenewedEvery != before/sharesRenewedEvery {
 		s.renewShares()
 	}
+	s.inheritLeases()
 }
 
 // applyAll applies commands one after the other.
@@ -226,6 +227,8 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 		err = s.keepLease(op.KeepLease.GetId())
 	case *pb.Command_RevokeLease:
 		r.Deleted, err = s.revokeLease(op.RevokeLease.GetId(), op.RevokeLease.GetGeneration())
+	case *pb.Command_AgeLeases:
+		err = s.ageLeases(op.AgeLeases)
 	case *pb.Command_OpenSession:
 		r.ID = s.openSession(c.GetUser())
 	case *pb.Command_CloseSession:

@@ -67,12 +67,13 @@ type sums struct {
 	hold                              hold
 	clock, journal, purged            uint64
 	quotas                            *quotas
+	leases                            leaseMarks
 }
 
 func (s *State) sums() sums {
 	return sums{
 		s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored,
-		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged, s.quotas,
+		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged, s.quotas, s.leases.leaseMarks,
 	}
 }
 
@@ -117,6 +118,10 @@ func (s sums) checksum(h *history, settledSince []*bulk) uint64 {
 	}
 	if s.quotas != nil { // since version 9
 		b = appendFrame(b, 'q', s.quotas.hash)
+	}
+	if s.leases != (leaseMarks{}) { // since version 11
+		b = appendFrame(b, 'T', s.leases.term)
+		b = appendFrame(b, 'G', s.leases.endedGeneration)
 	}
 	return s.cluster + xxhash.Sum64(b)
 }

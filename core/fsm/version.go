@@ -39,6 +39,7 @@ const (
 	// Adds the reports about archives, and the right archive.
 	version10 = 10
 	// An announcement keeps the role of a member that is being replaced.
+	// The time that a lease has used carries over to later leaders, and its id never repeats a generation.
 	version11 = 11
 
 	newest = command.Version

@@ -219,6 +219,28 @@ var versionChanges = []struct {
 		rs.version = v.in
 		return rs.gaps(&snapshotpb.Journal{Restores: []*snapshotpb.Restore{{Discarded: []*snapshotpb.Period{{}}}}}) == nil
 	}},
+	{version11, "leases can be aged", accepts(command.AgeLeases(1, time.Second))},
+	{version11, "a new leader inherits leases", func(v *versioned) bool {
+		v.must(grantSeven()).Apply(9, 2, nil)
+		_, inherited := v.LeaseInherited(7)
+		return inherited
+	}},
+	{version11, "an expiry spares a lease that was granted again", func(v *versioned) bool {
+		return v.must(grantSeven(), command.RevokeLease(7, 0), grantSeven()).sparesSeven()
+	}},
+	{version11, "an expiry spares a lease that was granted again after a restore", func(v *versioned) bool {
+		return v.must(grantSeven()).must(v.restoring(put("a", "1"))...).must(grantSeven()).sparesSeven()
+	}},
+	{version11, "an expiry spares a lease that a restore brought back", func(v *versioned) bool {
+		return v.must(grantSeven(), command.RevokeLease(7, 0)).must(v.restoring(grantSeven())...).sparesSeven()
+	}},
+}
+
+func grantSeven() *pb.Command { return command.GrantLeaseWithID(7, time.Minute) }
+
+// sparesSeven reports whether lease 7 survives the expiry of the first lease with that id.
+func (v *versioned) sparesSeven() bool {
+	return errors.Is(v.try(command.RevokeLease(7, 1)).Err, ErrRenewed)
 }
 
 // Members of two releases diverge if a change takes effect before its version, or after it.

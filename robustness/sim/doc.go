@@ -63,7 +63,9 @@
 //   - Copies: a copy runs on beside its original; a node follows the leader of copies.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.
-//   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately.
+//   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately, or
+//     renews an inherited one without the log; logged time outlasts a renewal, counts against a
+//     renewed lease, or counts in a later term; an expiry hits a new lease with the same id.
 //   - Slowness: a leader stays although its disk is slow, or hangs; a node exits when its disk
 //     pauses; leases expire while the leader cannot serve renewals; the log is truncated while a
 //     member needs it; a follower ignores how long the leader's messages took; heartbeats wait

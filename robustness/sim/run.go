@@ -106,7 +106,9 @@ func Run(t *testing.T, config Config) *Result {
 	r := &Result{}
 	synctest.Test(t, func(*testing.T) { r.simulate(config) })
 	if !config.Slow {
+		reported := r.Violations
 		r.Verdict = r.History.Check(searchTimeout)
+		r.Violations = append(r.Violations, reported...)
 	}
 	return r
 }
@@ -163,7 +165,9 @@ func (r *Result) simulate(config Config) {
 		return
 	}
 	r.History = w.History
+	stopHolding := c.holdLeases()
 	r.Faults = c.injectFaults(config.Length)
+	stopHolding()
 	w.Stop()
 	c.trace("the faults are over")
 	within(2*time.Minute, "the cluster did not recover", c.awaitVoters)

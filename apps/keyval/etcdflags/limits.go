@@ -142,24 +142,4 @@ func (g *given) warnOfLimits(log *slog.Logger) {
 			log.Warn("a flag exceeds keyval's limit, which applies instead: larger requests are refused", "flag", g.label[c.name], "given", n, "limit", c.most)
 		}
 	}
-	if flags := g.leaseCheckpoints(); len(flags) > 0 {
-		log.Warn("keyval has no lease checkpoints: each new leader gives every lease its full TTL again, "+
-			"so a lease does not expire while leaders change more often than that", "flags", flags)
-	}
-}
-
-// leaseCheckpoints returns the flags that turn on lease checkpoints.
-func (g *given) leaseCheckpoints() (flags []string) {
-	for _, name := range []string{"enable-lease-checkpoint", "enable-lease-checkpoint-persist"} {
-		if g.on(name) {
-			flags = append(flags, g.label[name])
-		}
-	}
-	for _, gate := range splitList(g.text["feature-gates"]) {
-		name, value, _ := strings.Cut(gate, "=")
-		if on, _ := strconv.ParseBool(strings.TrimSpace(value)); on && strings.HasPrefix(name, "LeaseCheckpoint") {
-			return append(flags, g.label["feature-gates"])
-		}
-	}
-	return flags
 }

@@ -34,10 +34,7 @@ func TestWarnings(t *testing.T) {
 		{"--max-request-bytes 104857600", "flag=--max-request-bytes given=104857600 limit=33554432"},
 		{"ETCD_MAX_TXN_OPS=2000000", "flag=ETCD_MAX_TXN_OPS given=2000000 limit=1048576"},
 
-		{"--experimental-enable-lease-checkpoint", "its full TTL again"},
-		{"ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST=true", "its full TTL again"},
-		{"--feature-gates InitialCorruptCheck=true,LeaseCheckpoint=true", "its full TTL again"},
-		{"--feature-gates InitialCorruptCheck=true,LeaseCheckpoint=false --experimental-enable-lease-checkpoint=false", ""},
+		{"--feature-gates LeaseCheckpoint=true --experimental-enable-lease-checkpoint", ""},
 
 		{"ETCD_ENABLE_V2=true", "keyval has no v2 API"},
 		{"ETCD_EXPERIMENTAL_ENABLE_V2V3=/v2", "keyval has no v2 API"},

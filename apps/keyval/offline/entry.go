@@ -227,6 +227,8 @@ func viewCommand(c *pb.Command) commandView {
 		return commandView{Op: "keep_lease", Detail: fmt.Sprint(op.KeepLease.GetId())}
 	case *pb.Command_RevokeLease:
 		return commandView{Op: "revoke_lease", Detail: fmt.Sprintf("%d generation=%d", op.RevokeLease.GetId(), op.RevokeLease.GetGeneration())}
+	case *pb.Command_AgeLeases:
+		return commandView{Op: "age_leases", Detail: fmt.Sprintf("term=%d elapsed_ms=%d", op.AgeLeases.GetTerm(), op.AgeLeases.GetElapsedMs())}
 	case *pb.Command_OpenSession:
 		return commandView{Op: "open_session"}
 	case *pb.Command_CloseSession:

@@ -50,6 +50,7 @@ func TestCommandsAreShown(t *testing.T) {
 		{command.GrantLease(time.Minute), "grant_lease ttl=1m0s"},
 		{command.KeepLease(3), "keep_lease 3"},
 		{command.RevokeLease(3, 2), "revoke_lease 3 generation=2"},
+		{command.AgeLeases(3, time.Second), "age_leases term=3 elapsed_ms=1000"},
 		{command.OpenSession(), "open_session"},
 		{command.CloseSession(4), "close_session 4"},
 		{command.Configure(&pb.Settings{MaxKeyBytes: proto.Uint64(9), QuotaBytes: proto.Uint64(0)}), "configure quota_bytes=0 max_key_bytes=9"},

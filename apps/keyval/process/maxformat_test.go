@@ -271,7 +271,7 @@ func (h *heldCluster) use() {
 		{"put", "-m", "a message", "team/secret", "old"},
 		{"put", "team/secret", "new"},
 		{"purge", "team/secret"},
-		{"put", "-ttl", "2s", "brief", "value"},
+		{"put", "-ttl", "2s", "brief", "value"}, // the next leader inherits it, and must not log its age
 	} {
 		h.must(binary, args...)
 	}

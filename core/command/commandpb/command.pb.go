@@ -312,7 +312,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -424,6 +424,7 @@ type Command struct {
 	//	*Command_SetQuota
 	//	*Command_ReportArchive
 	//	*Command_ForgetArchive
+	//	*Command_AgeLeases
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -770,6 +771,15 @@ func (x *Command) GetForgetArchive() *ForgetArchive {
 	return nil
 }
 
+func (x *Command) GetAgeLeases() *AgeLeases {
+	if x != nil {
+		if x, ok := x.Op.(*Command_AgeLeases); ok {
+			return x.AgeLeases
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -878,6 +888,10 @@ type Command_ForgetArchive struct {
 	ForgetArchive *ForgetArchive `protobuf:"bytes,41,opt,name=forget_archive,json=forgetArchive,proto3,oneof"` // since version 10
 }
 
+type Command_AgeLeases struct {
+	AgeLeases *AgeLeases `protobuf:"bytes,42,opt,name=age_leases,json=ageLeases,proto3,oneof"` // since version 11
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -929,6 +943,8 @@ func (*Command_SetQuota) isCommand_Op() {}
 func (*Command_ReportArchive) isCommand_Op() {}
 
 func (*Command_ForgetArchive) isCommand_Op() {}
+
+func (*Command_AgeLeases) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -2016,6 +2032,61 @@ func (x *RevokeLease) GetGeneration() uint64 {
 	return 0
 }
 
+// AgeLeases counts time against each lease that the log has not granted or renewed in this term, so
+// that later leaders give it only the rest of its TTL. Only leaders propose it.
+type AgeLeases struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The term in which the time passed. In an entry of another term, the command changes nothing.
+	Term          uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	ElapsedMs     uint64 `protobuf:"varint,2,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgeLeases) Reset() {
+	*x = AgeLeases{}
+	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgeLeases) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgeLeases) ProtoMessage() {}
+
+func (x *AgeLeases) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgeLeases.ProtoReflect.Descriptor instead.
+func (*AgeLeases) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *AgeLeases) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *AgeLeases) GetElapsedMs() uint64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
+}
+
 // Compact gives up the history before a revision, which can still be read. Since version 7 it also
 // renews the hold on the history, even if the revision is already compacted.
 type Compact struct {
@@ -2031,7 +2102,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2114,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2127,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Compact) GetRevision() uint64 {
@@ -2089,7 +2160,7 @@ type HoldHistory struct {
 
 func (x *HoldHistory) Reset() {
 	*x = HoldHistory{}
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2172,7 @@ func (x *HoldHistory) String() string {
 func (*HoldHistory) ProtoMessage() {}
 
 func (x *HoldHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2185,7 @@ func (x *HoldHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldHistory.ProtoReflect.Descriptor instead.
 func (*HoldHistory) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HoldHistory) GetChange() isHoldHistory_Change {
@@ -2196,7 +2267,7 @@ type Revert struct {
 
 func (x *Revert) Reset() {
 	*x = Revert{}
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2279,7 @@ func (x *Revert) String() string {
 func (*Revert) ProtoMessage() {}
 
 func (x *Revert) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2292,7 @@ func (x *Revert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revert.ProtoReflect.Descriptor instead.
 func (*Revert) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Revert) GetFrom() []byte {
@@ -2278,7 +2349,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2361,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2374,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Purge) GetFrom() []byte {
@@ -2335,7 +2406,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2418,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2431,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Quota) GetPrefix() []byte {
@@ -2400,7 +2471,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2483,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2496,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 // CloseSession forgets a session.
@@ -2438,7 +2509,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2450,7 +2521,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2463,7 +2534,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CloseSession) GetId() uint64 {
@@ -2486,7 +2557,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2569,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2582,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -2568,7 +2639,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2651,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2664,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Settings) GetHistoryRevisions() uint64 {
@@ -2711,7 +2782,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2794,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2807,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2779,7 +2850,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2862,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2875,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Member) GetId() string {
@@ -2930,7 +3001,7 @@ type Announcement struct {
 
 func (x *Announcement) Reset() {
 	*x = Announcement{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3013,7 @@ func (x *Announcement) String() string {
 func (*Announcement) ProtoMessage() {}
 
 func (x *Announcement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3026,7 @@ func (x *Announcement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announcement.ProtoReflect.Descriptor instead.
 func (*Announcement) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Announcement) GetEtcdId() uint64 {
@@ -3010,7 +3081,7 @@ type WithdrawMember struct {
 
 func (x *WithdrawMember) Reset() {
 	*x = WithdrawMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3093,7 @@ func (x *WithdrawMember) String() string {
 func (*WithdrawMember) ProtoMessage() {}
 
 func (x *WithdrawMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3106,7 @@ func (x *WithdrawMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawMember.ProtoReflect.Descriptor instead.
 func (*WithdrawMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WithdrawMember) GetEtcdId() uint64 {
@@ -3059,7 +3130,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3142,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3155,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MemberKey) GetAuthority() string {
@@ -3112,7 +3183,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3124,7 +3195,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3137,7 +3208,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -3161,7 +3232,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3244,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3257,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -3221,7 +3292,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3304,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3317,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -3274,7 +3345,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3357,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3370,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -3374,7 +3445,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3457,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3470,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *User) GetId() uint64 {
@@ -3458,7 +3529,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3541,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3554,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Role) GetName() string {
@@ -3521,7 +3592,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3533,7 +3604,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3546,7 +3617,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -3600,7 +3671,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3683,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3696,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Token) GetId() uint64 {
@@ -3718,7 +3789,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3801,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3814,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3977,7 +4048,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4060,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4073,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -4043,7 +4114,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4055,7 +4126,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4068,7 +4139,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UserRole) GetUser() string {
@@ -4097,7 +4168,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4180,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4193,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -4156,7 +4227,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4239,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[42]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4252,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -4202,7 +4273,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4285,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[43]
+	mi := &file_command_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4298,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -4254,7 +4325,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[44]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4337,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[44]
+	mi := &file_command_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4350,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -4305,7 +4376,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[45]
+	mi := &file_command_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4317,7 +4388,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[45]
+	mi := &file_command_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4330,7 +4401,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -4376,7 +4447,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[46]
+	mi := &file_command_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4388,7 +4459,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[46]
+	mi := &file_command_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4401,7 +4472,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -4454,7 +4525,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_command_commandpb_command_proto_msgTypes[47]
+	mi := &file_command_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4466,7 +4537,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[47]
+	mi := &file_command_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4479,7 +4550,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Archive) GetName() string {
@@ -4562,7 +4633,7 @@ type ForgetArchive struct {
 
 func (x *ForgetArchive) Reset() {
 	*x = ForgetArchive{}
-	mi := &file_command_commandpb_command_proto_msgTypes[48]
+	mi := &file_command_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4645,7 @@ func (x *ForgetArchive) String() string {
 func (*ForgetArchive) ProtoMessage() {}
 
 func (x *ForgetArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[48]
+	mi := &file_command_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4658,7 @@ func (x *ForgetArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetArchive.ProtoReflect.Descriptor instead.
 func (*ForgetArchive) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ForgetArchive) GetName() string {
@@ -4604,7 +4675,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xf6\x0f\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xb5\x10\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4647,7 +4718,9 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x0fwithdraw_member\x18& \x01(\v2!.keyval.command.v1.WithdrawMemberH\x00R\x0ewithdrawMember\x127\n" +
 	"\tset_quota\x18' \x01(\v2\x18.keyval.command.v1.QuotaH\x00R\bsetQuota\x12C\n" +
 	"\x0ereport_archive\x18( \x01(\v2\x1a.keyval.command.v1.ArchiveH\x00R\rreportArchive\x12I\n" +
-	"\x0eforget_archive\x18) \x01(\v2 .keyval.command.v1.ForgetArchiveH\x00R\rforgetArchiveB\x04\n" +
+	"\x0eforget_archive\x18) \x01(\v2 .keyval.command.v1.ForgetArchiveH\x00R\rforgetArchive\x12=\n" +
+	"\n" +
+	"age_leases\x18* \x01(\v2\x1c.keyval.command.v1.AgeLeasesH\x00R\tageLeasesB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -4735,7 +4808,11 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"A\n" +
+	"generation\">\n" +
+	"\tAgeLeases\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\x02 \x01(\x04R\telapsedMs\"A\n" +
 	"\aCompact\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
 	"\blossless\x18\x02 \x01(\rR\blossless\"\x83\x01\n" +
@@ -4977,7 +5054,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -5000,109 +5077,111 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*GrantLease)(nil),     // 18: keyval.command.v1.GrantLease
 	(*KeepLease)(nil),      // 19: keyval.command.v1.KeepLease
 	(*RevokeLease)(nil),    // 20: keyval.command.v1.RevokeLease
-	(*Compact)(nil),        // 21: keyval.command.v1.Compact
-	(*HoldHistory)(nil),    // 22: keyval.command.v1.HoldHistory
-	(*Revert)(nil),         // 23: keyval.command.v1.Revert
-	(*Purge)(nil),          // 24: keyval.command.v1.Purge
-	(*Quota)(nil),          // 25: keyval.command.v1.Quota
-	(*OpenSession)(nil),    // 26: keyval.command.v1.OpenSession
-	(*CloseSession)(nil),   // 27: keyval.command.v1.CloseSession
-	(*Configure)(nil),      // 28: keyval.command.v1.Configure
-	(*Settings)(nil),       // 29: keyval.command.v1.Settings
-	(*InitCluster)(nil),    // 30: keyval.command.v1.InitCluster
-	(*Member)(nil),         // 31: keyval.command.v1.Member
-	(*Announcement)(nil),   // 32: keyval.command.v1.Announcement
-	(*WithdrawMember)(nil), // 33: keyval.command.v1.WithdrawMember
-	(*MemberKey)(nil),      // 34: keyval.command.v1.MemberKey
-	(*SetMember)(nil),      // 35: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 36: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 37: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 38: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 39: keyval.command.v1.User
-	(*Role)(nil),           // 40: keyval.command.v1.Role
-	(*Permission)(nil),     // 41: keyval.command.v1.Permission
-	(*Token)(nil),          // 42: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 43: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 44: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 45: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 46: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 47: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 48: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 49: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 50: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 51: keyval.command.v1.RestoreBackup
-	(*Archive)(nil),        // 52: keyval.command.v1.Archive
-	(*ForgetArchive)(nil),  // 53: keyval.command.v1.ForgetArchive
+	(*AgeLeases)(nil),      // 21: keyval.command.v1.AgeLeases
+	(*Compact)(nil),        // 22: keyval.command.v1.Compact
+	(*HoldHistory)(nil),    // 23: keyval.command.v1.HoldHistory
+	(*Revert)(nil),         // 24: keyval.command.v1.Revert
+	(*Purge)(nil),          // 25: keyval.command.v1.Purge
+	(*Quota)(nil),          // 26: keyval.command.v1.Quota
+	(*OpenSession)(nil),    // 27: keyval.command.v1.OpenSession
+	(*CloseSession)(nil),   // 28: keyval.command.v1.CloseSession
+	(*Configure)(nil),      // 29: keyval.command.v1.Configure
+	(*Settings)(nil),       // 30: keyval.command.v1.Settings
+	(*InitCluster)(nil),    // 31: keyval.command.v1.InitCluster
+	(*Member)(nil),         // 32: keyval.command.v1.Member
+	(*Announcement)(nil),   // 33: keyval.command.v1.Announcement
+	(*WithdrawMember)(nil), // 34: keyval.command.v1.WithdrawMember
+	(*MemberKey)(nil),      // 35: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 36: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 37: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 38: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 39: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 40: keyval.command.v1.User
+	(*Role)(nil),           // 41: keyval.command.v1.Role
+	(*Permission)(nil),     // 42: keyval.command.v1.Permission
+	(*Token)(nil),          // 43: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 44: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 45: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 46: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 47: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 48: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 49: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 50: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 51: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 52: keyval.command.v1.RestoreBackup
+	(*Archive)(nil),        // 53: keyval.command.v1.Archive
+	(*ForgetArchive)(nil),  // 54: keyval.command.v1.ForgetArchive
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
-	30, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	35, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	36, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	37, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	31, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
+	36, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	37, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	38, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
 	20, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
-	26, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
-	27, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
-	28, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	43, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	38, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	50, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	51, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
-	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
-	22, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
-	23, // 20: keyval.command.v1.Command.revert:type_name -> keyval.command.v1.Revert
-	24, // 21: keyval.command.v1.Command.purge:type_name -> keyval.command.v1.Purge
-	32, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
-	33, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
-	25, // 24: keyval.command.v1.Command.set_quota:type_name -> keyval.command.v1.Quota
-	52, // 25: keyval.command.v1.Command.report_archive:type_name -> keyval.command.v1.Archive
-	53, // 26: keyval.command.v1.Command.forget_archive:type_name -> keyval.command.v1.ForgetArchive
-	9,  // 27: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 28: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 29: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 30: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 31: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 32: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 33: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 34: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 35: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 36: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 37: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 38: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 39: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 40: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	7,  // 41: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
-	29, // 42: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	34, // 43: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	31, // 44: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 45: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 46: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	41, // 47: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 48: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 49: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	39, // 50: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	44, // 51: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	45, // 52: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	45, // 53: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	40, // 54: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	46, // 55: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	46, // 56: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	42, // 57: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	47, // 58: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	48, // 59: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	49, // 60: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	41, // 61: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 62: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	27, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
+	28, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
+	29, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
+	44, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	39, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	51, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	52, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	22, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
+	23, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
+	24, // 20: keyval.command.v1.Command.revert:type_name -> keyval.command.v1.Revert
+	25, // 21: keyval.command.v1.Command.purge:type_name -> keyval.command.v1.Purge
+	33, // 22: keyval.command.v1.Command.announce_member:type_name -> keyval.command.v1.Announcement
+	34, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
+	26, // 24: keyval.command.v1.Command.set_quota:type_name -> keyval.command.v1.Quota
+	53, // 25: keyval.command.v1.Command.report_archive:type_name -> keyval.command.v1.Archive
+	54, // 26: keyval.command.v1.Command.forget_archive:type_name -> keyval.command.v1.ForgetArchive
+	21, // 27: keyval.command.v1.Command.age_leases:type_name -> keyval.command.v1.AgeLeases
+	9,  // 28: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 29: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 30: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 31: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 32: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 33: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 34: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 35: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 36: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 37: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 38: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	22, // 39: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 40: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 41: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 42: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	30, // 43: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	35, // 44: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	32, // 45: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 46: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 47: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	42, // 48: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 49: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 50: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	40, // 51: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	45, // 52: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	46, // 53: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	46, // 54: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	41, // 55: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	47, // 56: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	47, // 57: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	43, // 58: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	48, // 59: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	49, // 60: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	50, // 61: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	42, // 62: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 63: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -5137,6 +5216,7 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_SetQuota)(nil),
 		(*Command_ReportArchive)(nil),
 		(*Command_ForgetArchive)(nil),
+		(*Command_AgeLeases)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -5157,17 +5237,17 @@ func file_command_commandpb_command_proto_init() {
 		(*Operation_Scan)(nil),
 		(*Operation_Txn)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[17].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[18].OneofWrappers = []any{
 		(*HoldHistory_Renew)(nil),
 		(*HoldHistory_Release)(nil),
 		(*HoldHistory_MaxBytes)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[24].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[33].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[25].OneofWrappers = []any{}
+	file_command_commandpb_command_proto_msgTypes[34].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[38].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[39].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -5188,7 +5268,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -85,9 +85,13 @@ type Header struct {
 	// The highest revision to which a client has compacted the history. Since version 10.
 	Compacted uint64 `protobuf:"varint,32,opt,name=compacted,proto3" json:"compacted,omitempty"`
 	// Ascending by name. Since version 10.
-	Archives      []*commandpb.Archive `protobuf:"bytes,33,rep,name=archives,proto3" json:"archives,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Archives []*commandpb.Archive `protobuf:"bytes,33,rep,name=archives,proto3" json:"archives,omitempty"`
+	// The term whose leader last inherited the leases, and the highest generation of a lease that has
+	// ended. Since version 11.
+	LeaseTerm       uint64 `protobuf:"varint,34,opt,name=lease_term,json=leaseTerm,proto3" json:"lease_term,omitempty"`
+	EndedGeneration uint64 `protobuf:"varint,35,opt,name=ended_generation,json=endedGeneration,proto3" json:"ended_generation,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Header) Reset() {
@@ -335,6 +339,20 @@ func (x *Header) GetArchives() []*commandpb.Archive {
 		return x.Archives
 	}
 	return nil
+}
+
+func (x *Header) GetLeaseTerm() uint64 {
+	if x != nil {
+		return x.LeaseTerm
+	}
+	return 0
+}
+
+func (x *Header) GetEndedGeneration() uint64 {
+	if x != nil {
+		return x.EndedGeneration
+	}
+	return 0
 }
 
 // Predecessor is a cluster from which another was recovered, and the last log entry that they share.
@@ -712,7 +730,11 @@ type Lease struct {
 	TtlMs      uint64                 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	Generation uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// ID of the owning user; 0 if any user may use it. Since version 3.
-	Owner         uint64 `protobuf:"varint,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner uint64 `protobuf:"varint,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	// When a leader first inherited this generation, on the history's clock, or 0 if none has; and how
+	// much of the TTL has been counted since. Since version 11.
+	InheritedMs   int64  `protobuf:"varint,5,opt,name=inherited_ms,json=inheritedMs,proto3" json:"inherited_ms,omitempty"`
+	ElapsedMs     uint64 `protobuf:"varint,6,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -771,6 +793,20 @@ func (x *Lease) GetGeneration() uint64 {
 func (x *Lease) GetOwner() uint64 {
 	if x != nil {
 		return x.Owner
+	}
+	return 0
+}
+
+func (x *Lease) GetInheritedMs() int64 {
+	if x != nil {
+		return x.InheritedMs
+	}
+	return 0
+}
+
+func (x *Lease) GetElapsedMs() uint64 {
+	if x != nil {
+		return x.ElapsedMs
 	}
 	return 0
 }
@@ -1851,7 +1887,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xa0\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xea\n" +
 	"\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
@@ -1889,7 +1925,10 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\tbaselines\x18\x1e \x03(\v2\x1c.keyval.snapshot.v1.BaselineR\tbaselines\x12C\n" +
 	"\fpredecessors\x18\x1f \x03(\v2\x1f.keyval.snapshot.v1.PredecessorR\fpredecessors\x12\x1c\n" +
 	"\tcompacted\x18  \x01(\x04R\tcompacted\x126\n" +
-	"\barchives\x18! \x03(\v2\x1a.keyval.command.v1.ArchiveR\barchives\"B\n" +
+	"\barchives\x18! \x03(\v2\x1a.keyval.command.v1.ArchiveR\barchives\x12\x1d\n" +
+	"\n" +
+	"lease_term\x18\" \x01(\x04R\tleaseTerm\x12)\n" +
+	"\x10ended_generation\x18# \x01(\x04R\x0fendedGeneration\"B\n" +
 	"\vPredecessor\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -1914,14 +1953,17 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\aanswers\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.AnswerR\aanswers\x12-\n" +
 	"\x05roles\x18\x04 \x03(\v2\x17.keyval.command.v1.RoleR\x05roles\x12-\n" +
 	"\x05users\x18\x05 \x03(\v2\x17.keyval.command.v1.UserR\x05users\x120\n" +
-	"\x06tokens\x18\x06 \x03(\v2\x18.keyval.command.v1.TokenR\x06tokens\"d\n" +
+	"\x06tokens\x18\x06 \x03(\v2\x18.keyval.command.v1.TokenR\x06tokens\"\xa6\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x04R\x05ttlMs\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\x04R\x05owner\"g\n" +
+	"\x05owner\x18\x04 \x01(\x04R\x05owner\x12!\n" +
+	"\finherited_ms\x18\x05 \x01(\x03R\vinheritedMs\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\x06 \x01(\x04R\telapsedMs\"g\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\"\n" +

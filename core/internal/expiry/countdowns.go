@@ -10,8 +10,8 @@ import (
 )
 
 // countdowns are the leader's lease timers. A timer starts when the committed grant or renewal is
-// applied here, or when a renewal bypasses the log, and restarts with each new leader. A lease
-// therefore never expires early.
+// applied here, or when a renewal bypasses the log, and restarts with each new leader, less
+// the time that has certainly passed. A lease therefore never expires early.
 type countdowns struct {
 	mu     sync.Mutex
 	leases map[uint64]*countdown // by id; nil while this node does not lead
@@ -66,6 +66,13 @@ func (c *countdowns) clock() time.Duration {
 	return now.Sub(c.began) - c.stalled
 }
 
+// now reads the clock.
+func (c *countdowns) now() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clock()
+}
+
 // tick reads the clock, and sets whether it is stopped until the next tick.
 func (c *countdowns) tick(stopped bool) {
 	c.mu.Lock()
@@ -80,7 +87,7 @@ func (c *countdowns) add(leases []fsm.Lease) {
 	for _, l := range leases {
 		c.mu.Lock()
 		if c.leases[l.ID] == nil {
-			c.noteLocked(l.ID, withFullTTL(l), true, false)
+			c.noteLocked(l.ID, asInherited(l), true, !logsInherited())
 		}
 		c.mu.Unlock()
 	}
@@ -114,7 +121,7 @@ func (c *countdowns) applied(commands []*pb.Command, results []fsm.Result, state
 			continue
 		}
 		l, found := state.FindLease(id)
-		c.note(id, l, found, begins)
+		c.note(id, l, found, begins && !results[i].Repeated) // a retry leaves the generation as it is
 	}
 }
 
@@ -142,7 +149,7 @@ func (c *countdowns) noteLocked(id uint64, l fsm.Lease, found, begins bool) {
 	case !found:
 		return
 	case d == nil:
-		d = &countdown{id: id, ttl: l.TTL, deadline: c.clock() + l.TTL, heapIndex: -1, settled: begins}
+		d = &countdown{id: id, ttl: l.TTL, deadline: c.clock() + l.TTL - l.Elapsed, heapIndex: -1, settled: begins}
 		c.leases[id] = d
 	case renewed(l, d.generation):
 		d.deadline, d.settled = c.clock()+l.TTL, begins
@@ -243,7 +250,7 @@ func (c *countdowns) remaining(l fsm.Lease) (left time.Duration, known bool) {
 	case c.leases == nil:
 		return 0, false
 	case d == nil || d.generation != l.Generation: // its timer is about to start
-		return l.TTL, true
+		return l.TTL - l.Elapsed, true
 	default:
 		return max(0, d.deadline-c.clock()), true
 	}

@@ -4,8 +4,10 @@
 // only a lease's first renewal in its term, and the first after an attempted revocation. Others
 // reset the timer once a quorum has confirmed its leadership, in a round shared with linearizable
 // reads. No lease expires early: the timer starts when the leader applies a grant or confirms a
-// renewal, restarts with each leader, and excludes time during which the process was paused or
-// the log was stalled. A renewal that arrives in time keeps its lease alive until it is answered.
+// renewal, and excludes time during which the process was paused or the log was stalled. A renewal
+// that arrives in time keeps its lease alive until this leader has answered it.
+//
+// A new leader restarts each timer, less the time that its predecessors have logged; see aging.go.
 package expiry
 
 import (
@@ -90,7 +92,9 @@ func (t *Timers) Lead(ctx context.Context) {
 			c.tick(t.raft.StalledFor() >= maxEntryWait && excusesStalls() || t.cfg.Hold != nil && t.cfg.Hold())
 		}
 	})
-	c.add(t.raft.State().Leases())
+	leases := t.raft.State().Leases()
+	c.add(leases)
+	ticking.Go(func() { t.age(ctx, leases) })
 	for ctx.Err() == nil {
 		due := c.due(t.cfg.MaxPerEntry)
 		if len(due) == 0 || !t.revoke(ctx, due) {
@@ -144,8 +148,8 @@ func (t *Timers) Suspend(c *pb.Command) (release func(error)) {
 
 // Renew restarts the timer of a lease without a log entry. A quorum confirms, after the renewal
 // arrived, that this node is the leader, so any later leader starts its timer after that and with
-// the full TTL. Once the commits of earlier leaders are applied, none of their revocations is still
-// pending.
+// the full TTL: the log counts time only against inherited leases. Once the commits of earlier leaders
+// are applied, none of their revocations is still pending.
 //
 // done is false if c is no renewal, or must go through the log. In that case nothing was changed.
 func (t *Timers) Renew(ctx context.Context, c *pb.Command) (result fsm.Result, done bool, err error) {
@@ -160,7 +164,8 @@ func (t *Timers) Renew(ctx context.Context, c *pb.Command) (result fsm.Result, d
 	if err := state.Authorize(c); err != nil {
 		return fsm.Result{Revision: state.Revision(), Err: err}, true, nil
 	}
-	if !clocks.renew(id) {
+	// The timers may be those of an earlier term, or predate an upgrade.
+	if _, inherited := state.LeaseInherited(id); inherited && logsInherited() || !clocks.renew(id) {
 		return fsm.Result{}, false, nil
 	}
 	return fsm.Result{Revision: state.Revision()}, true, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
 
@@ -42,6 +43,9 @@ type fakeLog struct {
 
 	mu        sync.Mutex
 	depose    context.CancelFunc
+	term      uint64
+	version   uint32
+	entries   int                  // that were proposed
 	promised  map[uint64]time.Time // until when each lease must last
 	inFlight  []*pb.Command
 	hungSince time.Time
@@ -51,7 +55,7 @@ type fakeLog struct {
 }
 
 func newLog(t *testing.T) *fakeLog {
-	l := &fakeLog{t: t, state: fsm.New(), promised: map[uint64]time.Time{}}
+	l := &fakeLog{t: t, state: fsm.New(), version: command.Version, promised: map[uint64]time.Time{}}
 	l.timers = New(Config{MaxPerEntry: 2, Logger: slog.New(slog.DiscardHandler)}, l)
 	return l
 }
@@ -63,6 +67,8 @@ func (l *fakeLog) lead() {
 			ctx, cancel := context.WithCancel(l.t.Context())
 			l.mu.Lock()
 			l.depose = cancel
+			l.term++
+			l.apply(command.Noop())
 			l.mu.Unlock()
 			l.timers.Lead(ctx)
 		}
@@ -72,7 +78,7 @@ func (l *fakeLog) lead() {
 
 func (l *fakeLog) apply(commands ...*pb.Command) []fsm.Result {
 	index, _ := l.state.Index()
-	results := l.state.ApplyEntry(fsm.Entry{Index: index + 1, Term: 1, Version: command.Version, Commands: commands}, nil)
+	results := l.state.ApplyEntry(fsm.Entry{Index: index + 1, Term: l.term, Version: l.version, Time: time.Now(), Commands: commands}, nil)
 	l.timers.Applied(commands, results, l.state)
 	for id, until := range l.promised {
 		if _, found := l.state.FindLease(id); !found && time.Now().Before(until) {
@@ -99,12 +105,18 @@ func (l *fakeLog) Confirm(ctx context.Context) error {
 	return err
 }
 
-func (l *fakeLog) ProposeAll(_ context.Context, commands []*pb.Command) ([]fsm.Result, error) {
+func (l *fakeLog) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
+	for len(commands) > 0 && commands[0].GetAgeLeases() != nil && l.StalledFor() > 0 { // it cannot overtake a renewal
+		if !await.Sleep(ctx, expiryInterval) || ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if commands != nil {
 		l.apply(l.inFlight...)
 		l.inFlight = nil
+		l.entries++
 	}
 	if l.steps++; l.steps != l.failAt {
 		return l.apply(commands...), nil
@@ -160,6 +172,18 @@ func TestFailureAtEachStep(t *testing.T) {
 		client func(*fakeLog)
 	}{
 		{"abandoned", 5, func(*fakeLog) {}},
+		{"abandoned during elections", 1, func(l *fakeLog) {
+			for range 4 {
+				l.electAfter(ttl * 9 / 10)
+			}
+		}},
+		{"renewed late during elections", 2, func(l *fakeLog) {
+			for range 3 {
+				time.Sleep(ttl * 8 / 10)
+				_ = l.renew(1) // it may have failed before
+				l.electAfter(ttl / 10)
+			}
+		}},
 		{"renewed in time", 1, func(l *fakeLog) {
 			for range 4 {
 				time.Sleep(ttl - time.Second)
@@ -242,9 +266,9 @@ func TestFailedRevocationLeavesNewTimerAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLog(t)
 		l.failAt, l.fault = 1, fault{hangs: true}
+		l.lead()
 		l.apply(command.GrantLeaseWithID(1, ttl))
 		backup := l.state.Leases()
-		l.lead()
 		time.Sleep(2 * ttl)
 		l.apply(command.RevokeLease(1, 0))
 		l.timers.Restart(backup)

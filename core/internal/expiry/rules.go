@@ -9,14 +9,17 @@ import (
 
 // "make controls" breaks each of these rules in turn, to check that the simulation notices.
 
-// withFullTTL returns a lease as a new leader times it. The lease gets its full TTL again, because
-// only the old leader knew when it was last renewed.
-func withFullTTL(l fsm.Lease) fsm.Lease {
+// asInherited returns a lease as a new leader times it. The lease gets all the time that the log has
+// not counted, because only the old leader knew when it was last renewed.
+func asInherited(l fsm.Lease) fsm.Lease {
 	if rule.Off(rule.LeaseExtension) {
 		l.TTL = 0
 	}
 	return l
 }
+
+// logsInherited reports whether the renewal of an inherited lease must go through the log.
+func logsInherited() bool { return !rule.Off(rule.LoggedRenewal) }
 
 // renewed reports whether a lease was renewed since it had that generation.
 func renewed(l fsm.Lease, generation uint64) bool {

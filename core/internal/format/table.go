@@ -113,6 +113,8 @@ var entryRows = []row{
 	{10, refuse, "ForgetArchive", "name"},
 
 	{11, refuse, "Announcement", "replaces drained"},
+	{11, refuse, "Command", "age_leases"},
+	{11, refuse, "AgeLeases", "term elapsed_ms"},
 }
 
 // snapshotRows covers snapshot.proto. A state of an older version must leave these fields empty, which
@@ -168,4 +170,7 @@ var snapshotRows = []row{
 	{10, refuse, "Predecessor", "cluster_id index"},
 	{10, refuse, "Restore", "discarded"},
 	{10, refuse, "Period", "first_revision last_revision since_ms until_ms"},
+
+	{11, refuse, "Header", "lease_term ended_generation"},
+	{11, refuse, "Lease", "inherited_ms elapsed_ms"},
 }

@@ -6,7 +6,7 @@ package rule
 // The rules that can be switched off.
 const (
 	LeaseRenewal   = "lease-renewal"   // a renewal counts from when it was committed
-	LeaseExtension = "lease-extension" // leases get their full TTL again under a new leader
+	LeaseExtension = "lease-extension" // a new leader gives a lease all the time that the log has not counted
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
 	OwnDisk        = "own-disk"        // a leader counts itself in a majority only for what is on its disk
 	FollowerQuorum = "follower-quorum" // a leader commits without its disk only if the followers alone are a majority
@@ -25,6 +25,15 @@ const (
 	EarlyMajority  = "early-majority"  // an early election begins only if a majority suspects the leader
 	OwnFault       = "own-fault"       // a follower that reaches no majority does not blame its leader
 	GrantedLease   = "granted-lease"   // an early election waits for the leader leases that were granted
+)
+
+// The rules that keep a lease from ending early although its time carries over to later leaders.
+const (
+	LoggedRenewal   = "logged-renewal"   // the renewal of an inherited lease goes through the log
+	AgeReset        = "age-reset"        // a renewal discards the time that was counted against its lease
+	AgeInherited    = "age-inherited"    // time counts only against inherited leases
+	AgeTerm         = "age-term"         // time counts only in the term in which it passed
+	LeaseGeneration = "lease-generation" // a lease shares no generation with an earlier one of its id
 )
 
 // The rules of restores that can be switched off. The operator test checks them.
