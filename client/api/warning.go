@@ -29,6 +29,7 @@ const (
 	WarningFiles         = "files"          // the node is near its limit of open files
 	WarningHistory       = "history"        // the history is near its limit, or does not fit in memory
 	WarningDataDirectory = "data_directory" // the data directory has vanished
+	WarningClaimed       = "claimed"        // another cluster calls this node as its member
 
 	WarningSilent    = "silent"    // the leader has not heard from Member for a long time
 	WarningBehind    = "behind"    // Member lacks log entries

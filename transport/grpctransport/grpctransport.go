@@ -62,6 +62,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 		addr:     raft.ServerAddress(addr),
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		creds:    newCreds(conf, c.Peers),
+		claims:   c.Claims,
 		warnings: throttle.New(log),
 		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: standby.KeepAlive}, Logger: log},
 		requests: make(chan raft.RPC),
@@ -81,6 +82,7 @@ type network struct {
 	addr     raft.ServerAddress
 	self     identity.Node
 	creds    creds
+	claims   rafttransport.ClaimObserver // may be nil
 	warnings *throttle.Warnings
 	names    resolve.Dialer
 	uplink   flow.Uplink

@@ -71,6 +71,9 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 	caller, want, err := introduced(call.Header)
 	if err == nil {
 		err = n.self.Receive(caller, want)
+		if n.claims != nil && n.self.ClaimedBy(caller, want, from.AuthInfo.(*inbound).peerCert) {
+			n.claims.Claimed(caller.Cluster, caller.ID)
+		}
 	}
 	if err == nil {
 		err = caller.Proven(from.AuthInfo.(*inbound).peerCert)

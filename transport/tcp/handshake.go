@@ -229,7 +229,7 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 			reason = hello.from.Proven(certificate(c))
 		}
 		if reason != nil {
-			claims := hello.want == self.ID && hello.from.ID != self.ID && hello.from.Proven(certificate(c)) == nil
+			claims := self.ClaimedBy(hello.from, hello.want, certificate(c))
 			verdict, err = kindOtherNode, &untrustedError{reason: reason.Error(), claims: claims}
 		}
 		if !self.SameCluster(hello.from) {

@@ -149,6 +149,10 @@ func faults() []fault {
 			x.Members[1].Readiness, x.Members[1].Status.DivergedFrom = nil, []string{"node2"}
 		}, "from that of node2"},
 		{"log-store", 3, func(x *Examination) { x.Members[1].Readiness = check("an append hangs", "log_store") }, "an append hangs"},
+		{"claimed", 3, func(x *Examination) {
+			w := api.Warning{Code: api.WarningClaimed, Message: "node b of cluster old lists it as a member"}
+			x.Members[1].Status.Usage = &api.Usage{Warnings: []string{w.String()}, WarningDetails: []api.Warning{w}}
+		}, "node b of cluster old"},
 		{"directory-vanished no-majority-to-spare", 3, func(x *Examination) {
 			x.Members[1].Readiness, x.Members[1].Status.Leader = check("it has vanished: take a backup", "data_directory"), nil
 		}, "2 of 3 voters are up (missing: node1)"},

@@ -112,8 +112,11 @@ func (m *Member) judgeUsage(r *Report) {
 		return
 	}
 	for _, w := range oldtext.Warnings(u.WarningDetails, u.Warnings) {
-		// The quota concerns the cluster, and the leader's warning concerns the silent member.
-		if w.Code != api.WarningQuota && w.Member == "" {
+		switch {
+		case w.Code == api.WarningQuota, w.Member != "": // these concern the cluster, or a silent member
+		case w.Code == api.WarningClaimed:
+			r.warn("claimed", m.ID, w)
+		default:
 			r.warn("shortage", m.ID, w)
 		}
 	}

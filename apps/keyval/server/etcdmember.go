@@ -71,7 +71,7 @@ func (s *server) listenForCluster(ctx context.Context) error {
 			return nil
 		}
 	}
-	s.claims = make(claims, 1)
+	s.claims.first = make(chan claim, 1)
 	return nil
 }
 
@@ -103,20 +103,6 @@ func (s *server) awaitCall(ctx context.Context) (caller string, err error) {
 	}
 }
 
-// A claim is the call of a node from another cluster that lists this node as a member.
-type claim struct{ cluster, peer string }
-
-// claims holds the first claim.
-type claims chan claim
-
-// Claimed implements [rafttransport.ClaimObserver].
-func (c claims) Claimed(cluster, peer string) {
-	select {
-	case c <- claim{cluster, peer}:
-	default:
-	}
-}
-
 // trialPeriod is how long a new cluster with one member gives way to another that lists this node. It
 // covers machines that boot together. Later, a stray caller must not stop the cluster.
 const trialPeriod = 10 * time.Minute
@@ -126,11 +112,11 @@ const contestedName = "contested"
 
 // watchClaims stops the node if another cluster claims it within trialPeriod, unless its own has grown.
 func (s *server) watchClaims(ctx context.Context) {
-	if s.claims == nil {
+	if s.claims.first == nil {
 		return
 	}
 	select {
-	case c := <-s.claims:
+	case c := <-s.claims.first:
 		if len(s.node.Cluster().Members) > 1 {
 			return
 		}

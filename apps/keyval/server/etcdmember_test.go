@@ -24,18 +24,10 @@ func TestClaimStopsOnlyANewCluster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, trans := raft.NewInmemTransport("a")
-				n, err := node.Open(node.Config{
-					ID: "a", RaftAddr: "a", ClusterID: "new", Bootstrap: true,
-					Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: trans,
-				})
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer n.Close() //nolint:errcheck // it is in memory
+				n := foundAlone(t)
 				ctx, stop := context.WithCancelCause(t.Context())
 				defer stop(nil)
-				s := &server{node: n, claims: make(claims, 1), stop: stop, log: slog.New(slog.DiscardHandler)}
+				s := &server{node: n, claims: claims{first: make(chan claim, 1)}, stop: stop, log: slog.New(slog.DiscardHandler)}
 				go s.watchClaims(ctx)
 				time.Sleep(tt.age)
 				if tt.grown {
@@ -51,4 +43,18 @@ func TestClaimStopsOnlyANewCluster(t *testing.T) {
 			})
 		})
 	}
+}
+
+func foundAlone(t *testing.T) *node.Node {
+	t.Helper()
+	_, trans := raft.NewInmemTransport("a")
+	n, err := node.Open(node.Config{
+		ID: "a", RaftAddr: "a", ClusterID: "new", Bootstrap: true,
+		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: trans,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Close() }) // it is in memory
+	return n
 }

@@ -343,11 +343,8 @@ func (id *identity) markMember(encrypted []string) error {
 func (s *server) transportConfig() rafttransport.Config {
 	c := rafttransport.Config{
 		ID: s.id.nodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.clusterID,
-		HTTPAddr: s.cfg.peerHTTPAddr(),
-		Arg:      s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
-	}
-	if s.claims != nil {
-		c.Claims = s.claims
+		HTTPAddr: s.cfg.peerHTTPAddr(), Claims: &s.claims,
+		Arg: s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
 	}
 	s.security.ConfigureTransport(&c)
 	return c

@@ -174,7 +174,7 @@ func (s *server) usage() *api.Usage {
 	if vanished := s.dir.report.Load(); vanished != nil {
 		u.WarningDetails = append(u.WarningDetails, *vanished)
 	}
-	u.WarningDetails = slices.Concat(u.WarningDetails, shortages(u), historyShortage(&state, s.limits.total))
+	u.WarningDetails = slices.Concat(u.WarningDetails, s.claimWarning(state.Revision), shortages(u), historyShortage(&state, s.limits.total))
 	for _, w := range u.WarningDetails {
 		u.Warnings = append(u.Warnings, w.String())
 	}
@@ -319,12 +319,16 @@ func (s *server) watchUsage(ctx context.Context) {
 		}
 		recorded = s.recordSpace(usage, now[api.WarningQuota].Message, recorded)
 		for what, why := range now {
-			if known[what].Code == "" {
+			switch {
+			case known[what].Code != "":
+			case what == api.WarningClaimed:
+				s.log.Error(why.Message, "remedy", why.Remedy)
+			default:
 				s.log.Warn("a resource is running low", "what", what, "reason", why.String())
 			}
 		}
 		for what := range known {
-			if now[what].Code == "" {
+			if now[what].Code == "" && what != api.WarningClaimed {
 				s.log.Info("a resource is no longer low", "what", what)
 			}
 		}

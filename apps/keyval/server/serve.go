@@ -164,7 +164,7 @@ type server struct {
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
 	interim rafttransport.Locator
-	claims  claims // nil unless the node founds an empty cluster with etcd's flags
+	claims  claims
 	reach   peerProber
 	node    *node.Node
 	gate    *gate

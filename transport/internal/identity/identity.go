@@ -51,6 +51,12 @@ func (n Node) Receive(caller Node, want string) error {
 	return nil
 }
 
+// ClaimedBy reports whether caller belongs to another cluster, but asks for n by its id and would otherwise
+// be accepted. cert may be nil.
+func (n Node) ClaimedBy(caller Node, want string, cert *x509.Certificate) bool {
+	return !n.SameCluster(caller) && want == n.ID && caller.ID != n.ID && caller.Proven(cert) == nil
+}
+
 // Reach returns an error if peer is not the node want that n meant to dial.
 func (n Node) Reach(peer Node, want string) error {
 	if !n.SameCluster(peer) {

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/core/node"
+)
+
+func TestClaimWarning(t *testing.T) {
+	for name, tt := range map[string]struct {
+		revision       uint64
+		joined         string
+		age            time.Duration
+		warns, rejoins bool
+	}{
+		"wiped":                 {revision: 3, warns: true, rejoins: true},
+		"recovered":             {revision: 1.8e15, warns: true},
+		"grown":                 {joined: "c", warns: true},
+		"the caller has joined": {joined: "b"},
+		"the calls have ended":  {age: time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &server{node: foundAlone(t)}
+			s.id.clusterID = "new"
+			time.Sleep(time.Minute)
+			if tt.joined != "" {
+				if _, err := s.node.Join(t.Context(), node.JoinRequest{Peer: node.Peer{ID: tt.joined, RaftAddr: tt.joined}, Announce: true}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.claims.Claimed("old", "b")
+			time.Sleep(tt.age)
+			got := fmt.Sprint(s.claimWarning(tt.revision))
+			if strings.Contains(got, "cluster new, but node b of cluster old") != tt.warns || strings.Contains(got, "rejoin") != tt.rejoins {
+				t.Errorf("%s: got %s, want a warning: %t, with rejoin: %t", name, got, tt.warns, tt.rejoins)
+			}
+		})
+	}
+}
