@@ -63,6 +63,9 @@ func (c *Client) download(ctx context.Context, e *endpoint, r *call, to io.Write
 
 // backupFrom streams a backup from one node. Once it has begun, no other node can resume it.
 func (c *Client) backupFrom(ctx context.Context, e *endpoint, r *call, to io.Writer) (revision uint64, begun bool, err error) {
+	if err := c.identify(ctx, r.state, c.timeout); err != nil {
+		return 0, false, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(c.timeout, cancel)

@@ -197,6 +197,9 @@ func (c *Client) firstAttemptTimeout(ctx context.Context, size int) time.Duratio
 
 // try sends r once and waits at most within for the response.
 func (c *Client) try(ctx context.Context, r *call, within time.Duration) (response, error) {
+	if err := c.identify(ctx, r.state, within/2); err != nil {
+		return response{}, err
+	}
 	var e *endpoint
 	if r.reads() {
 		e = c.next()

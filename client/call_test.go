@@ -227,6 +227,7 @@ func TestReadsAreSpread(t *testing.T) {
 			}
 			return asked
 		}
+		count() // the first read also compares the endpoints
 		if got := count(); got["a"] != 2 || got["b"] != 2 || got["c"] != 2 {
 			t.Errorf("six reads went to %v", got)
 		}

@@ -62,9 +62,15 @@ func (c *Client) Compact(ctx context.Context, revision uint64) error {
 	return err
 }
 
-// Members lists the members of the cluster as seen by any one node.
+// Members lists the members of the cluster as seen by any one node. It also does so if the endpoints
+// belong to different clusters, which it helps to diagnose.
 func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 	err = c.getJSON(ctx, "/cluster", &members)
+	if errors.Is(err, ErrSeveralClusters) {
+		apart := newClusterState(0) // other calls must not adopt this node's cluster
+		apart.anyCluster.Store(true)
+		err = c.doJSON(ctx, &call{method: http.MethodGet, path: "/cluster", state: apart}, &members)
+	}
 	return members, err
 }
 

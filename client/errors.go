@@ -31,7 +31,8 @@ var (
 	// goes to the current cluster. The error also matches [ErrCompacted]: in both cases, read
 	// the keys again.
 	ErrReplaced = errors.New("keyval: the cluster was replaced or restored")
-	// ErrSeveralClusters means that the client's endpoints belong to different clusters.
+	// ErrSeveralClusters means that the client's endpoints belong to different clusters, as when a
+	// node has lost its data and founded a new one. A client compares them before its first call.
 	ErrSeveralClusters = errors.New("keyval: the endpoints belong to different clusters")
 	// ErrLogGone means that the members' logs do not have the entry after which [Client.Log] should read.
 	ErrLogGone = errors.New("keyval: the log does not have the entry")
@@ -124,7 +125,7 @@ func kindOf(err error) failureKind {
 		return answered.kind()
 	case errors.Is(err, errUnreadable):
 		return permanent
-	case errors.As(err, &network) && network.Op == "dial", isUntrusted(err):
+	case errors.As(err, &network) && network.Op == "dial", isUntrusted(err), errors.Is(err, errComparing):
 		return notServed
 	}
 	return indeterminate

@@ -21,6 +21,9 @@ type clusterState struct {
 	// answered.
 	answered atomic.Uint64
 
+	comparison atomic.Pointer[comparison] // nil unless the endpoints are being compared
+	anyCluster atomic.Bool                // they need no comparison, as when their release names no cluster
+
 	valid context.Context // canceled when the state is discarded, with the cause that leases report
 	end   context.CancelCauseFunc
 }
@@ -139,7 +142,7 @@ func (c *Client) checkReplaced(ctx context.Context, r *call, failure error) erro
 
 // compareClusters decides whether k is invalid after a node of another cluster answered. Nodes
 // of k may still be running: left over from a recovery, or the right ones next to an endpoint
-// that was given by mistake. The cluster that has a leader wins.
+// that was given by mistake. The other cluster wins only if it supersedes them.
 func (c *Client) compareClusters(ctx context.Context, k *clusterState, failure error) error {
 	if k.valid.Err() != nil {
 		return replacedError{failure}
@@ -162,7 +165,9 @@ func (c *Client) compareClusters(ctx context.Context, k *clusterState, failure e
 	case ours.Leader != nil && theirs.Leader != nil:
 		return fmt.Errorf("%w: %s at %s to %s, and %s at %s to %s: name the nodes of one", ErrSeveralClusters,
 			ours.Node.ID, ours.Node.HTTPAddr, ours.ClusterID, theirs.Node.ID, theirs.Node.HTTPAddr, theirs.ClusterID)
-	case ours.ClusterID != "" && theirs.Leader == nil, ours.Leader != nil:
+	case ours.ClusterID != "" && !supersedes(&theirs, &ours):
+		return failure
+	case isClaimed(&theirs) && theirs.Revision <= k.seen.Load(): // ours is running, but out of reach
 		return failure
 	}
 	c.resetState(k, 0)

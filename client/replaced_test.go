@@ -31,7 +31,7 @@ func of(cluster string, revision uint64, led bool, serve http.HandlerFunc) http.
 		case meant != "" && meant != cluster:
 			refuses(api.Problem{Status: http.StatusMisdirectedRequest, Code: "other_cluster"})(w, r)
 		case r.URL.Path == "/status":
-			s := api.Status{Node: api.Node{ID: r.URL.Host, State: "follower"}, ClusterID: cluster}
+			s := api.Status{Node: api.Node{ID: r.URL.Host, State: "follower"}, ClusterID: cluster, Revision: revision}
 			if led {
 				s.Leader = &s.Node
 			}

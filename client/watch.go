@@ -149,6 +149,9 @@ const longestSilence = 45 * time.Second
 // follow delivers the events of one node until its stream ends or the caller leaves the loop.
 func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	w.served = false
+	if err := w.client.identify(ctx, r.state, longestSilence); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(longestSilence, cancel)

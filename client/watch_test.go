@@ -33,7 +33,7 @@ func TestWatchResumes(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{}}
 		for _, host := range []string{"a", "b"} { // c is down
 			n.set(host, func(w http.ResponseWriter, r *http.Request) {
-				if r.Method == http.MethodHead { // a ping
+				if r.Method == http.MethodHead || r.URL.Path == "/status" { // a ping, or the comparison of endpoints
 					return
 				}
 				s := streams[0]
