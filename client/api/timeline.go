@@ -62,7 +62,7 @@ type Timeline struct {
 	// StepSeconds is the length of each [Point].
 	StepSeconds int64 `json:"step_seconds"`
 
-	// Outages lists the times without a leader that overlap the period, oldest first.
+	// Outages lists the times without a running leader that overlap the period, oldest first.
 	Outages []Outage `json:"outages"`
 	// Events lists the events that overlap the period, oldest first. An event that several
 	// members saw appears once.
@@ -225,11 +225,12 @@ const (
 	KindSnapshotInstalled = "snapshot_installed" // Node caught up from the leader's snapshot
 )
 
-// Outage is a time in which no member that answered knew of a leader, so that writes were
-// unavailable. It is derived from the events. An orderly leadership transfer is no outage.
+// Outage is a time in which no member that answered knew of a leader, or the leader did not run,
+// so that writes were unavailable. It is derived from the events.
+// An orderly leadership transfer is no outage.
 type Outage struct {
-	// Since is when the last leader was last heard from. Until is when the next was elected, or
-	// zero if there is none yet.
+	// Since is when the last leader was last heard from. Until is when the next was elected or
+	// the same one resumed, or zero if there is none yet.
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until,omitzero"`
 	// AtMost means that the outage may have been shorter, because records are missing.

@@ -424,6 +424,7 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { s.watchConversion(asMember) })
 	running.Go(func() { s.watchClaims(asMember) })
 	running.Go(func() { s.watchUsage(asMember) })
+	running.Go(func() { s.timeline.WatchPauses(ctx) })
 	s.keepFlags(ctx, running.Go)
 	running.Go(func() { s.security.Run(ctx, asMember, s.served) })
 	s.onClose(func() error {

@@ -347,7 +347,8 @@ func markIncomplete(t *api.Timeline, seen []api.TimelineEvent, gaps []api.Outage
 		crashed := slices.ContainsFunc(between(seen, l.since, later(l.since, until)), func(e api.TimelineEvent) bool {
 			return e.Kind == api.KindNodeCrashed && e.Node == l.leader
 		})
-		if j := slices.IndexFunc(gaps, func(o api.Outage) bool { return !o.Since.Before(l.since) }); j >= 0 {
+		endsTerm := func(o api.Outage) bool { return o.Until.IsZero() || o.Until.Equal(until) } // unlike a pause
+		if j := slices.IndexFunc(gaps, endsTerm); j >= 0 {
 			until = earlier(until, gaps[j].Since)
 		}
 		// The end of a step may count in the next one, so that a member that has just started has no

@@ -165,53 +165,75 @@ func between(seen []api.TimelineEvent, from, to time.Time) []api.TimelineEvent {
 	return seen[index(from):]
 }
 
-// outages returns the gaps between leaderships, from the sorted events of all members.
+// gapBefore returns the time between this leadership and the next, which is nil if there is none yet. Its
+// Since is zero if that is no outage. The caveat says why it may have been shorter.
+func (l *leadership) gapBefore(next *leadership, seen []api.TimelineEvent) (o api.Outage, orderly bool, caveat string) {
+	if next != nil {
+		o.Until, o.Leader = next.since, next.leader
+	}
+	during := between(seen, l.since, o.Until)
+	if o.Since = l.endBeforeRecovery(during); o.Since.IsZero() {
+		o.Since, orderly = l.end(during)
+	} else if next != nil {
+		caveat = " The records of " + l.leader + " are missing, so it may have led for longer."
+	}
+	if next != nil && !o.Since.Before(o.Until) {
+		o.Since = l.lostShortlyBefore(next)
+	}
+	if gap := o.Until.Sub(o.Since); next != nil && (gap <= 0 || orderly && gap < slack) {
+		o.Since = time.Time{}
+	}
+	return o, orderly, caveat
+}
+
+// An explanation has the parts of an outage's message.
+type explanation struct {
+	why                []string
+	caveat             string
+	resumed, recovered bool // how it ended, if not by an election
+}
+
+// outages returns the gaps between leaderships and the pauses of leaders, from the sorted events of all members.
 func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.Outage) {
 	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
-	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
+	terms, pauses := leaderships(seen), pausesOf(seen)
+	absent := absences{pending: seen, by: map[string]api.TimelineEvent{}}
 	countMembers(terms, seen, members)
-	type explanation struct {
-		why    []string
-		caveat string
-	}
 	var explained []explanation
 	for i, l := range terms {
-		var o api.Outage
+		var next *leadership
 		if i+1 < len(terms) {
-			o.Until, o.Leader = terms[i+1].since, terms[i+1].leader
-		} else if led {
-			break
+			next = terms[i+1]
 		}
-		var orderly bool
-		var caveat string
-		during := between(seen, l.since, o.Until)
-		if o.Since = l.endBeforeRecovery(during); o.Since.IsZero() {
-			o.Since, orderly = l.end(during)
-		} else if o.Leader != "" {
-			caveat = " The records of " + l.leader + " are missing, so it may have led for longer."
-		}
-		if o.Leader != "" && !o.Since.Before(o.Until) {
-			o.Since = l.lostShortlyBefore(terms[i+1])
-		}
-		if gap := o.Until.Sub(o.Since); o.Since.IsZero() || !o.Until.IsZero() && (gap <= 0 || orderly && gap < slack) {
-			continue
+		o, orderly, caveat := l.gapBefore(next, seen)
+		if next == nil && led {
+			o = api.Outage{}
 		}
 		var why []string
+		for _, pause := range l.pausesIn(pauses, cmp.Or(o.Since, o.Until)) {
+			away := absent.during(pause, l.leader)
+			away[l.leader] = api.TimelineEvent{Kind: api.KindNodePaused}
+			pause.Nodes, why = blame(l, pause.Since, away)
+			all, explained = append(all, pause), append(explained, explanation{why: why, resumed: true})
+		}
+		if o.Since.IsZero() {
+			continue
+		}
 		if away := absent.during(o, l.leader); orderly && len(away) == 0 && l.steppedDown() {
 			o.Nodes, why = []string{l.leader}, []string{"the leader " + l.leader + " handed over, and the election was slow"}
 		} else {
 			o.Nodes, why = blame(l, o.Since, away)
 		}
-		if i+1 < len(terms) && terms[i+1].mayBeOlder(o.Nodes) {
+		if next != nil && next.mayBeOlder(o.Nodes) {
 			caveat = " The records of " + o.Leader + " are missing, so it may have been elected earlier."
 		}
 		o.AtMost = caveat != ""
-		all, explained = append(all, o), append(explained, explanation{why, caveat})
+		recovered := slices.ContainsFunc(between(seen, o.Since, o.Until), isRecovery)
+		all, explained = append(all, o), append(explained, explanation{why: why, caveat: caveat, recovered: recovered})
 	}
 	countLostWrites(all, seen)
 	for i, o := range all {
-		recovered := slices.ContainsFunc(between(seen, o.Since, o.Until), isRecovery)
-		all[i].Message = outageText(o, explained[i].why, recovered, members) + explained[i].caveat
+		all[i].Message = outageText(o, explained[i], members) + explained[i].caveat
 	}
 	return all
 }
@@ -358,7 +380,7 @@ func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 	}
 }
 
-func outageText(o api.Outage, why []string, recovered bool, members []api.MemberTimeline) string {
+func outageText(o api.Outage, x explanation, members []api.MemberTimeline) string {
 	var present []string
 	for _, m := range members {
 		if m.Error == "" {
@@ -367,6 +389,8 @@ func outageText(o api.Outage, why []string, recovered bool, members []api.Member
 	}
 	text := "There is no leader"
 	switch {
+	case x.resumed:
+		text = "Writes were unavailable for " + durationText(o.Until.Sub(o.Since))
 	case o.AtMost:
 		text = "There was no leader for at most " + durationText(o.Until.Sub(o.Since))
 	case !o.Until.IsZero():
@@ -374,12 +398,16 @@ func outageText(o api.Outage, why []string, recovered bool, members []api.Member
 	case len(present) < len(members): // the others may have one
 		text = list(present) + " can reach no leader"
 	}
-	if why != nil {
-		text += ": " + strings.Join(why, ", and ")
+	if x.why != nil {
+		text += ": " + strings.Join(x.why, ", and ")
 	}
-	if o.Leader != "" && recovered {
+	switch {
+	case o.Leader == "":
+	case x.resumed:
+		text += ". Then " + o.Leader + " continued to lead"
+	case x.recovered:
 		text += ". Then the cluster was recovered from " + o.Leader
-	} else if o.Leader != "" {
+	default:
 		text += ". Then " + o.Leader + " was elected"
 	}
 	rejected := writes(o.Refused) + " were rejected"

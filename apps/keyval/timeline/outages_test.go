@@ -15,7 +15,8 @@ import (
 func second(s float64) time.Time { return time.Unix(1_000_000, 0).Add(time.Duration(s * 1e9)).UTC() }
 
 // play records a script on the members a, b and c, of which a is the leader in term 1. A line is
-// "SECOND OBSERVERS WHAT [MEMBER [TERM]]". Members in down do not respond, and those in led know a
+// "SECOND OBSERVERS WHAT [MEMBER [TERM]]", or "SECOND MEMBERS paused DURATION".
+// Members in down do not respond, and those in led know a
 // leader at the end.
 func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timeline {
 	t.Helper()
@@ -31,6 +32,11 @@ func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timel
 		for _, id := range f[1] {
 			if kind := observed[f[2]]; kind != 0 {
 				recorders[id].Observe(node.Event{Kind: kind, Member: f[3], Term: term, At: second(at)})
+			} else if f[2] == "paused" {
+				length, err := time.ParseDuration(f[3])
+				must(t, err)
+				recorders[id].noteAwake(second(at))
+				recorders[id].noteAwake(second(at).Add(length))
 			} else {
 				recorders[id].add(api.TimelineEvent{At: second(at), Kind: f[2], Node: string(id), Reason: f[3], Count: term, Message: f[2]})
 			}
@@ -127,9 +133,20 @@ func TestOutages(t *testing.T) {
 			"3 b lost a 1; 5 b found a 1; 10 bc node_crashed; 50 bc node_started; 52 bc found c 2", "a", "bc",
 			[]string{"10-52 [b c] "},
 		},
-		"a follower that is cut off":   {"10 c lost a 1; 10 c silent a; 10 c silent b; 10 a silent c", "", "ab", nil},
-		"a transfer":                   {"10 abc replaced a 1; 10.02 abc found b 2", "", "abc", nil},
-		"a transfer before a shutdown": {"9.9 bc replaced a 1; 10.02 bc found b 2; 10.1 b silent a", "a", "bc", nil},
+		"all freeze": {"10 abc paused 15s; 25 b writes_failed outcome_unknown 1", "", "abc", []string{
+			"10-25 [a b c] Writes were unavailable for 15 s: a (the leader), b and c froze. Then a continued to lead. 1 write failed",
+		}},
+		"and then elect":  {"9.5 abc paused 15s; 10 abc lost a 1; 26 abc found b 2", "", "abc", []string{"10-26 [a b c] There was no leader"}},
+		"and elect later": {"3 abc paused 4s;" + killed, "", "abc", []string{"3-7 [a b c] Writes", "10-12 [a] There was no leader"}},
+		"the leader freezes while a follower is down": {"5 c node_stopped; 10 a paused 5s", "", "ab", []string{
+			"10-15 [a c] Writes were unavailable for 5.0 s: the leader a froze, and c stopped.",
+		}},
+		"a leader freezes just after its election": {"-0.5 a paused 15s", "", "abc", []string{"0-14.5 [a] Writes"}},
+		"a frozen leader is replaced":              {"6 a paused 30s; 10 bc lost a 1; 10.3 bc found b 2", "", "abc", []string{"10-10.3 [a] There was no leader"}},
+		"a follower freezes":                       {"10 c paused 15s", "", "abc", nil},
+		"a follower that is cut off":               {"10 c lost a 1; 10 c silent a; 10 c silent b; 10 a silent c", "", "ab", nil},
+		"a transfer":                               {"10 abc replaced a 1; 10.02 abc found b 2", "", "abc", nil},
+		"a transfer before a shutdown":             {"9.9 bc replaced a 1; 10.02 bc found b 2; 10.1 b silent a", "a", "bc", nil},
 	} {
 		var got []string
 		for _, o := range play(t, c.script, c.down, c.led, always).Outages {

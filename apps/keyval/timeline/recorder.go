@@ -53,6 +53,7 @@ type Recorder struct {
 	run     *record              // this run's start
 	closed  bool
 	ring    ring
+	awake   time.Time // when the process last ran; zero unless WatchPauses runs
 
 	files    *files    // nil without a directory
 	detached bool      // see Detach

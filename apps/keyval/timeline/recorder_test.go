@@ -198,6 +198,16 @@ func TestPausesClockStepsAndSlowSyncs(t *testing.T) {
 	wantMessages(t, r.Local(always).Events, "a was paused for up to 21 s", "a took 10 s for a write to its log", "the clock of a jumped back by 1 h")
 }
 
+func TestLateSampleIsNoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := load("a", "")
+		go r.WatchPauses(t.Context())
+		sampleAfter(r, 0, Reading{})
+		sampleAfter(r, time.Minute, Reading{})
+		wantMessages(t, r.Local(always).Events)
+	})
+}
+
 func TestMetricsOfMembersAreCombined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, since := load("a", ""), load("b", ""), time.Now()

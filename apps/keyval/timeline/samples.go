@@ -1,7 +1,6 @@
 package timeline
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -85,11 +84,10 @@ func (r *Recorder) sampleAt(now time.Time, reading Reading) {
 // noteGap records a pause of the process or a step of its clock, from the time between two readings
 // by the monotonic and the wall clock.
 func (r *Recorder) noteGap(now time.Time, elapsed, byWall time.Duration) {
-	if elapsed > pauseGap {
-		r.add(api.TimelineEvent{
-			At: now.Add(-elapsed), Until: now.UTC(), Kind: api.KindNodePaused, Severity: warning, Node: r.node,
-			Message: fmt.Sprintf("%s was paused for up to %s: it was frozen, starved of CPU or blocked on its disk", r.node, durationText(elapsed)),
-		})
+	if !r.awake.IsZero() {
+		r.noteAwake(now) // a query may arrive before the next tick
+	} else if elapsed > pauseGap {
+		r.notePause(now, elapsed)
 	}
 	if step := byWall - elapsed; step.Abs() >= clockJump {
 		how := "forward by " + durationText(step) + ", or its machine was suspended"

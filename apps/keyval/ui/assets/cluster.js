@@ -208,13 +208,15 @@ function leaderships(o, timeline) {
   const by = witness(o)
   const all = by?.status?.leaderships ?? []
   const outages = timeline ? outageSpans(timeline) : []
+  // A leader that was only paused has kept its term.
+  const gaps = outages.filter((each) => !timeline?.events.some((e) => e.kind === 'node_paused' && e.until && e.until === each.until))
   const rows = all.flatMap((l, i) => {
     if (!l.leader) return []
     const regained = all.slice(i + 1).some((earlier) => earlier.leader && earlier.term === l.term) // only this member had lost the leader
     const election = !regained && electionOf(timeline, l.term)
     const gap = election && outages.find((each) => each.until === election.at)
     const waited = gap ? (gap.at_most ? 'at most ' : '') + duration((gap.to - gap.from) / 1000) : ''
-    const lost = outages.find((each) => each.from > Date.parse(l.since))?.from ?? Infinity
+    const lost = gaps.find((each) => each.from > Date.parse(l.since))?.from ?? Infinity
     const until = i > 0 ? Math.min(lost, Date.parse(all[i - 1].since)) : Date.parse(o.at)
     return [el('tr', { 'data-key': `${l.term} ${l.leader}` },
       el('th', { scope: 'row' }, l.leader), el('td.number', null, number(l.term)), el('td', null, time(l.since)),
