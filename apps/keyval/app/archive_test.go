@@ -102,6 +102,8 @@ func TestArchiveCommands(t *testing.T) {
 		"restore -at 1h file":                               "-at needs -archive",
 		"restore -archive dir -at 12":                       "ambiguous",
 		"backup -archive ''":                                "invalid archive URL",
+		"backup s3://backups/file":                          "not a bucket",
+		"restore s3://backups/prod":                         "not a bucket",
 		"backup -archive dir -stale":                        "reads no cluster",
 		"revert -to 1h -namespace shop":                     "-namespace needs -archive",
 		"revert -archive dir -namespace a b":                "cannot be combined",

@@ -52,7 +52,7 @@ func (s *session) open(name string) (io.ReadCloser, error) {
 	}
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, cmdline.Usagef("%w", err)
+		return nil, cmdline.Usagef("%w", explainBucket(name, err))
 	}
 	return f, nil
 }
@@ -118,7 +118,15 @@ func (s *session) writeFile(ctx context.Context, file string, write func(io.Writ
 
 // cannotWrite returns the usage error for an output file, which may come from a flag or an argument.
 func cannotWrite(file string, err error) error {
-	return cmdline.Usagef("cannot write %s: %w", file, withoutPath(err))
+	return cmdline.Usagef("cannot write %s: %w", file, explainBucket(file, withoutPath(err)))
+}
+
+// explainBucket replaces the error for a file whose name is the URL of a bucket.
+func explainBucket(file string, err error) error {
+	if strings.HasPrefix(file, "s3://") {
+		return errors.New("expected a file, not a bucket: for an archive, use -archive URL or keyval archive; for a file, give - and pipe it through an S3 client")
+	}
+	return err
 }
 
 // writeBinary writes binary data to standard output. It refuses a terminal, which would damage the

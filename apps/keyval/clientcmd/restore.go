@@ -291,7 +291,7 @@ func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
 	if name != stdinName {
 		f, err := os.Open(name)
 		if err != nil {
-			return nil, cmdline.Usagef("%w", err)
+			return nil, cmdline.Usagef("%w", explainBucket(name, err))
 		}
 		if _, err := f.Seek(0, io.SeekStart); err == nil {
 			return f, nil
