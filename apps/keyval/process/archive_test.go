@@ -37,7 +37,11 @@ func startS3(t *testing.T) (query string, s3 *minio.Client) {
 	}
 	dir := t.TempDir()
 	config := filepath.Join(dir, "s3.json")
-	write(t, config, fmt.Sprintf(`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin"]}]}`, s3Key, s3Secret))
+	write(t, config, fmt.Sprintf(`{"identities":[
+		{"name":"test","credentials":[{"accessKey":%[1]q,"secretKey":%[2]q}],"actions":["Admin"]},
+		{"name":"writer","credentials":[{"accessKey":"writer","secretKey":%[2]q}],"actions":["List:backups","Write:backups/prod/*"]},
+		{"name":"reader","credentials":[{"accessKey":"reader","secretKey":%[2]q}],"actions":["List:backups","Read:backups/prod/*"]}
+	]}`, s3Key, s3Secret))
 	args := []string{
 		"-logtostderr", "server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none",
 		"-master.volumeSizeLimitMB=64", "-volume.max=32", "-volume.minFreeSpace=0", "-s3", "-s3.config=" + config, "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0",
@@ -128,7 +132,10 @@ func TestArchiveInS3(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "key")
 	write(t, key, identity.String())
 	keyval := func(args ...string) *process { return c.s3Command(s3Secret, args...) }
-	archiveRun := []string{"archive", "run", url, "-interval", "200ms", "-recipient", identity.Recipient().String()}
+	as := func(id string, args ...string) *process {
+		return c.commandWith([]string{"AWS_ACCESS_KEY_ID=" + id, "AWS_SECRET_ACCESS_KEY=" + s3Secret}, args...)
+	}
+	archiveRun := []string{"archive", "run", url + "&sse=AES256", "-interval", "200ms", "-recipient", identity.Recipient().String()}
 	awaitRange := func(want string) {
 		t.Helper()
 		await(t, "the range "+want, func() error {
@@ -150,7 +157,7 @@ func TestArchiveInS3(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	archiver := keyval(archiveRun...)
+	archiver := as("writer", archiveRun...)
 	archiver.awaitLog(t, "stored a base")
 	c.keyval("put", "k", "wanted")
 	kill9(c.leader())
@@ -158,13 +165,13 @@ func TestArchiveInS3(t *testing.T) {
 	awaitRange("r6 to r8")
 	archiver.kill()
 	c.keyval("put", "k", "while the archiver was down")
-	archiver = keyval(archiveRun...)
+	archiver = as("writer", archiveRun...)
 	awaitRange("r6 to r9")
 	keyval("restore", "-archive", url, "-identity", key, "-at", "r7").wantOutput(t, 0, "from revision 7, at revision 10")
 	c.keyval("put", "secret", "hunter2")
 	c.keyval("del", "secret")
 	awaitRange("r6 to r12")
-	keyval("archive", "verify", url, "-identity", key).wantOutput(t, 0, "7 keys at revision 12")
+	as("reader", "archive", "verify", url, "-identity", key).wantOutput(t, 0, "7 keys at revision 12")
 	c.keyval("purge", "secret")
 	archiver.awaitLog(t, "stored a base")
 	keyval("archive", "prune", url, "-before", "now").wantOutput(t, 0, "r12 to r12")
