@@ -22,8 +22,9 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const archiveURLAbout = `URL is a directory, or s3://BUCKET/PATH with the optional parameters endpoint=https://HOST, region=NAME
-and credentials=role. Without the last, S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+const archiveURLAbout = `URL is a directory, or s3://BUCKET/PATH with the optional parameters endpoint=https://HOST, region=NAME,
+addressing=host|path, sse=AES256|aws:kms[:KEY]|none and credentials=role. Without the last, S3 needs
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 `
 
 func archiveCommands() []*command {
