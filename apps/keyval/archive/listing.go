@@ -35,6 +35,11 @@ func (a *Archive) list(ctx context.Context) error {
 			err = a.listCluster(ctx, store, cluster)
 		}
 	}
+	for f, cause := range a.unlisted {
+		if err == nil && len(a.folders) == 0 {
+			err = fmt.Errorf("it seems empty, but delete markers in %s may hide objects, and its versions cannot be listed: %w", f.name(), cause)
+		}
+	}
 	return cmp.Or(err, ctx.Err())
 }
 
@@ -101,7 +106,7 @@ func (a *Archive) checkNewest(s *span, timeline string) error {
 	}
 	for f, err := range a.unlisted {
 		if f.id > s.timeline.folders[0].id && (timeline == "" || f.cluster == timeline) {
-			return fmt.Errorf("delete markers in %s may hide a newer state: allow the listing of versions, or choose an earlier time: %w", f.name(), err)
+			return fmt.Errorf("delete markers in %s may hide a newer state: try again, allow the listing of versions, or choose an earlier time: %w", f.name(), err)
 		}
 	}
 	if a.lost(s.timeline.cluster).end() > s.until {

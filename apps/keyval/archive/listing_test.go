@@ -97,5 +97,8 @@ func TestFindsObjectsBehindDeleteMarkers(t *testing.T) {
 		b.noVersions.Store(true)
 		wantRefusal(t, must(Open(t.Context(), b)), Target{}, "may hide a newer state")
 		wantState(t, must(Open(t.Context(), b)), Target{Time: c.times[1]}, c, 2)
+		s.remove(matching(s.open().spans[0].timeline.id()))
+		_, err := Open(t.Context(), b)
+		wantError(t, err, "seems empty")
 	})
 }

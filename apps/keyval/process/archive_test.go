@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,7 +23,7 @@ import (
 const s3Key, s3Secret = "archiver", "archiver-secret"
 
 // startS3 runs SeaweedFS with the versioned bucket backups, and returns the query of its URLs.
-func startS3(t *testing.T) (query string, s3 *minio.Client) {
+func startS3(t *testing.T) (query string) {
 	t.Helper()
 	weed, err := exec.LookPath("../../../bin/tools/seaweedfs/bin/weed")
 	if err != nil && os.Getenv("CI") == "" {
@@ -64,7 +63,7 @@ func startS3(t *testing.T) (query string, s3 *minio.Client) {
 			t.Log(server.tail())
 		}
 	})
-	s3, err = minio.New(addrs[0], &minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", MaxRetries: 1})
+	s3, err := minio.New(addrs[0], &minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", MaxRetries: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,26 +73,7 @@ func startS3(t *testing.T) (query string, s3 *minio.Client) {
 		_, err := s3.PutObject(t.Context(), "backups", "prod/notes.txt", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		return err
 	})
-	return "?endpoint=http://" + addrs[0], s3
-}
-
-// addDeleteMarkers puts markers before the newest objects, as a pruning by b694278f does.
-func addDeleteMarkers(t *testing.T, s3 *minio.Client, count int) {
-	t.Helper()
-	var folder string
-	for o := range s3.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true}) {
-		if strings.HasSuffix(o.Key, ".note") {
-			folder = path.Dir(o.Key)
-		}
-	}
-	names := make(chan minio.ObjectInfo, count)
-	for range count {
-		names <- minio.ObjectInfo{Key: folder + "/000000000000_" + rand.Text()}
-	}
-	close(names)
-	for failed := range s3.RemoveObjects(t.Context(), "backups", names, minio.RemoveObjectsOptions{}) {
-		t.Fatal(failed.Err)
-	}
+	return "?endpoint=http://" + addrs[0]
 }
 
 func (c *cluster) s3Command(secret string, args ...string) *process {
@@ -123,7 +103,7 @@ func (p *process) awaitLog(t *testing.T, want string) {
 // rebuilds the lost cluster.
 func TestArchiveInS3(t *testing.T) {
 	t.Parallel()
-	query, s3 := startS3(t)
+	query := startS3(t)
 	url, c := "s3://backups/prod"+query, startCluster(t, "wal", 3, fast...)
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -179,10 +159,6 @@ func TestArchiveInS3(t *testing.T) {
 	awaitRange("r12 to r13")
 	kill9(c.running()...)
 	archiver.kill()
-
-	addDeleteMarkers(t, s3, 995) // the first page ends among the objects
-	awaitRange("r12 to r13")
-	addDeleteMarkers(t, s3, 20) // and now before them
 
 	c = startCluster(t, "wal", 1, fast...)
 	keyval("restore", "-archive", url, "-identity", key, "-at", "r11").wantOutput(t, 1, "does not have r11")
