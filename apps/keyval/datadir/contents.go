@@ -22,6 +22,9 @@ const (
 	encryptedName = "encrypted"
 	tempSuffix    = ".tmp"
 
+	// usualAuditName is what the manual calls the audit log.
+	usualAuditName = "audit.log"
+
 	// originalLog is the log file of the program that keyval grew out of.
 	originalLog = "raft.db"
 )
@@ -80,7 +83,7 @@ func (d *Dir) listContents() (marked bool, err error) {
 			err = fmt.Errorf("%s holds data of the original keyval (%s), which this one does not read: "+
 				"use another directory and copy the keys over with GET and POST", d.path, originalLog)
 		default:
-			if foreign == "" && !scratch.Is(e.Name()) {
+			if foreign == "" && !d.ignores(e.Name()) {
 				foreign = e.Name()
 			}
 		}
@@ -93,6 +96,22 @@ func (d *Dir) listContents() (marked bool, err error) {
 			d.path, markerName, foreign)
 	}
 	return marked, err
+}
+
+// ignores reports whether an entry says nothing about whose directory this is: a scratch file, the
+// audit log, a rotated copy of it, or its folder. Commands other than a node know only its usual name.
+func (d *Dir) ignores(name string) bool {
+	path, err := filepath.Abs(d.auditLog)
+	if d.auditLog == "" || err != nil {
+		path = d.file(usualAuditName)
+	}
+	own, _ := os.Stat(d.path) // nil is the same as no file
+	for parent := filepath.Dir(path); parent != path; path, parent = parent, filepath.Dir(parent) {
+		if info, err := os.Stat(parent); err == nil && os.SameFile(info, own) && strings.HasPrefix(name, filepath.Base(path)) {
+			return true
+		}
+	}
+	return scratch.Is(name)
 }
 
 // anyFile reports whether any of dirs holds anything.

@@ -29,6 +29,7 @@ type Dir struct {
 	path     string // root, or a directory in its member folder
 	made     createdFiles
 	readOnly bool
+	auditLog string // see [Options.AuditLog]
 
 	beforeStep func() error // lets a test interrupt SetAside
 

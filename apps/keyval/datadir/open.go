@@ -36,6 +36,9 @@ type Options struct {
 	// directory is etcd's, the caller must convert the files that [FindEtcd] returns.
 	EtcdLayout bool
 
+	// AuditLog is the path of the node's audit log, which a new directory may already hold.
+	AuditLog string
+
 	// HasState reports whether the log store and snapshots of m hold any Raft state. Open calls it
 	// only if the requested node ID or log store differs from the marker's and m has files. If it
 	// is nil, any such file counts as state.
@@ -49,6 +52,7 @@ func Open(dir string, o Options) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.auditLog = o.AuditLog
 	if err := d.open(o); err != nil {
 		return nil, errors.Join(err, d.Discard())
 	}

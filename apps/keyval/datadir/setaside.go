@@ -17,7 +17,6 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
-	"github.com/forkbikash/keyval/apps/keyval/internal/scratch"
 )
 
 // Setting data aside takes many renames. rejoin.json describes them first, and is removed last. While it
@@ -122,7 +121,7 @@ var (
 func (d *Dir) holdsOnly(names []string) bool {
 	entries, err := os.ReadDir(d.path)
 	return (err == nil || !exists(d.path) && errors.Is(err, fs.ErrNotExist)) &&
-		!slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(names, e.Name()) && !scratch.Is(e.Name()) })
+		!slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(names, e.Name()) && !d.ignores(e.Name()) })
 }
 
 // IsBlank reports whether the directory has no files of a node or of etcd.

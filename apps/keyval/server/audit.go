@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 )
@@ -40,6 +42,9 @@ func (s *server) openAudit(context.Context) error {
 	if path == "" {
 		return nil
 	}
+	if err := s.makeAuditDir(path); err != nil {
+		return auditOpenError(path, err)
+	}
 	f, err := audit.OpenFile(path, s.log)
 	if err != nil {
 		return auditOpenError(path, err)
@@ -66,6 +71,17 @@ func (s *server) openAudit(context.Context) error {
 		return nil
 	})
 	return nil
+}
+
+// makeAuditDir creates the folder of an audit log in the data directory, which a new disk lacks.
+func (s *server) makeAuditDir(path string) error {
+	data, _ := filepath.Abs(s.cfg.Dir) // opening it reports an error
+	folder, _ := filepath.Abs(filepath.Dir(path))
+	if below, _ := filepath.Rel(data, folder); s.cfg.InMemory() || !filepath.IsLocal(below) {
+		return nil
+	}
+	_, err := dirsync.MkdirAll(folder)
+	return err
 }
 
 func auditOpenError(path string, err error) error {

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/metrics"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -86,6 +88,27 @@ func TestAuditLogUnderSystemd(t *testing.T) {
 	} {
 		if text, err := os.ReadFile("../../../" + name); err != nil || !strings.Contains(string(text), "\n"+line+"\n") {
 			t.Errorf("%s lacks %q: %v", name, line, err)
+		}
+	}
+}
+
+func TestAuditLogInNewDataDirectory(t *testing.T) {
+	for _, tt := range []struct {
+		log, beside string
+		refused     bool
+	}{
+		{"audit.log", "audit.log.1.gz", false},
+		{"access.jsonl", "access.jsonl-20270101", false},
+		{"audit/node.log", "audit/other.log", false},
+		{"audit.log", "thesis.txt", true},
+	} {
+		dir := filepath.Join(t.TempDir(), "node0")
+		s := &server{cfg: Config{ID: "node0", Dir: dir, AuditLog: filepath.Join(dir, tt.log)}, plugs: plugs.Builtin(), metrics: metrics.New(), log: slog.New(slog.DiscardHandler)}
+		if err := errors.Join(s.openAudit(t.Context()), os.WriteFile(filepath.Join(dir, tt.beside), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(s.openStorage(t.Context()), s.close()); (err != nil) != tt.refused {
+			t.Errorf("%+v: got %v", tt, err)
 		}
 	}
 }

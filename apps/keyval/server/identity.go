@@ -58,7 +58,7 @@ func (s *server) openStorage(context.Context) (err error) {
 		NodeID: s.cfg.ID, DefaultNodeID: s.cfg.defaultID(),
 		LogStore: s.cfg.LogStore.Name, DefaultLogStore: s.plugs.DefaultLogStore(),
 		Guard:    string(s.cfg.LogGuard),
-		HasState: s.hasState, EtcdLayout: s.cfg.EtcdLayout,
+		HasState: s.hasState, EtcdLayout: s.cfg.EtcdLayout, AuditLog: s.cfg.AuditFile(),
 	})
 	if err != nil {
 		return err
