@@ -86,6 +86,8 @@ type Diagnostics struct {
 	// is due every SnapshotIntervalSeconds.
 	SnapshotDueSeconds      int64 `json:"snapshot_due_seconds"`
 	SnapshotIntervalSeconds int64 `json:"snapshot_interval_seconds"`
+	// SnapshotError says why the node can neither read its newest snapshot nor replace it.
+	SnapshotError string `json:"snapshot_error,omitempty"`
 	// Yielded says why the node has given up leadership because of its disk, until that recovers.
 	Yielded string `json:"yielded,omitempty"`
 	// CompactedReadable reports that users can read versions from before a compaction, although the

@@ -55,6 +55,7 @@ func (x *Examination) Diagnose(r *Report) {
 	x.judgeClocks(r)
 	x.judgeHistoryTime(r)
 	x.judgeDifferences(r)
+	x.judgeSnapshots(r)
 	if slices.ContainsFunc(x.Members, func(m *Member) bool { return m.Diagnostics != nil && m.Diagnostics.CompactedReadable }) {
 		r.add("compacted-readable", "", "users can read the old and deleted values of their keys, even after a compaction")
 	}

@@ -143,6 +143,7 @@ var Conditions = []Condition{
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, differs from other members' after the same writes, or is that of another cluster", "if the other members agree with each other, stop NODE, run keyval rejoin DIR there, and start it again; otherwise first compare the output of keyval export on each"},
 	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and replace the disk or the node"},
+	{"snapshot-unreadable", Critical, "a member can neither read its snapshot nor write a new one, so it may not start again, and no node can join while it leads", "take a backup, and check NODE for a full or failing disk (dmesg) before you restart it; it keeps trying to write a snapshot"},
 	{"no-answer", Critical, "a member is not responding", "check the machine and the log of NODE, and restart it" + ifLost + "NODE"},
 	{"no-majority-to-spare", Critical, "so many voters are down that one more failure loses the majority", "restart or replace the missing voters"},
 	{"quota-full", Critical, "the quota is used up, and writes that add data are refused", "delete keys, or raise the quota with keyval settings quota_bytes=SIZE"},

@@ -119,6 +119,15 @@ func TestAdviceKeepsTheFormat(t *testing.T) {
 	}
 }
 
+func TestUnreadableSnapshotIsBlamedOnTheLeader(t *testing.T) {
+	x, r := healthy(3), NewReport()
+	x.Members[0].Diagnostics.SnapshotError, x.Members[2].Readiness = "no space", check("applied index 0 of 5", "caught_up")
+	x.Diagnose(r)
+	if r.Finish(nil); len(r.Findings) != 2 || r.Findings[0].Node != "node0" || !strings.Contains(r.Findings[1].Remedy, "the leader node0") {
+		t.Errorf("got %v, want two findings that point to node0", r.Findings)
+	}
+}
+
 func faults() []fault {
 	silent := func(m *Member) {
 		long := int64(300_000)
@@ -148,6 +157,7 @@ func faults() []fault {
 		{"state", 3, func(x *Examination) {
 			x.Members[1].Readiness, x.Members[1].Status.DivergedFrom = nil, []string{"node2"}
 		}, "from that of node2"},
+		{"snapshot-unreadable", 3, func(x *Examination) { x.Members[1].Diagnostics.SnapshotError = "no space" }, "no space"},
 		{"log-store", 3, func(x *Examination) { x.Members[1].Readiness = check("an append hangs", "log_store") }, "an append hangs"},
 		{"claimed", 3, func(x *Examination) {
 			w := api.Warning{Code: api.WarningClaimed, Message: "node b of cluster old lists it as a member"}

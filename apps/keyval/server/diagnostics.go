@@ -34,6 +34,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 		MemoryBytes:             memoryInUse(), MemoryLimitBytes: sizing.Limit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
 		Yielded: s.node.Yielded(), CompactedReadable: s.compactedReadable(), BuildWarnings: s.buildWarnings(),
+		SnapshotError: s.node.Status().SnapshotError,
 	}
 	if n := s.disk.newest.Load(); n != nil {
 		d.Snapshot = n.Snapshot

@@ -11,6 +11,7 @@
 //   - uncutlog.go: a log outlives the snapshot that replaces it when the node is killed
 //   - oldersnapshot.go: a damaged snapshot is skipped, and entries are lost
 //   - damagedsnapshot.go: a snapshot that is damaged in transit becomes the newest on disk
+//   - unreadablesnapshot.go: a leader keeps trying to send a snapshot that it cannot read
 //   - logbytes.go: a log of large entries is not bounded
 //   - retainedlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
 //   - droplog.go: the log cannot be truncated at a given index

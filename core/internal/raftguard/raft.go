@@ -98,6 +98,7 @@ type Raft struct {
 	stored    leaderLog
 	disk      timedStore
 	size      logSize
+	snapshots repairedSnapshots
 	last      lastCandidate
 	rivals    rivals
 	detector  detector
@@ -163,8 +164,9 @@ func (r *Raft) Start(ctx context.Context) error {
 			return fmt.Errorf("bootstrap the cluster: %w", err)
 		}
 	}
+	r.snapshots.SnapshotStore, r.snapshots.raft, r.snapshots.suspect = snaps, r, make(chan struct{}, 1)
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{replacedLog{r.Log, r}, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{snaps, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{replacedLog{r.Log, r}, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{&r.snapshots, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
@@ -178,6 +180,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.guard.Attach(r.Raft)
 	stored := r.LastIndex()
 	r.work.Go(func() { r.boundLog(stored) })
+	r.work.Go(r.snapshots.run)
 	r.work.Go(r.noticeSilence)
 	r.work.Go(r.campaignIfRemoved)
 	if c.Probe != nil {
