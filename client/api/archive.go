@@ -47,10 +47,23 @@ type Archive struct {
 	LastGap time.Time `json:"last_gap,omitzero"`
 	// Error is why the archiver currently fails.
 	Error string `json:"error,omitempty"`
+	// Earlier is the cluster that was archived before a recovery or a rebuild. An [ArchiveStatus] has it only
+	// while this cluster lacks some of its log entries.
+	Earlier EarlierCluster `json:"earlier,omitzero"`
 
 	// Verified is when the archive was last verified, and VerifyError why that failed.
 	Verified    time.Time `json:"verified,omitzero"`
 	VerifyError string    `json:"verify_error,omitempty"`
+}
+
+// EarlierCluster is the end of another cluster's log in an archive.
+type EarlierCluster struct {
+	ClusterID string `json:"cluster_id"`
+	// Revision is that of the state after the last entry, and Time that of the entry.
+	Revision uint64    `json:"revision"`
+	Time     time.Time `json:"time"`
+	// KeptRevision is the revision from which this cluster continued. An archiver omits it.
+	KeptRevision uint64 `json:"kept_revision,omitempty"`
 }
 
 // ArchiveStatus is what a cluster knows about an archive.

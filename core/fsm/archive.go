@@ -16,11 +16,40 @@ const maxArchives = 8
 
 // Archives returns copies of what has been reported about each archive, ordered by name. Like the
 // members, the reports belong to the running cluster, so a restore keeps them.
+//
+// A copy has its earlier cluster only if this state lacks some of that cluster's entries.
 func (s *State) Archives() (all []*pb.Archive) {
 	for _, a := range s.currentCluster().archives {
-		all = append(all, proto.CloneOf(a))
+		a = proto.CloneOf(a)
+		if a.Earlier != nil {
+			var lacks bool
+			if a.Earlier.KeptRevision, lacks = s.lacksEarlier(a); !lacks {
+				a.Earlier = nil
+			}
+		}
+		all = append(all, a)
 	}
 	return all
+}
+
+// lacksEarlier reports whether a recovery or a restore within the archive's retention has skipped the end
+// of its earlier cluster, and the revision from which it continued. Times count too, because a revocation
+// creates no revision.
+func (s *State) lacksEarlier(a *pb.Archive) (kept uint64, lacks bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	c, end := &s.clock, a.GetEarlier()
+	at := slices.IndexFunc(c.restores, func(r restoreGap) bool {
+		return r.backup.revision <= end.GetRevision() && end.GetRevision() < r.revision
+	})
+	if at < 0 {
+		return 0, false
+	}
+	gap := &c.restores[at]
+	later := cmp.Or(cmp.Compare(end.GetTimeMs(), c.wall(gap.backup.time)), cmp.Compare(end.GetRevision(), gap.backup.revision)) > 0
+	replaced := end.GetTimeMs() <= c.wall(gap.time) || s.cluster.descendsFrom(end.GetClusterId(), 0)
+	recent := c.now-gap.time < int64(a.GetKeepSeconds())*1000
+	return gap.backup.revision, later && replaced && recent
 }
 
 func (c *cluster) findArchive(name string) (at int, found bool) {
@@ -53,6 +82,9 @@ func (s *State) reportArchive(r *pb.Archive) error {
 		update(&a.ToMs, r.GetToMs())
 		update(&a.LastGapMs, r.GetLastGapMs())
 		a.KeepSeconds, a.IntervalSeconds, a.Error = r.GetKeepSeconds(), r.GetIntervalSeconds(), r.GetError()
+		if s.since(version11) {
+			a.Earlier = proto.CloneOf(r.GetEarlier())
+		}
 	}
 	s.setCluster(s.cluster.changed(func(n *cluster) { n.archives = all }))
 	return nil
@@ -73,6 +105,10 @@ func appendArchive(b []byte, a *pb.Archive) []byte {
 	b = appendFrame(appendFrame(b, 'k', uint64(a.GetKeepSeconds())), 'i', uint64(a.GetIntervalSeconds()))
 	for _, ms := range []int64{a.GetStartedMs(), a.GetFromMs(), a.GetToMs(), a.GetLastGapMs(), a.GetVerifiedMs()} {
 		b = appendFrame(b, 't', uint64(ms)) //nolint:gosec // only hashed
+	}
+	if e := a.GetEarlier(); e != nil {
+		b = appendStrings(b, 'E', []string{e.GetClusterId()})
+		b = appendFrame(appendFrame(b, 'r', e.GetRevision()), 't', uint64(e.GetTimeMs())) //nolint:gosec // only hashed
 	}
 	return b
 }

@@ -43,11 +43,45 @@ func TestArchiveReports(t *testing.T) {
 	}
 }
 
+func TestArchiveWithEntriesThatARecoveryLacks(t *testing.T) {
+	const stopped, hour = 1_800_000_000_000, 3_600_000
+	for name, tt := range map[string]struct {
+		cluster    string
+		revision   uint64
+		end, asked int64 // after the survivor stopped
+		lacks      bool
+	}{
+		"later writes":             {"old", 9, 500, 0, true},
+		"in the same millisecond":  {"old", 3, 0, 0, true},
+		"only a revocation":        {"old", 2, 500, 0, true},
+		"with a clock ahead":       {"old", 9, 2 * hour, 0, true},
+		"the same entries":         {"old", 2, 0, 0, false},
+		"fewer entries":            {"old", 1, -500, 0, false},
+		"beyond the retention":     {"old", 9, 500, 2 * hour, false},
+		"an empty cluster":         {"other", 0, 500, 0, false},
+		"a cluster of long ago":    {"other", 9, -hour, 0, false},
+		"a cluster that continues": {"other", 9, 2 * hour, 0, false},
+	} {
+		l := &limited{State: New(), t: t, now: time.UnixMilli(stopped)}
+		for _, c := range []*pb.Command{command.InitCluster("old"), put("a", "1"), put("a", "2")} {
+			l.must(c)
+		}
+		l.ForceNewCluster(l.index+1, l.term, time.UnixMilli(stopped+hour), "new", "node0")
+		l.now = time.UnixMilli(stopped + hour + tt.asked)
+		end := &pb.EarlierCluster{ClusterId: tt.cluster, Revision: tt.revision, TimeMs: stopped + tt.end}
+		l.must(command.ReportArchive(&pb.Archive{Name: "a", KeepSeconds: 3600, Earlier: end}))
+		if got := restored(t, l.State).Archives()[0].GetEarlier(); (got != nil) != tt.lacks || tt.lacks && got.GetKeptRevision() != 2 {
+			t.Errorf("%s: got %v, want that it lacks entries after revision 2: %t", name, got, tt.lacks)
+		}
+	}
+}
+
 func TestChecksumCoversArchives(t *testing.T) {
 	hash := func(a *pb.Archive) uint64 {
 		return newCluster().changed(func(c *cluster) { c.archives = []*pb.Archive{a} }).hash
 	}
 	values := map[protoreflect.Kind]any{protoreflect.StringKind: "x", protoreflect.Int64Kind: int64(1), protoreflect.Uint32Kind: uint32(1)}
+	values[protoreflect.MessageKind] = new(pb.EarlierCluster).ProtoReflect()
 	fields := new(pb.Archive).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		a, f := new(pb.Archive), fields.Get(i)

@@ -32,6 +32,9 @@ type Description struct {
 
 	Access    *access.Records // the users, roles and tokens
 	Authority string          // the fingerprint of the cluster's own CA, if it had one
+
+	// Archives are the names of the archives that the cluster had. They may have later writes.
+	Archives []string
 }
 
 // Verify reads a whole snapshot and checks each block, without building the state in memory. Its
@@ -145,6 +148,9 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 		d.Quotas = quotas.allLimits()
 		for _, m := range h.GetMembers() {
 			d.Members = append(d.Members, m.GetId())
+		}
+		for _, a := range h.GetArchives() {
+			d.Archives = append(d.Archives, a.GetName())
 		}
 	case blockOthers:
 		d.Users += len(o.GetUsers())

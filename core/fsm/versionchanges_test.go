@@ -219,6 +219,10 @@ var versionChanges = []struct {
 		rs.version = v.in
 		return rs.gaps(&snapshotpb.Journal{Restores: []*snapshotpb.Restore{{Discarded: []*snapshotpb.Period{{}}}}}) == nil
 	}},
+	{version11, "an archive's report has an earlier cluster", func(v *versioned) bool {
+		v.try(command.ReportArchive(&pb.Archive{Name: "a", Earlier: &pb.EarlierCluster{ClusterId: "old"}}))
+		return len(v.cluster.archives) == 1 && v.cluster.archives[0].GetEarlier() != nil
+	}},
 	{version11, "leases can be aged", accepts(command.AgeLeases(1, time.Second))},
 	{version11, "a new leader inherits leases", func(v *versioned) bool {
 		v.must(grantSeven()).Apply(9, 2, nil)

@@ -86,10 +86,14 @@ func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byt
 	if !fromArchiver && !fromVerification {
 		return proposal{}, badRequest(codeInvalidArchive, "a report has either keep_seconds and the archiver's other fields, or verified and verify_error: send a JSON object such as %s", example)
 	}
+	var earlier *commandpb.EarlierCluster
+	if e := a.Earlier; e.ClusterID != "" {
+		earlier = &commandpb.EarlierCluster{ClusterId: printable(e.ClusterID), Revision: e.Revision, TimeMs: toMillis(e.Time)}
+	}
 	return proposal{reply: h.sendWritten, command: command.ReportArchive(&commandpb.Archive{
 		Name: a.Name, KeepSeconds: a.KeepSeconds, IntervalSeconds: a.IntervalSeconds,
 		FromMs: toMillis(a.From), ToMs: toMillis(a.To), LastGapMs: toMillis(a.LastGap), Error: printable(a.Error),
-		VerifiedMs: toMillis(a.Verified), VerifyError: printable(a.VerifyError),
+		VerifiedMs: toMillis(a.Verified), VerifyError: printable(a.VerifyError), Earlier: earlier,
 	})}, nil
 }
 
@@ -120,6 +124,8 @@ func (h *Handler) Archives() (all []api.ArchiveStatus) {
 			From: fromMillis(a.GetFromMs()), To: fromMillis(a.GetToMs()), LastGap: fromMillis(a.GetLastGapMs()), Error: a.GetError(),
 			Verified: fromMillis(a.GetVerifiedMs()), VerifyError: a.GetVerifyError(),
 		}}
+		e := a.GetEarlier()
+		s.Earlier = api.EarlierCluster{ClusterID: e.GetClusterId(), Revision: e.GetRevision(), Time: fromMillis(e.GetTimeMs()), KeptRevision: e.GetKeptRevision()}
 		s.Warnings = archiveWarnings(s, h.opts.Now())
 		all = append(all, s)
 	}
@@ -146,6 +152,11 @@ func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
 	}
 	if !a.LastGap.IsZero() && age(a.LastGap) < recentGap {
 		warn(api.WarningArchiveGap, "has a gap that ended %v ago", age(a.LastGap))
+	}
+	if e := a.Earlier; e.Revision > e.KeptRevision {
+		warn(api.WarningArchiveNewer, "has writes that this cluster lacks: cluster %s reached r%d, but this one continued from r%d", e.ClusterID, e.Revision, e.KeptRevision)
+	} else if e.ClusterID != "" {
+		warn(api.WarningArchiveNewer, "has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings", e.ClusterID)
 	}
 	if a.VerifyError != "" {
 		warn(api.WarningArchiveUnverified, "failed its last verification: %s", a.VerifyError)

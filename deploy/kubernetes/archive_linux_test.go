@@ -17,8 +17,9 @@ const (
 	testIdentity  = "AGE-SECRET-KEY-1XKZHWGHFP6Q56HAPW9MGG9YNXRR0T2LXDP5LLMW32GX7XJG32VUS3MDF3Z"
 )
 
-// checkArchive runs the archiver and the verification, with a volume in place of the bucket.
-func (r *reader) checkArchive() {
+// checkArchive runs the archiver and the verification, with a volume in place of the bucket. The archive
+// ends with what last writes.
+func (r *reader) checkArchive(last func()) {
 	c, t := r.c, r.c.t
 	r.follow("Back up continuously")
 	token, err := os.ReadFile(filepath.Join(r.dir, "archiver.token"))
@@ -27,6 +28,9 @@ func (r *reader) checkArchive() {
 	}
 	c.secrets["keyval-archive"] = map[string]string{"KEYVAL_TOKEN": strings.TrimSpace(string(token)), "RECIPIENT": testRecipient, "ARCHIVE": "/bucket/prod"}
 	c.secrets["keyval-archive-key"] = map[string]string{"key": testIdentity}
+	if err := os.WriteFile(filepath.Join(r.dir, "archive.key"), []byte(testIdentity), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	m := read(t, "archive")
 
 	p := &pod{name: m.archiver.Name, spec: c.withBucket(m.archiver.Spec.Template.Spec), root: filepath.Join(c.dir, m.archiver.Name), ip: []byte{10, 244, 0, c.newHost()}}
@@ -53,6 +57,8 @@ func (r *reader) checkArchive() {
 		t.Fatal(err)
 	}
 	awaitStatus(`"verified":`)
+	r.vars = map[string]string{"ARCHIVE": filepath.Join(c.volume("bucket"), "prod"), "CLUSTER": c.members()}
+	last()
 	if err := p.terminate(); err != nil {
 		t.Errorf("the archiver: %v\n%s", err, p.said.String())
 	}

@@ -25,8 +25,9 @@ type reader struct {
 	c      *cluster
 	dir    string // where the files are
 	backup batchv1.CronJob
-	doomed []string // claims to delete with their pods
-	said   string   // output of the last command
+	doomed []string          // claims to delete with their pods
+	said   string            // output of the last command
+	vars   map[string]string // of the shell
 
 	repair   corev1.Pod // repair.yaml
 	repaired string     // its log
@@ -78,9 +79,9 @@ func (r *reader) follow(heading string) {
 	}
 }
 
-// run runs one line, which may read a file or write one.
+// run runs one line, which may read from a file or a pipe, and write to a file.
 func (r *reader) run(line string) error {
-	line, to, writes := strings.Cut(line, " > ")
+	line, to, writes := strings.Cut(os.Expand(line, func(name string) string { return r.vars[name] }), " > ")
 	line, from, reads := strings.Cut(line, " < ")
 	var input []byte
 	if reads {
@@ -89,19 +90,37 @@ func (r *reader) run(line string) error {
 			return err
 		}
 	}
+	if first, rest, piped := strings.Cut(line, " | "); piped {
+		if err := r.run(first); err != nil {
+			return err
+		}
+		line, input = rest, []byte(r.said)
+	}
 	words := strings.Fields(line)
 	var err error
 	if words[0] == "kubectl" {
 		r.said, err = r.kubectl(string(input), words[1:]...)
 	} else {
-		var out []byte
-		out, err = exec.Command(r.c.binary, words[1:]...).Output()
-		r.said = string(out)
+		r.said, err = r.local(words[0], words[1:]...)
 	}
 	if err == nil && writes {
 		err = os.WriteFile(filepath.Join(r.dir, to), []byte(r.said), 0o600)
 	}
 	return err
+}
+
+// local runs a program on the reader's machine.
+func (r *reader) local(program string, args ...string) (string, error) {
+	if program == "keyval" {
+		program = r.c.binary
+	}
+	cmd := exec.Command(program, args...)
+	cmd.Dir = r.dir
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%w: %s", err, exit.Stderr)
+	}
+	return string(out), err
 }
 
 func (r *reader) kubectl(input string, words ...string) (string, error) {

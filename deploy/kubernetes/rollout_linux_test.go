@@ -7,12 +7,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,6 +52,9 @@ func TestOpenCluster(t *testing.T) {
 // The commands in docs/kubernetes.md work as described.
 func TestPage(t *testing.T) {
 	t.Parallel()
+	if _, err := exec.LookPath("age"); err != nil {
+		t.Skipf("the page needs age: %v", err)
+	}
 	c := newCluster(t, read(t, "testdata/metrics"))
 	r := &reader{c: c, dir: t.TempDir(), backup: read(t, "backup-secured").backup}
 	r.follow("Install")
@@ -61,7 +66,6 @@ func TestPage(t *testing.T) {
 		w.awaitSame(heading)
 	}
 	r.checkBackups()
-	r.checkArchive()
 
 	r.saveRepairPod()
 	if err := r.run("kubectl exec keyval-0 -- keyval members remove keyval-2"); err != nil {
@@ -76,6 +80,11 @@ func TestPage(t *testing.T) {
 	w.awaitSame("new addresses for all")
 	w.check()
 
+	r.checkArchive(func() { // the survivor misses a write
+		if err := errors.Join(c.running()[2].terminate(), r.run("kubectl exec keyval-0 -- keyval put written/last value")); err != nil {
+			t.Fatal(err)
+		}
+	})
 	for _, p := range c.running()[:2] {
 		if err := p.terminate(); err != nil {
 			t.Fatal(err)
@@ -84,6 +93,23 @@ func TestPage(t *testing.T) {
 	}
 	r.repair.Spec.Containers[0].Args[0] = "recover"
 	r.follow("Recover from one volume")
+	w.check()
+	if !strings.Contains(r.repaired, "keyval archive list '/bucket/prod'") {
+		t.Errorf("the recovery does not name the archive:\n%s", r.repaired)
+	}
+	w.keys = append(w.keys, "written/last")
+	r.follow("Restore from the archive")
+	w.check()
+
+	lost := c.running()
+	if err := c.scale(0); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range lost {
+		c.empty(p)
+	}
+	r.follow("Rebuild a lost cluster")
+	r.follow("Restore from the archive")
 	w.check()
 }
 

@@ -117,6 +117,7 @@ func (a *archiver) begin(ctx context.Context) (*run, error) {
 		return nil, err
 	}
 	a.status.begin(head.ClusterID)
+	a.status.noteEarlier(listed)
 	if a.settings == (settings{}) {
 		if err := a.configure(listed, head.ClusterID); err != nil {
 			return nil, err

@@ -210,5 +210,5 @@ func (s *status) send(ctx context.Context, c Cluster) error {
 	if !started { // the cluster would keep warning of a mistyped URL
 		return nil
 	}
-	return c.ReportArchive(ctx, report)
+	return sendReport(ctx, c, report)
 }

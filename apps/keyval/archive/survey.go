@@ -83,6 +83,7 @@ func (r *run) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.status.noteEarlier(listed)
 	unnoted := r.writeNotes(ctx, listed, *newest.folder)
 	own := filter(listed.spansOf(newest.folder.id), func(s *span) bool { return len(s.bases) > 0 && s.last >= newest.last })
 	if r.restorableTo = 0; own == nil {

@@ -85,6 +85,9 @@ func (f *archiveSource) save(ctx context.Context, s *session, file string, keys,
 	if to.passphrase == "" && to.recipient == "" {
 		to = keys
 	}
+	if to.identity != "" {
+		s.note("the backup is encrypted with the archive's key: restore it with -identity, or decrypt it with age")
+	}
 	return s.makeBackup(ctx, file, func(w io.Writer) (d fsm.Description, err error) {
 		r, err := f.restore(ctx, s, keys)
 		if err != nil {
@@ -108,6 +111,19 @@ func (f *archiveSource) open(ctx context.Context, s *session, keys *ageOptions) 
 	var backup bytes.Buffer
 	err = writeState(&backup, r.State)
 	return memoryFile{bytes.NewReader(backup.Bytes())}, err
+}
+
+// noteArchives names the archives of the cluster that is being rebuilt from a backup file.
+func (r *restorer) noteArchives(ctx context.Context) {
+	if r.from.given() || len(r.backup.Archives) == 0 {
+		return
+	}
+	if target, err := r.Members(ctx); err == nil && target.ClusterID == r.backup.ClusterID {
+		return
+	}
+	for _, name := range r.backup.Archives {
+		r.note("the backup's cluster had an archive, which may go beyond r%d: check it with keyval archive list %s", r.backup.Revision, shellWord(name))
+	}
 }
 
 func writeState(to io.Writer, state *fsm.State) error {

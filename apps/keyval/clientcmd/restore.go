@@ -77,6 +77,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if r.backup, err = s.describe(ctx, r.file, &r.age); err != nil {
 		return fmt.Errorf("%s: %w; nothing was changed", name, err)
 	}
+	r.noteArchives(ctx)
 	if r.limits, err = r.readLimits(ctx); err != nil {
 		return err
 	}

@@ -171,6 +171,7 @@ func (x *Examination) judgeBuilds(r *Report) {
 var archiveConditions = map[string]string{
 	api.WarningArchiveBehind: "archive-behind", api.WarningArchiveFailing: "archive-failing",
 	api.WarningArchiveGap: "archive-gap", api.WarningArchiveUnverified: "archive-unverified",
+	api.WarningArchiveNewer: "archive-newer",
 }
 
 // judgeArchives asks the most current member, because an archive looks old to one that lags.

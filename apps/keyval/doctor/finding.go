@@ -153,6 +153,7 @@ var Conditions = []Condition{
 	{"wrong-owner", Critical, "files in the data directory have a different owner than the directory, as after running as root", "chown -R the data directory to the user that runs keyval"},
 	{"volatile-disk", Critical, "the data directory is in memory, and is lost when the machine restarts", "use a directory on a disk"},
 
+	{"archive-newer", Warning, "an archive has writes or other log entries that were left out when the cluster was recovered or rebuilt", "see what differs with keyval restore -dry-run -access -archive URL -timeline ID, with that cluster's id; without -dry-run, it also discards the writes since the recovery; to accept the loss, pass -ignore archive-newer"},
 	{"prefix-full", Warning, "a prefix uses 90% of its quota, or all of its share of the cluster's", "see keyval usage; delete what has piled up and stop its source, or raise the limit that keyval quota list shows with keyval quota set"},
 	{"shortage", Warning, "the quota, disk space or file descriptors are running out", "give NODE more capacity"},
 	{"raft-unreachable", Warning, "a node cannot reach another at its Raft address, which it needs to win an election", "check that address (-raddr-adv) and the firewalls between the two"},

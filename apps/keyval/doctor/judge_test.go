@@ -144,6 +144,7 @@ func faults() []fault {
 	return []fault{
 		{"archive-behind", 3, archive(api.WarningArchiveBehind), "current"},
 		{"archive-failing", 3, archive(api.WarningArchiveFailing), "current"},
+		{"archive-newer", 3, archive(api.WarningArchiveNewer), "current"},
 		{"archive-gap", 3, archive(api.WarningArchiveGap), "current"},
 		{"archive-unverified", 3, archive(api.WarningArchiveUnverified), "current"},
 		{"no-leader", 3, func(x *Examination) {

@@ -85,6 +85,9 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 		p.PrintLine("Revisions after %d are not known to be committed: they may be writes that were never acknowledged.", committed)
 	}
 	p.PrintLine("It has the log of %s up to entry %d of term %d; other nodes may have later writes. The file is not encrypted.", cmp.Or(m.NodeID, "this node"), stored.Index, stored.Term)
+	for _, name := range stored.Archives {
+		p.PrintLine("The archive %s may have later writes: check it with keyval archive list.", name)
+	}
 	err = p.printJSON(struct {
 		File string `json:"file"`
 		storedView
@@ -104,16 +107,17 @@ func (p program) backUp(dir *datadir.Dir, given plugs.Choice, file string, until
 
 // storedView describes a stopped node's state in JSON output.
 type storedView struct {
-	NodeID    string `json:"node_id"`
-	ClusterID string `json:"cluster_id"`
-	LastIndex uint64 `json:"last_index"`
-	LastTerm  uint64 `json:"last_term"`
-	Keys      uint64 `json:"keys"`
-	Revision  uint64 `json:"revision"`
+	NodeID    string   `json:"node_id"`
+	ClusterID string   `json:"cluster_id"`
+	LastIndex uint64   `json:"last_index"`
+	LastTerm  uint64   `json:"last_term"`
+	Keys      uint64   `json:"keys"`
+	Revision  uint64   `json:"revision"`
+	Archives  []string `json:"archives,omitempty"`
 }
 
 func viewStored(m datadir.Marker, s *node.StoredState) storedView {
-	return storedView{m.NodeID, cmp.Or(m.ClusterID, s.ClusterID), s.Index, s.Term, s.Keys, s.Revision}
+	return storedView{m.NodeID, cmp.Or(m.ClusterID, s.ClusterID), s.Index, s.Term, s.Keys, s.Revision, s.Archives}
 }
 
 // committedRevision returns the newest revision of a stopped node that is known to be committed. Raft

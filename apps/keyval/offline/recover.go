@@ -48,6 +48,9 @@ Flags:
   -o FORMAT                output format: table or json
   -h, -help                print this text
 
+Begin with -dry-run. It names the archives that may have writes which this node lacks,
+and says how to get those back.
+
 If several nodes survive, recover only the one whose newest entry has the highest term,
 and among those the highest index. Start it. On each of the others, run keyval rejoin.
 To save a node's data without recovering, use keyval log backup.
@@ -105,6 +108,7 @@ type recovery struct {
 	storedView
 	Role         node.Role `json:"role"`
 	OtherMembers []string  `json:"other_members"`
+	MembersAhead []string  `json:"members_ahead,omitempty"`
 	NewClusterID string    `json:"new_cluster_id,omitempty"`
 	DryRun       bool      `json:"dry_run"`
 }
@@ -125,19 +129,21 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	}
 	self := remains.Members[at]
 	others := slices.Delete(slices.Clone(remains.Members), at, at+1)
-	if err := refuseIfAlive(c.Context, peers, m, self, others); err != nil {
+	running, err := refuseIfAlive(c.Context, peers, m, self, others)
+	if err != nil {
 		return err
 	}
 	newCA, err := ports.NeedsNewCA(dir.Path())
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %w", dir.Path(), err)
 	}
-	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, DryRun: c.Bool("dry-run")}
+	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, MembersAhead: membersAhead(remains, running), DryRun: c.Bool("dry-run")}
 	for _, other := range others {
 		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}
 	p.printRemains(m, remains, self, result.OtherMembers)
 	p.noteAccess(remains)
+	p.printCopies(result)
 	if from, recovered := rejoin.ReadRecovery(dir); recovered {
 		p.PrintLine("\nThis node was recovered before, at entry %d of term %d.", from.Index, from.Term)
 	}
@@ -292,24 +298,28 @@ func askAsNode(peers *membership.Client, dir string) (err error) {
 
 // refuseIfAlive fails if the other members have a quorum, or would have one with this node:
 // recovering would then only take the node away from a working cluster. It also fails if a member
-// is up but cannot be queried, since it may be part of a quorum. Non-voters do not count.
-func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Marker, self node.Member, others []node.Member) error {
-	var addrs []string
+// is up but cannot be queried, since it may be part of a quorum. Non-voters do not count. Otherwise it
+// returns the status of each member that runs.
+func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Marker, self node.Member, others []node.Member) (running []api.Status, err error) {
+	var addrs, nonvoters []string
 	own, counted := 0, ""
 	if self.Role == node.RoleVoter {
 		own, counted = 1, ", including this one"
 	}
 	voters := own
 	for _, other := range others {
-		if other.Role != node.RoleVoter {
-			continue
+		list := &nonvoters
+		if other.Role == node.RoleVoter {
+			list = &addrs
+			voters++
 		}
-		voters++
 		if other.HTTPAddr != "" {
-			addrs = append(addrs, other.HTTPAddr)
+			*list = append(*list, other.HTTPAddr)
 		}
 	}
 	addrs = peers.Resolve(ctx, addrs)
+	voting := len(addrs)
+	addrs = append(addrs, peers.Resolve(ctx, nonvoters)...)
 	answers, errs := make([]api.Status, len(addrs)), make([]error, len(addrs))
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
@@ -320,22 +330,26 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 	asking.Wait()
 	alive, led := own, false
 	for i, s := range answers {
-		if placeholder.Caused(errs[i]) {
-			continue // without a certificate, it is in no quorum
+		runs := errs[i] == nil && s.ClusterID == m.ClusterID
+		if runs {
+			running = append(running, s)
+		}
+		if i >= voting || placeholder.Caused(errs[i]) {
+			continue // without a vote or a certificate, it is in no quorum
 		}
 		if why := tlsAdvice(errs[i]); why != "" {
-			return cmdline.Usagef("the member at %s is up, but its status cannot be read: %s; if it is a new, empty node, stop it until you have recovered", addrs[i], why)
+			return nil, cmdline.Usagef("the member at %s is up, but its status cannot be read: %s; if it is a new, empty node, stop it until you have recovered", addrs[i], why)
 		}
-		if errs[i] == nil && s.ClusterID == m.ClusterID {
+		if runs {
 			alive++
 			led = led || s.Leader != nil && s.Leader.ID != m.NodeID
 		}
 	}
 	if led || alive > own && alive > voters/2 {
-		return fmt.Errorf("cluster %s is not lost: %d of its %d voters are available%s: start this node, and remove lost members with keyval members remove NODE",
+		return nil, fmt.Errorf("cluster %s is not lost: %d of its %d voters are available%s: start this node, and remove lost members with keyval members remove NODE",
 			m.ClusterID, alive, voters, counted)
 	}
-	return nil
+	return running, nil
 }
 
 // tlsAdvice returns how to reach a node that would answer with the right TLS settings, or "".

@@ -74,6 +74,31 @@ func TestRecover(t *testing.T) {
 	}
 }
 
+func TestRecoverNamesOtherCopies(t *testing.T) {
+	reader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(api.HeaderNode, "reader")
+		_, _ = fmt.Fprint(w, `{"cluster_id":"c1","node":{"id":"reader"},"applied_index":29}`)
+	}))
+	defer reader.Close()
+	const url = "s3://backups/prod?region=eu-west-1"
+	path := member(t, "bolt", func(s logstore.Store) {
+		filled(t, 25)(s)
+		servers := []raft.Server{{ID: "node0", Address: "localhost:12000"}, {ID: "reader", Address: "localhost:12001", Suffrage: raft.Nonvoter}}
+		report, err := command.Append([]byte{command.Version}, command.ReportArchive(&pb.Archive{Name: url, KeepSeconds: 3600}))
+		mustDo(t, err)
+		mustDo(t, s.StoreLogs([]*raft.Log{
+			{Index: 26, Term: 3, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})},
+			{Index: 27, Term: 3, Data: anEntry(command.SetMember(&pb.Member{Id: "reader", Incarnation: 11, HttpAddr: reader.Listener.Addr().String()}))},
+			{Index: 28, Term: 3, Data: command.AppendTime(report, time.Now())},
+		}))
+	})
+	wantRun(t, keyval("log", "backup", "-file", filepath.Join(t.TempDir(), "backup"), path), "The archive "+url)
+	wantRun(t, keyval("recover", "-dry-run", "-o", "json", path), `"archives"`, url, `"members_ahead"`)
+	said := []string{"reader is running, and has later entries", "keyval archive list '" + url + "'", "-archive '" + url + "' -timeline c1"}
+	wantRun(t, keyval("recover", "-dry-run", path), said...)
+	wantRun(t, keyval("recover", path), said...)
+}
+
 func wantRecoveryEvent(t *testing.T, path string) {
 	t.Helper()
 	d, err := datadir.OpenForReading(path)
@@ -189,7 +214,7 @@ func TestLiveMajorityCountsOnlyVoters(t *testing.T) {
 				add(node.RoleNonvoter, serve())
 			}
 			peers := membership.New(slog.New(slog.DiscardHandler))
-			err = refuseIfAlive(t.Context(), peers, datadir.Marker{NodeID: "self", ClusterID: "c1"}, node.Member{Role: tt.self}, others)
+			_, err = refuseIfAlive(t.Context(), peers, datadir.Marker{NodeID: "self", ClusterID: "c1"}, node.Member{Role: tt.self}, others)
 			if (err != nil) != tt.lives {
 				t.Errorf("got %v", err)
 			}
@@ -216,7 +241,7 @@ func TestOnlyWaitingNodeMayBeUnverified(t *testing.T) {
 			peers := membership.New(slog.New(slog.DiscardHandler))
 			peers.HTTP = &http.Client{Transport: &http.Transport{DialContext: (&tls.Dialer{Config: dial}).DialContext}}
 			other := node.Member{Peer: node.Peer{HTTPAddr: s.Listener.Addr().String()}, Role: node.RoleVoter}
-			err := refuseIfAlive(t.Context(), peers, datadir.Marker{ClusterID: "c1"}, node.Member{Role: node.RoleVoter}, []node.Member{other})
+			_, err := refuseIfAlive(t.Context(), peers, datadir.Marker{ClusterID: "c1"}, node.Member{Role: node.RoleVoter}, []node.Member{other})
 			if (err == nil) != waiting {
 				t.Errorf("%s, waiting %t: got %v", name, waiting, err)
 			}

@@ -292,6 +292,10 @@ func (s *server) recoverAlone(ctx context.Context) error {
 	}
 	s.id.clusterID = id
 	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join after keyval rejoin DIR", "cluster", id)
+	for _, name := range state.Archives {
+		s.log.Warn("an archive may have writes that this node lacks: if keyval archive list shows a later revision, restore it with keyval restore -access -archive URL -timeline ID",
+			"archive", name, "timeline", state.ClusterID, "revision", state.Revision)
+	}
 	if err := s.id.dir.Recover(id); err != nil {
 		return err
 	}

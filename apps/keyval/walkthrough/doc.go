@@ -18,7 +18,7 @@
 //   - "# on each machine" runs each command on 192.168.0.1 to 192.168.0.3, with NAME
 //     and IP set, as to node1 and 192.168.0.1;
 //   - systemctl starts and stops the packaged units as systemd would, without their
-//     sandbox. Each machine has its own /etc/keyval* and /var/lib/keyval*, and sudo is ignored;
+//     sandbox. Each machine has its own /etc/keyval* and /var/lib/keyval*, and sudo and chown are ignored;
 //   - "# Ctrl-C" interrupts the node that was started last, and "# Ctrl-C in
 //     node1's terminal" that one, which must then end without an error;
 //   - "# node1 crashes" kills that node, and "# node1 exits" waits until it has

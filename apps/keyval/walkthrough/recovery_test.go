@@ -4,15 +4,20 @@ package walkthrough
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // One cluster is built as in the production page, and goes through each runbook. The test plays the
-// disasters, and a program that must keep its data and its access.
+// disasters, and a program that must keep its data and its access. The archive and the backups are encrypted.
 func TestProductionAndRecovery(t *testing.T) {
 	t.Parallel()
+	if _, err := exec.LookPath("age-keygen"); err != nil {
+		t.Skipf("the pages need age: %v", err)
+	}
 	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], "192.168.0.9"
 	s := newSession(t)
 	const (
@@ -23,6 +28,12 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.do("", "go install ./apps/keyval")
 	s.follow(production, read(t, production))
 	s.follow(backups, section(t, backups, nightly))
+	s.do(node1, "rm /var/lib/keyval-backup/keyval-*.backup")
+	s.do(node1, "printf 'purple monkey dishwasher' > /etc/keyval-backup.passphrase")
+	s.do(node1, "printf KEYVAL_PASSPHRASE_FILE=/etc/keyval-backup.passphrase >> /etc/keyval-backup.env")
+	s.do(node1, "systemctl start keyval-backup")
+	s.do(node1, "scp /etc/keyval-backup.passphrase "+program+":backup.passphrase")
+	s.do(node1, "scp /var/lib/keyval/security/root.token "+archiver+":")
 	s.do(node1, "keyval settings quota_bytes", "...1073741824...")
 	s.do(node1, "scp ~/frontend.token "+program+":")
 	s.do(program, logIn)
@@ -36,23 +47,42 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.do(node1, countVoters, "3")
 	s.do(program, "keyval put shop/currency CHF")
 	s.do(node1, "keyval get -endpoints 192.168.0.1:11000 shop/currency", "CHF") // so the survivor has it
-	s.do(archiver, "systemctl stop keyval-archive")                             // it stores the last write, and no second cluster
 
+	// The survivor misses a write and a revocation, which the archive gets.
+	s.do(node1, "scp /var/lib/keyval/security/root.token "+node2+":")
+	s.do(node1, "systemctl stop keyval")
+	s.do(node2, "keyval login -token-file ~/root.token https://192.168.0.2:11000")
+	s.do(node2, "keyval user delete -timeout 60s prometheus")
+	s.do(node2, "keyval put shop/shipping 4.90")
+	s.await(archiver, "keyval archive list /var/lib/keyval-archive | grep 'to r3$'")
+	s.setLost(archiver)
 	s.destroy(node2, "/var/lib/keyval")
 	s.destroy(node3, "/var/lib/keyval")
 	// A survivor that restarts never catches up, and must still say what is wrong.
-	s.do(node1, "systemctl restart keyval")
+	s.do(node1, "systemctl start keyval")
 	s.do(node1, "keyval whoami -timeout 60s", "...root...") // retries until the node stops waiting for an election
 	s.do(node1, "keyval doctor || true", "...no leader: 1 of 3 voters is up...")
-	s.follow(recovery, section(t, recovery, "## Two nodes are dead"))
+	recovering, restoring, _ := strings.Cut(section(t, recovery, "## Two nodes are dead"), "### Restore what")
+	s.follow(recovery, recovering)
+	s.await(node1, "keyval doctor | grep lacks") // as the page says
+	s.follow(recovery, restoring)
+	s.do(node1, "keyval doctor | grep -c lacks || true", "0")
+	s.do(node1, "keyval user list | grep -c prometheus || true", "0")
+	s.do(program, "keyval get shop/shipping", "4.90")
 	s.do(node1, countVoters, "3")
 	s.do(program, "keyval get shop/currency", "CHF")
 
+	s.await(archiver, "keyval archive list /var/lib/keyval-archive | grep -v $LOST | grep ' to r'")
+	s.do(archiver, "systemctl stop keyval-archive") // it stores the last entries now
+	s.setLost(archiver)
+	s.do(node1, "sh -c 'mv /var/lib/keyval ~/unmounted'")
+	s.await(node1, "keyval doctor | grep vanished")
+	s.follow(recovery, section(t, recovery, "### A directory that vanishes"))
 	for _, machine := range threeMachines {
 		s.destroy(machine, s.homeOf(machine))
 	}
 	s.follow(production, section(t, production, "## Start the cluster"))
-	s.do(program, "scp ~/last-night.backup "+node1+":")
+	s.do(program, "scp ~/last-night.backup ~/backup.passphrase "+node1+":")
 	fromFile, _, _ := strings.Cut(section(t, recovery, "### From a backup file"), "\n### ")
 	s.follow(recovery, strings.Replace(section(t, recovery, "## All nodes are lost"), fromFile, "", 1))
 	s.do(node1, "scp ~/frontend.token "+program+":")
@@ -61,6 +91,30 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.follow(recovery, fromFile)
 	s.follow(recovery, section(t, recovery, "### With a new CA"))
 	s.do(node1, "keyval get shop/currency", "EUR")
+}
+
+// await repeats a command until it succeeds.
+func (s *session) await(machine, text string) {
+	s.t.Helper()
+	for end := time.Now().Add(2 * patience); ; time.Sleep(20 * pause) {
+		err := s.run(command{text: text, machine: machine})
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			s.t.Fatalf("%s: %v", text, err)
+		}
+	}
+}
+
+// setLost sets the page's variable LOST to the newest cluster in the archive.
+func (s *session) setLost(archiver string) {
+	line, err := s.shell(s.t.Context(), command{text: "keyval archive list /var/lib/keyval-archive | tail -n 1", machine: archiver}).Output()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	id, _, _ := strings.Cut(string(line), " ")
+	s.env = append(s.env, "LOST="+id)
 }
 
 // destroy kills a machine's node, and deletes a directory there. Deleting only the data leaves what a

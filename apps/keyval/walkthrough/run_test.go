@@ -91,6 +91,8 @@ func (s *session) run(c command) error {
 		return s.awaitEnd(m[1], m[2] == "crashes")
 	case c.text == addToPath: // the session's PATH already has the directory of go install
 		return nil
+	case strings.HasPrefix(c.text, "chown keyval "): // the reader is the only user
+		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
 	case strings.HasPrefix(c.text, "keyval archive run "):
@@ -112,7 +114,7 @@ func (s *session) run(c command) error {
 		return s.checkBenchmarks(strings.TrimSuffix(rest, runBenchmarks))
 	case strings.HasPrefix(c.text, "go install "):
 		return s.install(c)
-	case verb == "rm", verb == "printf", verb == "cat", verb == "sed", verb == "sh", verb == "umask", strings.HasPrefix(c.text, "go run ./apps/keyval"):
+	case verb == "rm", verb == "printf", verb == "cat", verb == "sed", verb == "sh", verb == "umask", verb == "age-keygen", strings.HasPrefix(c.text, "go run ./apps/keyval"):
 		return s.once(c, true)
 	}
 	return errors.New("the test does not know how to run this")

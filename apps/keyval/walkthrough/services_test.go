@@ -123,7 +123,7 @@ func (u unit) environment() ([]string, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}
-	return strings.Fields(u.value("Environment") + "\n" + string(file)), err
+	return append(strings.Fields(u.value("Environment")), strings.FieldsFunc(string(file), func(r rune) bool { return r == '\n' })...), err
 }
 
 // startService starts a node, and waits for it to notify its service manager. Like systemd, it does not

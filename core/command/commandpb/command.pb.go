@@ -4513,12 +4513,14 @@ type Archive struct {
 	KeepSeconds     uint32 `protobuf:"varint,3,opt,name=keep_seconds,json=keepSeconds,proto3" json:"keep_seconds,omitempty"`
 	IntervalSeconds uint32 `protobuf:"varint,4,opt,name=interval_seconds,json=intervalSeconds,proto3" json:"interval_seconds,omitempty"`
 	// The oldest and the newest time that can be restored, and the end of the newest gap between them.
-	FromMs        int64  `protobuf:"varint,5,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
-	ToMs          int64  `protobuf:"varint,6,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
-	LastGapMs     int64  `protobuf:"varint,7,opt,name=last_gap_ms,json=lastGapMs,proto3" json:"last_gap_ms,omitempty"`
-	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
-	VerifiedMs    int64  `protobuf:"varint,9,opt,name=verified_ms,json=verifiedMs,proto3" json:"verified_ms,omitempty"`
-	VerifyError   string `protobuf:"bytes,10,opt,name=verify_error,json=verifyError,proto3" json:"verify_error,omitempty"`
+	FromMs      int64  `protobuf:"varint,5,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	ToMs        int64  `protobuf:"varint,6,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	LastGapMs   int64  `protobuf:"varint,7,opt,name=last_gap_ms,json=lastGapMs,proto3" json:"last_gap_ms,omitempty"`
+	Error       string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	VerifiedMs  int64  `protobuf:"varint,9,opt,name=verified_ms,json=verifiedMs,proto3" json:"verified_ms,omitempty"`
+	VerifyError string `protobuf:"bytes,10,opt,name=verify_error,json=verifyError,proto3" json:"verify_error,omitempty"`
+	// Since version 11.
+	Earlier       *EarlierCluster `protobuf:"bytes,11,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4623,6 +4625,84 @@ func (x *Archive) GetVerifyError() string {
 	return ""
 }
 
+func (x *Archive) GetEarlier() *EarlierCluster {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// EarlierCluster is the end of another cluster's log in an archive.
+type EarlierCluster struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The revision after its last entry, and the time of that entry.
+	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	TimeMs   int64  `protobuf:"varint,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	// The revision from which this cluster continued. The state machine fills it in for readers.
+	KeptRevision  uint64 `protobuf:"varint,4,opt,name=kept_revision,json=keptRevision,proto3" json:"kept_revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierCluster) Reset() {
+	*x = EarlierCluster{}
+	mi := &file_command_commandpb_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierCluster) ProtoMessage() {}
+
+func (x *EarlierCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierCluster.ProtoReflect.Descriptor instead.
+func (*EarlierCluster) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *EarlierCluster) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *EarlierCluster) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *EarlierCluster) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *EarlierCluster) GetKeptRevision() uint64 {
+	if x != nil {
+		return x.KeptRevision
+	}
+	return 0
+}
+
 // ForgetArchive deletes what the cluster knows about an archive.
 type ForgetArchive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4633,7 +4713,7 @@ type ForgetArchive struct {
 
 func (x *ForgetArchive) Reset() {
 	*x = ForgetArchive{}
-	mi := &file_command_commandpb_command_proto_msgTypes[49]
+	mi := &file_command_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4725,7 @@ func (x *ForgetArchive) String() string {
 func (*ForgetArchive) ProtoMessage() {}
 
 func (x *ForgetArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[49]
+	mi := &file_command_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4738,7 @@ func (x *ForgetArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetArchive.ProtoReflect.Descriptor instead.
 func (*ForgetArchive) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ForgetArchive) GetName() string {
@@ -5010,7 +5090,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
 	"\x06access\x18\x03 \x01(\bR\x06access\x12\x14\n" +
-	"\x05exact\x18\x04 \x01(\bR\x05exact\"\xb2\x02\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\"\xef\x02\n" +
 	"\aArchive\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -5024,7 +5104,14 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\vverified_ms\x18\t \x01(\x03R\n" +
 	"verifiedMs\x12!\n" +
 	"\fverify_error\x18\n" +
-	" \x01(\tR\vverifyError\"#\n" +
+	" \x01(\tR\vverifyError\x12;\n" +
+	"\aearlier\x18\v \x01(\v2!.keyval.command.v1.EarlierClusterR\aearlier\"\x89\x01\n" +
+	"\x0eEarlierCluster\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x17\n" +
+	"\atime_ms\x18\x03 \x01(\x03R\x06timeMs\x12#\n" +
+	"\rkept_revision\x18\x04 \x01(\x04R\fkeptRevision\"#\n" +
 	"\rForgetArchive\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name*o\n" +
 	"\n" +
@@ -5054,7 +5141,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -5110,7 +5197,8 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*StageBackup)(nil),    // 51: keyval.command.v1.StageBackup
 	(*RestoreBackup)(nil),  // 52: keyval.command.v1.RestoreBackup
 	(*Archive)(nil),        // 53: keyval.command.v1.Archive
-	(*ForgetArchive)(nil),  // 54: keyval.command.v1.ForgetArchive
+	(*EarlierCluster)(nil), // 54: keyval.command.v1.EarlierCluster
+	(*ForgetArchive)(nil),  // 55: keyval.command.v1.ForgetArchive
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
@@ -5139,7 +5227,7 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	34, // 23: keyval.command.v1.Command.withdraw_member:type_name -> keyval.command.v1.WithdrawMember
 	26, // 24: keyval.command.v1.Command.set_quota:type_name -> keyval.command.v1.Quota
 	53, // 25: keyval.command.v1.Command.report_archive:type_name -> keyval.command.v1.Archive
-	54, // 26: keyval.command.v1.Command.forget_archive:type_name -> keyval.command.v1.ForgetArchive
+	55, // 26: keyval.command.v1.Command.forget_archive:type_name -> keyval.command.v1.ForgetArchive
 	21, // 27: keyval.command.v1.Command.age_leases:type_name -> keyval.command.v1.AgeLeases
 	9,  // 28: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
 	10, // 29: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
@@ -5177,11 +5265,12 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	50, // 61: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
 	42, // 62: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
 	1,  // 63: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	54, // 64: keyval.command.v1.Archive.earlier:type_name -> keyval.command.v1.EarlierCluster
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -5268,7 +5357,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -112,6 +112,8 @@ var entryRows = []row{
 	{10, refuse, "Archive", "name started_ms keep_seconds interval_seconds from_ms to_ms last_gap_ms error verified_ms verify_error"},
 	{10, refuse, "ForgetArchive", "name"},
 
+	{11, omit, "Archive", "earlier"},
+	{11, refuse, "EarlierCluster", "cluster_id revision time_ms kept_revision"},
 	{11, refuse, "Announcement", "replaces drained"},
 	{11, refuse, "Command", "age_leases"},
 	{11, refuse, "AgeLeases", "term elapsed_ms"},
