@@ -54,6 +54,18 @@ func (c *call) reads() bool { return c.method == http.MethodGet || c.dryRun }
 // repeatable reports whether the request can be retried even if it may have been served.
 func (c *call) repeatable() bool { return c.reads() || c.idempotent || c.key != "" || c.session != "" }
 
+// settledBy reports whether err is the outcome of all attempts of c. Unlike other refusals, a failed
+// condition is remembered under the write's identity. An attempt that was applied earlier would have
+// supplied the response instead, and one that arrives later is not applied. For an idempotency key, that
+// needs a cluster that counts its responses: one that does not may have forgotten the key.
+func (c *call) settledBy(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Code != codePreconditionFailed {
+		return false
+	}
+	return c.session != "" || c.key != "" && e.counted
+}
+
 // fields returns the header fields of c in the form that streams use.
 func (c *call) fields() mux.Fields {
 	f := mux.FieldsOf(c.header)
@@ -143,7 +155,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		err = c.checkReplaced(ctx, r, err)
 		switch kindOf(err) {
 		case permanent:
-			if errors.Is(outcome, ErrUnknownOutcome) && dependsOnState(err) {
+			if errors.Is(outcome, ErrUnknownOutcome) && dependsOnState(err) && !r.settledBy(err) {
 				return response{}, fmt.Errorf("%w: one attempt may still take effect, and its retry was refused: %w", outcome, err)
 			}
 			return response{}, err
@@ -326,6 +338,7 @@ func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response
 // responseError converts an error response to an [*Error].
 func responseError(e *endpoint, status int, header http.Header, body []byte) error {
 	refusal := &Error{Revision: revisionIn(header), ModRevision: modRevisionIn(header), RetryAfter: retryAfter(header)}
+	refusal.counted = header.Get(api.HeaderAnswered) != ""
 	refusal.overHTTPS = strings.HasPrefix(header.Get("Location"), "https://")
 	if json.Unmarshal(body, &refusal.Problem) != nil || refusal.Code == "" {
 		refusal.Problem = api.Problem{

@@ -148,6 +148,27 @@ func TestRefusalAfterLostAttempt(t *testing.T) {
 	})
 }
 
+// A cluster that counts its responses remembers a failed condition, but no other refusal.
+func TestConflictSettlesLostAttempt(t *testing.T) {
+	for code, unknown := range map[string]bool{"precondition_failed": false, "changed": true} {
+		synctest.Test(t, func(t *testing.T) {
+			var tried atomic.Bool
+			n := &network{nodes: map[string]http.HandlerFunc{"a": member("leader", func(w http.ResponseWriter, r *http.Request) {
+				if !tried.Swap(true) {
+					hangs(w, r)
+					return
+				}
+				w.Header().Set(api.HeaderAnswered, "7")
+				refuses(api.Problem{Status: http.StatusPreconditionFailed, Code: code})(w, r)
+			})}}
+			_, err := n.client(t).Put(t.Context(), "k", nil, client.IfUnchanged(3))
+			if !errors.Is(err, client.ErrConflict) || errors.Is(err, client.ErrUnknownOutcome) != unknown {
+				t.Errorf("%s: got %v, want a conflict, with an unknown outcome: %t", code, err, unknown)
+			}
+		})
+	}
+}
+
 // Writes go to the leader, and find its successor.
 func TestLeaderIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,8 @@ var (
 	ErrNotFound = errors.New("keyval: the key does not exist")
 	// ErrConflict means that a [Condition], or the expected revision of a revert, did not hold.
 	// Nothing was changed, unless the error also matches [ErrUnknownOutcome]: then an earlier
-	// attempt of the same write got no response and may still be applied.
+	// attempt of the same write got no response and may still be applied. That happens only to
+	// a revert, and in a cluster with a member of the first release.
 	ErrConflict = errors.New("keyval: the condition on the key does not hold")
 	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
 	// the oldest revision that remains.
@@ -75,7 +76,11 @@ type Error struct {
 	RetryAfter time.Duration
 
 	overHTTPS bool // the Leader that it names serves HTTPS
+	counted   bool // it has the header api.HeaderAnswered
 }
+
+// codePreconditionFailed means that a [Condition] did not hold.
+const codePreconditionFailed = "precondition_failed"
 
 func (e *Error) Error() string { return "keyval: " + e.Detail }
 
@@ -85,7 +90,7 @@ func (e *Error) Is(target error) bool {
 	case ErrNotFound:
 		return e.Code == "key_not_found"
 	case ErrConflict:
-		return e.Code == "precondition_failed" || e.Code == "changed"
+		return e.Code == codePreconditionFailed || e.Code == "changed"
 	case ErrHistoryIncomplete:
 		return e.Code == "history_incomplete" || e.Code == "discarded_by_restore"
 	case ErrBeforeHistory:
