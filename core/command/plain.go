@@ -62,6 +62,9 @@ func (p *plain) read(b []byte, steps *pool[plainStep]) bool {
 	p.command.User = c.number(7)
 	p.command.Token = c.number(9)
 	p.command.CredentialDigest = c.fixed(10)
+	p.command.TagOrigin = c.fixed(11)
+	p.command.TagNumber = c.number(12)
+	p.command.TagTerm = c.number(13)
 	if c.next(22, protowire.BytesType) {
 		return p.readTxn(c.bytes(22), steps) && c.done()
 	}
@@ -184,7 +187,8 @@ func plainSizes(c *pb.Command) (s sizes, ok bool) {
 	s.write = 1 + protowire.SizeBytes(s.mutation)
 	s.command = sizeNumber(c.SessionId) + sizeNumber(c.RequestId) + sizeNumber(c.Acknowledged) +
 		sizeBytes(c.IdempotencyKey) + sizeNumber(c.EarliestAnswer) + sizeNumber(c.User) + sizeNumber(c.Token) +
-		sizeFixed(c.Fingerprint) + sizeFixed(c.CredentialDigest) + 2 + protowire.SizeBytes(s.write)
+		sizeFixed(c.Fingerprint) + sizeFixed(c.CredentialDigest) + sizeFixed(c.TagOrigin) + sizeNumber(c.TagNumber) +
+		sizeNumber(c.TagTerm) + 2 + protowire.SizeBytes(s.write)
 	return s, !hasUnknown(c) && !hasUnknown(op.Write) && !hasUnknown(m)
 }
 
@@ -215,7 +219,7 @@ func sizeBytes(v []byte) int {
 }
 
 // plainVersion is the first version that has all the fields that appendPlain writes.
-const plainVersion = 10
+const plainVersion = 11
 
 // appendPlain appends a command whose sizes are s.
 func appendPlain(b []byte, c *pb.Command, s sizes) []byte {
@@ -230,6 +234,9 @@ func appendPlain(b []byte, c *pb.Command, s sizes) []byte {
 	b = appendNumber(b, 7, c.User)
 	b = appendNumber(b, 9, c.Token)
 	b = appendFixed(b, 10, c.CredentialDigest)
+	b = appendFixed(b, 11, c.TagOrigin)
+	b = appendNumber(b, 12, c.TagNumber)
+	b = appendNumber(b, 13, c.TagTerm)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 17, protowire.BytesType), uint64(s.write))
 	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.BytesType), uint64(s.mutation))
 	m := c.GetWrite().Mutations[0]

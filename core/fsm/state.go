@@ -8,6 +8,8 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/outcome"
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // State is the replicated state. Its methods are safe for concurrent use;
@@ -141,7 +143,7 @@ func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	s.singleDeletes, s.journaled, s.resultKeys = 0, 0, 0
 	for i, c := range commands {
 		r := &results[i]
-		if r.Err = s.authorize(c); r.Err != nil {
+		if r.Err = s.mayApply(c); r.Err != nil {
 			r.Revision = s.revision
 			continue
 		}
@@ -162,6 +164,15 @@ func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	if s.sweeps > 0 {
 		s.unswept.Store(s.sweep(min(2*int(s.history.next-before), sweepAtMost)+s.sweeps) == 0)
 	}
+}
+
+// mayApply returns an error unless c may be applied in the current entry.
+func (s *State) mayApply(c *pb.Command) error {
+	// Entries before version 11 have no tags.
+	if term := c.GetTagTerm(); term != 0 && term != s.term && !rule.Off(rule.TagTerm) {
+		return outcome.ErrOtherTerm
+	}
+	return s.authorize(c)
 }
 
 // Apply is ApplyEntry for commands that do not come from a log. It uses the version of the previous

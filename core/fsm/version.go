@@ -38,6 +38,7 @@ const (
 	// The allowances of a prefix's quota are fractions of it, and no longer grow with the number of keys.
 	// Adds the reports about archives, and the right archive.
 	version10 = 10
+	// A forwarded write is valid only in the term of its tag.
 	// An announcement keeps the role of a member that is being replaced.
 	// The time that a lease has used carries over to later leaders, and its id never repeats a generation.
 	version11 = 11

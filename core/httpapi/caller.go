@@ -10,6 +10,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
@@ -54,7 +55,11 @@ type link struct {
 }
 
 func (l link) Call(ctx context.Context, from *Caller, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error) {
-	result, err := l.h.forward(ctx, from, leader, &mux.Operation{Method: http.MethodPost, Target: pathCall + "?" + name, Body: request})
+	return l.h.forwardCall(ctx, from, leader, name, nil, request)
+}
+
+func (h *Handler) forwardCall(ctx context.Context, from *Caller, leader node.Peer, name string, fields mux.Fields, request []byte) (reply []byte, refused bool, err error) {
+	result, err := h.forward(ctx, from, leader, &mux.Operation{Method: http.MethodPost, Target: pathCall + "?" + name, Fields: fields, Body: request})
 	switch {
 	case err != nil:
 		return nil, false, err
@@ -88,7 +93,7 @@ func (h *Handler) postCall(w *response, r *http.Request, _ string) error {
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
 	p := w.proof // the API may use its caller after w is released
-	return h.sendCall(ctx, w, p.origin(), r.URL.RawQuery, request)
+	return h.sendCall(inflight.NewContext(ctx, tagOf(r)), w, p.origin(), r.URL.RawQuery, request)
 }
 
 // callName returns the name of the call that o forwards, if it is one.

@@ -95,7 +95,7 @@ func TestUnsentWriteGoesToNewLeader(t *testing.T) {
 	})
 }
 
-func TestOnlyRenewalsAreSentAgain(t *testing.T) {
+func TestWithoutTagsOnlyRenewalsAreSentAgain(t *testing.T) {
 	withFrozenLeader(t).want(t, Options{}, "DELETE", "/key/a", http.StatusGatewayTimeout, 0)
 	withFrozenLeader(t).want(t, Options{}, "POST", "/leases/0000000000000001/keepalive", http.StatusNotFound, 1) // it has no such lease
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -112,7 +113,21 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	if c.command.GetWrite() != nil || c.command.GetTxn() != nil {
 		ctx = leaderlink.WithGroup(ctx, fsm.GroupOfCommand(c.command))
 	}
-	result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: mux.FieldsOf(passed), Body: c.body})
+	var attempt *inflight.Attempt
+	if takesTag(c.command) {
+		attempt = h.writes.Forward(leader.ID)
+		defer attempt.End()
+	}
+	fields := attempt.Prepend(mux.FieldsOf(passed))
+	result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: fields, Body: c.body})
+	if unanswered(err) || err == nil && result.Status == http.StatusGatewayTimeout {
+		switch applied, outcome := attempt.Await(ctx); outcome {
+		case inflight.Applied:
+			return h.sendResult(w, applied, c.reply)
+		case inflight.Lost:
+			return errLostWrite
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/failover"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
@@ -218,7 +219,8 @@ type Handler struct {
 	start    time.Time
 	service  *service.Service
 	leader   *leaderlink.Link
-	retrier  failover.Retrier // of the requests that need the leader
+	retrier  failover.Retrier  // of the requests that need the leader
+	writes   *inflight.Tracker // nil if a wrapper hides it: a lost response then has an unknown outcome
 	streams  *opstream.Server
 	watches  *watch.Hub
 	chunks   *watch.Chunks // as Server-Sent Events
@@ -251,6 +253,7 @@ func New(n Node, o Options) *Handler {
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.leader.UsePeerPort(h.opts.PeerPort)
 	h.retrier.Node = h.optional.elections
+	h.writes = inflight.Of(n)
 	h.start = h.opts.Now()
 	h.service = h.newService()
 	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})

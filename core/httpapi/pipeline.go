@@ -161,7 +161,7 @@ func change(h *Handler, readBody bodyFunc, decode decodeFunc[string]) handlerFun
 	}
 }
 
-// commit proposes p at most once, here or by forwarding the request to the leader.
+// commit applies p at most once, here or by forwarding the request to the leader.
 func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) error {
 	if p.local != nil {
 		w.readOnly = true
@@ -169,7 +169,7 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 	}
 	r = cmp.Or(p.request, r)
 	c := leaderCall{
-		body: body, command: p.command, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
+		body: body, command: p.command, reply: p.reply, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
 		referable: p.command != nil, syncRules: p.build != nil, relayed: p.relayed,
 	}
 	if p.command != nil {
@@ -186,6 +186,9 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 			w.readOnly = true
 			return h.evaluate(w, r, p)
 		}
+	}
+	if takesTag(p.command) {
+		tagOf(r).Mark(p.command)
 	}
 	return h.onLeader(w, r, c, func(ctx context.Context) error { return h.propose(ctx, w, p) })
 }
@@ -284,6 +287,7 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 type leaderCall struct {
 	body      []byte             // as received, for forwarding
 	command   *commandpb.Command // what the leader will propose; nil if only it can tell
+	reply     replyFunc          // for command, if the leader's response is lost
 	timeout   time.Duration
 	referable bool              // it obeys Options.Forward
 	syncRules bool              // catch up with the leader's rules before responding

@@ -367,6 +367,9 @@ func (h *Handler) checkRequest(w *response, r *http.Request, res *resource) erro
 	if err := h.checkForwarded(r); err != nil {
 		return err
 	}
+	if err := checkTag(w, r); err != nil {
+		return err
+	}
 	if err := h.checkCluster(r); err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -142,7 +143,9 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, reserved int64) {
 	w := newRecorder()
 	name, isCall := callName(o)
-	if onBehalfOf, checked, rest := cutSender(o.Fields); isCall && len(rest) == 0 && s.from.Relayed() {
+	onBehalfOf, checked, rest := cutSender(o.Fields)
+	if tag, rest := inflight.Cut(rest); isCall && len(rest) == 0 && s.from.Relayed() {
+		ctx := inflight.NewContext(ctx, tag)
 		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {
 			return s.serveCall(ctx, w, name, service.Credentials{Forwarded: true, OnBehalfOf: string(onBehalfOf), Checked: string(checked)}, o.Body)
 		})

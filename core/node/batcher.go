@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 )
 
 const (
@@ -48,6 +50,7 @@ type entry struct {
 	future    raft.ApplyFuture // nil until Raft has accepted it
 	express   bool             // it is sent before the ordinary entries; see fairness
 	late      bool             // a goroutine is waiting for the future
+	attempt   inflight.Entry   // tells the outcome if this node is deposed
 
 	answered chan struct{} // closed once results and err are set
 	results  []fsm.Result  // one per command
@@ -124,16 +127,31 @@ func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.R
 	}
 	select {
 	case <-e.answered:
-		b.reportProposal(ctx, began, e, nil)
-		if e.err != nil {
-			return nil, e.err
+		results, err := e.outcome(ctx)
+		b.reportProposal(ctx, began, e, err)
+		if err != nil {
+			return nil, err
 		}
-		return e.results[first : first+len(commands)], nil
+		return results[first : first+len(commands)], nil
 	case <-ctx.Done():
 		err := fmt.Errorf("%w: %w before it was applied", ErrUnknownOutcome, ctx.Err())
 		b.reportProposal(ctx, began, e, err)
 		return nil, err
 	}
+}
+
+// outcome returns the results of an answered entry. If Raft has lost leadership, it waits for the next
+// leader to commit or discard the entry. A discarded entry is like one that Raft has rejected.
+func (e *entry) outcome(ctx context.Context) ([]fsm.Result, error) {
+	if errors.Is(e.err, raft.ErrLeadershipLost) {
+		switch results, outcome := e.attempt.Await(ctx); outcome {
+		case inflight.Applied:
+			return results, nil
+		case inflight.Lost:
+			return nil, raft.ErrNotLeader
+		}
+	}
+	return e.results, e.err
 }
 
 // add appends commands to the last waiting entry, and returns the entry and the position of the
@@ -394,14 +412,32 @@ const lateAfter = 20 * time.Millisecond
 func (b *batcher) applied(index uint64, data []byte, results []fsm.Result, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, e := range b.inFlight { // normally the first one
-		if &e.data[0] == &data[0] {
-			e.index, e.committed = index, b.commits.at
-			b.complete(e, results, notApplied(err))
-			b.reportCommit(e)
-			return
+	if e := b.find(data); e != nil {
+		e.index, e.committed = index, b.commits.at
+		b.complete(e, results, notApplied(err))
+		b.reportCommit(e)
+	}
+}
+
+// track tells t where Raft is appending the entries in flight.
+func (b *batcher) track(logs []*raft.Log, t *inflight.Tracker) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, l := range logs {
+		if e := b.find(l.Data); e != nil {
+			t.Appended(&e.attempt, l.Index, l.Term)
 		}
 	}
+}
+
+// find returns the entry in flight that shares its memory with data, or nil. The caller must hold mu.
+func (b *batcher) find(data []byte) *entry {
+	for _, e := range b.inFlight {
+		if len(data) > 0 && &e.data[0] == &data[0] {
+			return e
+		}
+	}
+	return nil
 }
 
 // notApplied returns the error for proposals whose entry the state machine failed to apply.

@@ -80,19 +80,15 @@ func (c *commits) beginProposal() (began time.Time) {
 	return began
 }
 
-// reportProposal is called when commands in e are answered, or when their proposer gives up with
-// the error givenUp.
-func (b *batcher) reportProposal(ctx context.Context, began time.Time, e *entry, givenUp error) {
+// reportProposal is called when commands in e are answered, or when their proposer gives up.
+func (b *batcher) reportProposal(ctx context.Context, began time.Time, e *entry, err error) {
 	if b.commits.proposed == nil {
 		return
 	}
 	b.mu.Lock()
 	p := Proposal{
 		Began: began, Sent: e.sent, Committed: e.committed, Ended: time.Now(),
-		Index: e.index, Commands: e.commands, Bytes: len(e.data), Err: givenUp,
-	}
-	if givenUp == nil {
-		p.Err = e.err
+		Index: e.index, Commands: e.commands, Bytes: len(e.data), Err: err,
 	}
 	b.mu.Unlock()
 	b.commits.proposed(ctx, p)

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/blockcache"
 	"github.com/forkbikash/keyval/core/internal/expiry"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/internal/purge"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 )
@@ -54,6 +55,7 @@ type replica struct {
 	checkpoints checkpoints
 	purges      *purge.Purger
 	leases      *expiry.Timers
+	writes      *inflight.Tracker
 }
 
 // position identifies a log entry.
@@ -123,15 +125,16 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	if r.beforeApply != nil {
 		r.beforeApply(state, l.Index, commands)
 	}
-	var results []fsm.Result
+	var results, applied []fsm.Result
 	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: r.entries.Time(), Commands: commands}
-	if r.awaited.Load() == 0 {
+	if r.awaited.Load() == 0 && !r.writes.KeepsResults() {
 		r.scratch = state.ApplyEntry(entry, r.scratch)
-		r.leases.Applied(commands, r.scratch, state)
+		applied = r.scratch
 	} else {
 		results = state.ApplyEntry(entry, nil)
-		r.leases.Applied(commands, results, state)
+		applied = results
 	}
+	r.leases.Applied(commands, applied, state)
 	if next := state.Successor(); next != nil { // a backup was restored
 		r.checkpoints.forget()
 		r.leases.Restart(next.Leases())
@@ -146,7 +149,11 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	}
 	r.noteVersion(state)
 	r.checkpoints.note(l.Index, state)
-	return results, r.checkCluster(state)
+	if err := r.checkCluster(state); err != nil {
+		return nil, err
+	}
+	r.writes.Applied(entry, applied)
+	return results, nil
 }
 
 // checkCluster fails the replica if its state belongs to another cluster, as happens when data
@@ -189,6 +196,7 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	r.replace(state)
 	index, term := state.Index()
 	r.applied.Store(&position{index, term})
+	r.writes.Skipped(term)
 	r.purges.NoteApplied(state.Purged())
 	r.changed.Send()
 	if installed := r.onInstall.Load(); installed != nil {

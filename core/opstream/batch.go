@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -18,6 +19,8 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
+	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/outcome"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -31,12 +34,13 @@ func newBatches() *batches {
 	return &batches{linearizable: plainReads{options: node.ReadOptions{Consistency: node.ReadLinearizable}}}
 }
 
-// userOp is an operation, its user, and its fields without the one that names the user.
+// userOp is an operation, its user, and its fields without those that hold the user and the tag.
 type userOp struct {
 	*mux.Operation
 	fields     mux.Fields
 	user       uint64
 	credential access.Credential
+	tag        inflight.Tag
 }
 
 // take adds o if it is plain, and reports whether it did. The API serves other operations.
@@ -112,12 +116,16 @@ func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
 	if !known {
 		return false
 	}
-	if s.takeOne(pending, userOp{o, fields, user, credential}, l) {
+	var tag inflight.Tag
+	if s.relays { // otherwise the API refuses a tag
+		tag, fields = inflight.Cut(fields)
+	}
+	if s.takeOne(pending, userOp{o, fields, user, credential, tag}, l) {
 		return true
 	}
 	// Trace headers do not prevent batching if the operation is not sampled here.
 	rest := untraced(fields)
-	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user, credential}, l)
+	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user, credential, tag}, l)
 }
 
 func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
@@ -323,6 +331,7 @@ func applyFields(c *commandpb.Command, fields mux.Fields) bool {
 func (p *plainWrites) append(o userOp, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
 	p.add(o.Operation)
 	c.Token, c.CredentialDigest = o.credential.Token, o.credential.Digest
+	o.tag.Mark(c)
 	p.commands = append(p.commands, command.As(c, o.user))
 	p.answers = append(p.answers, answer)
 }
@@ -379,7 +388,7 @@ func (s *stream) servePlain(p *plainWrites) {
 	defer cancel()
 	results, err := s.Node.ProposeAll(ctx, p.commands)
 	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
-		// Nothing was proposed, so the API can forward or refuse each operation.
+		// Nothing was changed, so the API can forward or refuse each operation.
 		s.serveEach(&p.plain)
 		return
 	}
@@ -391,6 +400,8 @@ func (s *stream) servePlain(p *plainWrites) {
 		switch {
 		case err != nil:
 			*responses = s.fail(o.Number, err, nil).Append(*responses)
+		case errors.Is(results[i].Err, outcome.ErrOtherTerm):
+			*responses = s.fail(o.Number, fmt.Errorf("%w: %w", node.ErrNoLeader, results[i].Err), nil).Append(*responses)
 		case p.answers[i] != nil && results[i].Err != nil:
 			count, bytes = count-1, bytes-len(o.Body)
 			s.serving.Go(func() { s.serve(s.ctx, o) })

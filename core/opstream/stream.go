@@ -24,6 +24,7 @@ type stream struct {
 	tracer    Tracer    // nil for none
 	commander Commander // nil for none
 	scale     int       // of the limits on operations in flight
+	relays    bool      // see Relay
 	conn      Conn
 	ctx       context.Context // of the operations; ends when no result can be sent
 	cancel    context.CancelFunc
@@ -58,7 +59,7 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 		st.quota = quota
 	}
 	if relay, has := api.(Relay); has && relay.Relays() {
-		st.scale = relayScale
+		st.scale, st.relays = relayScale, true
 	}
 	st.tracer, _ = api.(Tracer)
 	st.commander, _ = api.(Commander)

@@ -2,6 +2,8 @@ package service
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +12,8 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/outcome"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -49,7 +53,16 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 			return r, err
 		}
 	}
-	return to.Propose(ctx, p.Command)
+	if !c.origin.Forwarded {
+		return to.Propose(ctx, p.Command)
+	}
+	if tag, ok := inflight.FromContext(ctx); ok {
+		tag.Mark(p.Command)
+	}
+	if r, err = to.Propose(ctx, p.Command); errors.Is(r.Err, outcome.ErrOtherTerm) {
+		return fsm.Result{}, fmt.Errorf("%w: %w", node.ErrNoLeader, r.Err)
+	}
+	return r, err
 }
 
 // actor returns the id of as, or of the caller if that is nil. It has a credential only if it is the caller.

@@ -12,7 +12,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -218,19 +217,24 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	if key := firstChange(request); key != nil {
 		ctx = leaderlink.WithGroup(ctx, fsm.GroupOf(string(key)))
 	}
-	reply, refused, err := callerIn(ctx).AtLeader(ctx, leader, name, body)
-	if err != nil {
-		return nil, err
+	var reply []byte
+	var refused bool
+	var applied *fsm.Result
+	if answerFrom[name] != nil {
+		reply, refused, applied, err = s.HTTP.ForwardWrite(ctx, callerIn(ctx), leader, name, body, leavesUnknown)
+	} else {
+		reply, refused, err = callerIn(ctx).AtLeader(ctx, leader, name, body)
 	}
 	if refused {
-		var why spb.Status
-		if err := proto.Unmarshal(reply, &why); err != nil {
-			return nil, err
-		}
-		if why.GetMessage() == status.Convert(rpctypes.ErrGRPCNoLeader).Message() {
-			return nil, node.ErrNoLeader // it has just lost leadership
-		}
-		return nil, status.ErrorProto(&why)
+		err = decodeRefusal(reply)
+	}
+	switch {
+	case applied != nil:
+		return answerFrom[name](s, request, applied), nil
+	case err != nil && suitsNextLeader(name, err):
+		return nil, node.ErrNoLeader
+	case err != nil:
+		return nil, err
 	}
 	if strings.HasPrefix(name, "/etcdserverpb.Auth/") || s.changesOtherMember(request) {
 		// The access rules or the members have changed, and the client's next call comes to this

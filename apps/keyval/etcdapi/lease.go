@@ -33,12 +33,17 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 	if r.TTL > maxRequestedTTL {
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	ttl := min(max(r.TTL, minTTL), maxTTL)
-	result, err := s.propose(ctx, command.GrantLeaseWithID(uint64(r.ID), time.Duration(ttl)*time.Second)) // 0 lets the node choose the id
+	result, err := s.propose(ctx, command.GrantLeaseWithID(uint64(r.ID), time.Duration(grantedTTL(r))*time.Second)) // 0 lets the node choose the id
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LeaseGrantResponse{Header: s.header(result.Revision), ID: int64(result.ID), TTL: ttl}, nil
+	return s.answerGrant(r, &result), nil
+}
+
+func grantedTTL(r *pb.LeaseGrantRequest) int64 { return min(max(r.TTL, minTTL), maxTTL) }
+
+func (s *Server) answerGrant(r *pb.LeaseGrantRequest, result *fsm.Result) *pb.LeaseGrantResponse {
+	return &pb.LeaseGrantResponse{Header: s.header(result.Revision), ID: int64(result.ID), TTL: grantedTTL(r)}
 }
 
 // LeaseRevoke implements pb.LeaseServer.

@@ -34,18 +34,22 @@ type virtualCluster struct {
 	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
 
 	slowDisks atomic.Bool // each write to a log takes slowWrite
+	lateAcks  atomic.Bool // it takes longer than the leader waits
 }
 
 const slowWrite = 20 * time.Millisecond
 
 type virtualLog struct {
 	*raft.InmemStore
-	slow *atomic.Bool
+	slow, late *atomic.Bool
 }
 
 func (l virtualLog) StoreLogs(entries []*raft.Log) error {
 	if l.slow.Load() {
 		time.Sleep(slowWrite)
+	}
+	if l.late.Load() {
+		time.Sleep(600 * time.Millisecond)
 	}
 	return l.InmemStore.StoreLogs(entries)
 }
@@ -58,6 +62,7 @@ type virtualNode struct {
 	ports  chan net.Conn
 	conn   *grpc.ClientConn
 	stop   func()
+	mute   atomic.Bool // its HTTP responses to other nodes are dropped
 	pb.KVClient
 	pb.LeaseClient
 	locks     v3lockpb.LockClient
@@ -77,7 +82,17 @@ func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
 }
 
 // fromNode is the server's end of a connection that another node opened.
-type fromNode struct{ net.Conn }
+type fromNode struct {
+	net.Conn
+	mute *atomic.Bool
+}
+
+func (c fromNode) Write(b []byte) (int, error) {
+	if c.mute.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
 
 func (fromNode) RemoteAddr() net.Addr { return address("node") }
 
@@ -93,7 +108,7 @@ func (w *virtualCluster) connect(ctx context.Context, addr string, isNode bool) 
 		}
 		here, there := net.Pipe()
 		if isNode {
-			there = fromNode{there}
+			there = fromNode{there, &n.mute}
 		}
 		select {
 		case n.ports <- there:
@@ -130,7 +145,7 @@ func (w *virtualCluster) start(id string, bootstrap bool) {
 	w.t.Helper()
 	n := w.open(node.Config{
 		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: bootstrap,
-		Store: virtualLog{raft.NewInmemStore(), &w.slowDisks}, Snapshots: new(node.MemorySnapshots),
+		Store: virtualLog{raft.NewInmemStore(), &w.slowDisks, &w.lateAcks}, Snapshots: new(node.MemorySnapshots),
 	})
 	if !bootstrap {
 		if _, err := w.leader().Join(w.t.Context(), n.Record()); err != nil {

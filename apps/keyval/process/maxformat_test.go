@@ -34,7 +34,7 @@ func TestUpgradeIsUndone(t *testing.T) {
 	archiver := h.start(binary, "archive", "run", archive)
 	await(t, "the first base", func() error { return hasLogged(archiver, "stored a base") })
 	h.grant(binary, "meanwhile")
-	h.write(func(w *writes) { h.restart(h.leader(), binary, w) })
+	h.write(func(w *writes) { h.restart(h.leader(), binary, w) }) // followers must forward these without tags
 	h.must(binary, "backup", backup)
 	saved, revision := maps.Clone(h.acked), h.leader().mustStatus().Revision
 	await(t, "the archive to have all writes", func() error {

@@ -396,6 +396,12 @@ type Command struct {
 	// digest of it. The command is rejected if it has been revoked. Since version 10.
 	Token            uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
 	CredentialDigest uint64 `protobuf:"fixed64,10,opt,name=credential_digest,json=credentialDigest,proto3" json:"credential_digest,omitempty"`
+	// The tag of a forwarded write, by which the follower recognizes it in the log: a random number for
+	// the follower's run, a number in that run, and the leader's term. The command is rejected in an
+	// entry of another term. Since version 11.
+	TagOrigin uint64 `protobuf:"fixed64,11,opt,name=tag_origin,json=tagOrigin,proto3" json:"tag_origin,omitempty"`
+	TagNumber uint64 `protobuf:"varint,12,opt,name=tag_number,json=tagNumber,proto3" json:"tag_number,omitempty"`
+	TagTerm   uint64 `protobuf:"varint,13,opt,name=tag_term,json=tagTerm,proto3" json:"tag_term,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Command_Noop
@@ -526,6 +532,27 @@ func (x *Command) GetToken() uint64 {
 func (x *Command) GetCredentialDigest() uint64 {
 	if x != nil {
 		return x.CredentialDigest
+	}
+	return 0
+}
+
+func (x *Command) GetTagOrigin() uint64 {
+	if x != nil {
+		return x.TagOrigin
+	}
+	return 0
+}
+
+func (x *Command) GetTagNumber() uint64 {
+	if x != nil {
+		return x.TagNumber
+	}
+	return 0
+}
+
+func (x *Command) GetTagTerm() uint64 {
+	if x != nil {
+		return x.TagTerm
 	}
 	return 0
 }
@@ -4755,7 +4782,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xb5\x10\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\x8e\x11\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -4769,7 +4796,12 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\amessage\x18\b \x01(\tR\amessage\x12\x14\n" +
 	"\x05token\x18\t \x01(\x04R\x05token\x12+\n" +
 	"\x11credential_digest\x18\n" +
-	" \x01(\x06R\x10credentialDigest\x12-\n" +
+	" \x01(\x06R\x10credentialDigest\x12\x1d\n" +
+	"\n" +
+	"tag_origin\x18\v \x01(\x06R\ttagOrigin\x12\x1d\n" +
+	"\n" +
+	"tag_number\x18\f \x01(\x04R\ttagNumber\x12\x19\n" +
+	"\btag_term\x18\r \x01(\x04R\atagTerm\x12-\n" +
 	"\x04noop\x18\x10 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x04noop\x120\n" +
 	"\x05write\x18\x11 \x01(\v2\x18.keyval.command.v1.WriteH\x00R\x05write\x12C\n" +
 	"\finit_cluster\x18\x12 \x01(\v2\x1e.keyval.command.v1.InitClusterH\x00R\vinitCluster\x12=\n" +

@@ -14,6 +14,9 @@ import (
 const (
 	// maxWait is how long a request waits for a leader.
 	maxWait = 500 * time.Millisecond
+	// minWait is how long it still waits if its first attempt has used up that time. A leader that was
+	// paused needs a moment to hear from its successor.
+	minWait = 200 * time.Millisecond
 	// maxUnreachable is how long requests wait for a known leader to be replaced, from the first that
 	// failed. By then the node would have timed out, so the leader is probably alive.
 	maxUnreachable = 2 * maxWait
@@ -42,7 +45,8 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 		_, err := try()
 		return err
 	}
-	for began := time.Now(); ; {
+	until := time.Now().Add(maxWait)
+	for first := true; ; first = false {
 		before := r.Node.LeaderChange()
 		again, err := try()
 		if !again {
@@ -51,8 +55,11 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 			}
 			return err
 		}
+		if first && time.Until(until) < minWait {
+			until = time.Now().Add(minWait)
+		}
 		if now := r.Node.LeaderChange(); now.Next == before.Next || now.Leader == "" {
-			left := min(maxWait-time.Since(began), r.patience(now))
+			left := min(time.Until(until), r.patience(now))
 			if left <= 0 {
 				return err
 			}

@@ -58,3 +58,22 @@ func TestRetrier(t *testing.T) {
 		})
 	}
 }
+
+func TestRequestOfPausedLeaderStillWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNode)
+		n.change.Store(&node.LeaderChange{Leader: "self"})
+		r := Retrier{Node: n}
+		err := r.Do(t.Context(), func() (bool, error) {
+			if n.LeaderChange().Leader != "self" {
+				return false, nil
+			}
+			time.Sleep(2 * time.Second)
+			n.change.Store(&node.LeaderChange{At: time.Now()})
+			return true, node.ErrNoLeader
+		})
+		if err != nil {
+			t.Errorf("got %v, want a second attempt", err)
+		}
+	})
+}

@@ -114,6 +114,7 @@ var entryRows = []row{
 
 	{11, omit, "Archive", "earlier"},
 	{11, refuse, "EarlierCluster", "cluster_id revision time_ms kept_revision"},
+	{11, refuse, "Command", "tag_origin tag_number tag_term"},
 	{11, refuse, "Announcement", "replaces drained"},
 	{11, refuse, "Command", "age_leases"},
 	{11, refuse, "AgeLeases", "term elapsed_ms"},

@@ -11,3 +11,7 @@ var (
 	// ErrBusy means that the request was not proposed, and may be sent again.
 	ErrBusy = errors.New("the node is overloaded")
 )
+
+// ErrOtherTerm is how the state machine rejects a forwarded write in another term than that of its tag.
+// The follower sends such a write again.
+var ErrOtherTerm = errors.New("the write was forwarded to the leader of another term")

@@ -28,6 +28,7 @@ type leaderLog struct {
 	Store
 	leads    func() bool // called on Raft's own goroutine
 	fail     func(error)
+	onAppend func([]*raft.Log)  // is given a leader's new entries; may be nil
 	onStored func(index uint64) // called after each write; may be nil
 	check    func([]*raft.Log)  // is given what is queued, if invariants are enabled; may be nil
 	idle     chan struct{}      // unbuffered: wakes a goroutine that waits in work
@@ -48,7 +49,11 @@ func (l *leaderLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.L
 // StoreLogs queues a leader's commands and returns immediately. It stores other entries
 // synchronously, because Raft acts on a configuration as soon as it is committed.
 func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
-	if !l.leads() || slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) {
+	leads := l.leads()
+	if leads && l.onAppend != nil {
+		l.onAppend(logs)
+	}
+	if !leads || slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) {
 		if err := l.flush(nil); err != nil {
 			return err
 		}

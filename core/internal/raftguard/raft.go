@@ -57,6 +57,9 @@ type Config struct {
 	Committed func()
 	// Fail is called when the node cannot continue because its disk failed.
 	Fail func(error)
+	// Appending is called on the leader with its new entries, before they are stored or sent. It may
+	// be nil.
+	Appending func(logs []*raft.Log)
 	// Stored is called on the leader with the index up to which its own disk has the log. It may be
 	// nil.
 	Stored func(index uint64)
@@ -133,7 +136,7 @@ func New(c Config) *Raft {
 	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
-	r.stored.check = r.checkQueued
+	r.stored.check, r.stored.onAppend = r.checkQueued, c.Appending
 	r.Log = &r.stored
 	if c.LogCache > 0 {
 		r.Log = &logCache{LogStore: r.Log, maxEntries: c.LogCache}

@@ -36,6 +36,15 @@ const (
 	LeaseGeneration = "lease-generation" // a lease shares no generation with an earlier one of its id
 )
 
+// The rules for writes whose response was lost.
+const (
+	TagTerm        = "tag-term"        // a forwarded write is valid only in the term of its tag
+	OwnTag         = "own-tag"         // a follower does not resend a write that it has applied
+	OwnEntry       = "own-entry"       // a deposed leader does not resend an entry that its successor has committed
+	LaterTerm      = "later-term"      // a write is lost only once an entry of a later term is applied
+	SkippedEntries = "skipped-entries" // a snapshot may contain a write
+)
+
 // The rules of restores that can be switched off. The operator test checks them.
 const (
 	RestoreSize = "restore-size" // a restore that does not fit in a member's memory is refused

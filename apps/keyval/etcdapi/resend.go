@@ -1,0 +1,62 @@
+package etcdapi
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// answerFrom lists the calls that are one command, and builds their responses from its result. A follower
+// can thus answer them without the leader's response: see httpapi.Handler.ForwardWrite.
+var answerFrom = map[string]func(s *Server, request proto.Message, r *fsm.Result) proto.Message{
+	pb.KV_Put_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+		return s.answerPut(r)
+	},
+	pb.KV_DeleteRange_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+		return s.answerDeletion(r)
+	},
+	pb.KV_Txn_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) proto.Message {
+		return s.answerWhole(request.(*pb.TxnRequest), r)
+	},
+	pb.KV_Compact_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+		return &pb.CompactionResponse{Header: s.header(r.Revision)}
+	},
+	pb.Lease_LeaseGrant_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) proto.Message {
+		return s.answerGrant(request.(*pb.LeaseGrantRequest), r)
+	},
+	pb.Lease_LeaseRevoke_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+		return &pb.LeaseRevokeResponse{Header: s.header(r.Revision)}
+	},
+}
+
+// decodeRefusal returns the error that [Server.Call] has encoded.
+func decodeRefusal(reply []byte) error {
+	var why spb.Status
+	if err := proto.Unmarshal(reply, &why); err != nil {
+		return err
+	}
+	return status.ErrorProto(&why)
+}
+
+// leavesUnknown reports whether the leader has replied that it cannot tell the outcome.
+func leavesUnknown(reply []byte) bool {
+	return sameStatus(decodeRefusal(reply), rpctypes.ErrGRPCTimeoutDueToLeaderFail)
+}
+
+// suitsNextLeader reports whether a forwarded call has failed because the leader is changing, and is safe
+// to forward again.
+func suitsNextLeader(name string, err error) bool {
+	reads := name == pb.Lease_LeaseTimeToLive_FullMethodName
+	if !reads && name != renewCall && answerFrom[name] == nil { // it may have several steps
+		return sameStatus(err, rpctypes.ErrGRPCNoLeader)
+	}
+	err = asStatus(err)
+	if sameStatus(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
+		return reads
+	}
+	return sameStatus(err, rpctypes.ErrGRPCNoLeader) || sameStatus(err, rpctypes.ErrGRPCStopped)
+}

@@ -1,0 +1,146 @@
+package etcdapi
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// callsOf returns calls of both APIs to a node, none of which has an idempotency key. Each returns a part
+// of its response, which should match the end of its name. Together they make six revisions, and replace
+// one lease.
+func callsOf(t *testing.T, w *virtualCluster, n *virtualNode) map[string]func() (any, error) {
+	t.Helper()
+	ctx := t.Context()
+	for i, key := range []string{"put", "delete"} {
+		if _, err := n.Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte("old")}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: int64(i + 1), TTL: 600}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	web := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.dial(ctx, addr) }}
+	stream, err := mux.Open(ctx, web, "http://"+n.ID(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(stream.Abort)
+	send := func(method, target string, fields mux.Fields) func() (any, error) {
+		return func() (any, error) {
+			r, err := stream.Do(ctx, &mux.Operation{Method: method, Target: target, Fields: fields}, time.Time{})
+			return r.Status, err
+		}
+	}
+	return map[string]func() (any, error){
+		"Put: old": func() (any, error) {
+			r, err := n.Put(ctx, &pb.PutRequest{Key: []byte("put"), PrevKv: true})
+			return string(r.GetPrevKv().GetValue()), err
+		},
+		"DeleteRange: 1": func() (any, error) {
+			r, err := n.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("delete")})
+			return r.GetDeleted(), err
+		},
+		"Txn: true": func() (any, error) {
+			r, err := n.Txn(ctx, &pb.TxnRequest{
+				Compare: []*pb.Compare{{Key: []byte("txn"), TargetUnion: &pb.Compare_Version{}}},
+				Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("txn")}}}},
+			})
+			return r.GetSucceeded(), err
+		},
+		"LeaseGrant: true": func() (any, error) {
+			r, err := n.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
+			return r.GetTTL() == 600 && r.GetID() != 0, err
+		},
+		"LeaseRevoke: true": func() (any, error) {
+			r, err := n.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: 1})
+			return r.GetHeader().GetRevision() > 0, err
+		},
+		"LeaseTimeToLive: 600": func() (any, error) {
+			r, err := n.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 2})
+			return r.GetGrantedTTL(), err
+		},
+		"PUT: 200":              send("PUT", "/key/plain", nil),
+		"PUT with prev: 200":    send("PUT", "/key/prev?prev=true", nil),
+		"conditional PUT: 200":  send("PUT", "/key/new", mux.Fields(nil).With("If-None-Match", "*")),
+		"failed condition: 412": send("PUT", "/key/missing", mux.Fields(nil).With("If-Match", "*")),
+		"rejected PUT: 404":     send("PUT", "/key/leased?lease=99", nil),
+	}
+}
+
+func TestCallsSurviveTheLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		at            int // the node that is called; 0 leads
+		before, after func(w *virtualCluster, leader *virtualNode)
+	}{
+		"the responses are lost": {
+			1,
+			func(_ *virtualCluster, leader *virtualNode) { leader.mute.Store(true) },
+			func(_ *virtualCluster, leader *virtualNode) { leader.stop() },
+		},
+		"the leader dies with the writes": {
+			1,
+			func(w *virtualCluster, leader *virtualNode) { leader.mute.Store(true); w.isolate(leader) },
+			func(_ *virtualCluster, leader *virtualNode) { leader.stop() },
+		},
+		"the leader cannot tell the outcome": {
+			1,
+			func(w *virtualCluster, leader *virtualNode) { w.isolate(leader) },
+			func(_ *virtualCluster, leader *virtualNode) { leader.Halt(node.ErrClosed) },
+		},
+		"the leader's entries are discarded": {
+			0,
+			func(_ *virtualCluster, leader *virtualNode) { leader.trans.DisconnectAll() },
+			func(*virtualCluster, *virtualNode) {},
+		},
+		"the next leader commits entries": {
+			0,
+			func(w *virtualCluster, _ *virtualNode) { w.lateAcks.Store(true) },
+			func(w *virtualCluster, leader *virtualNode) { leader.trans.DisconnectAll(); w.lateAcks.Store(false) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 0, func(t *testing.T, w *virtualCluster) {
+				leader := w.open(node.Config{
+					ID: "n0", RaftAddr: "n0", HTTPAddr: "n0:80", ClusterID: "test", Bootstrap: true,
+					Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots),
+					Timing: node.Timing{HeartbeatTimeout: 9 * time.Second}, // it leads until it is replaced, like a paused one
+				})
+				w.start("n1", false)
+				w.start("n2", false)
+				n := w.nodes[c.at]
+				n.server.Timeout = time.Minute // there are no early elections
+				calls := callsOf(t, w, n)
+				time.Sleep(time.Second)
+				revision, term := n.Revision(), n.Term()
+				c.before(w, leader)
+				var calling sync.WaitGroup
+				for name, call := range calls {
+					calling.Go(func() {
+						if got, err := call(); err != nil || !strings.HasSuffix(name, fmt.Sprint(": ", got)) {
+							t.Errorf("want %s, got %v, %v", name, got, err)
+						}
+					})
+				}
+				time.Sleep(50 * time.Millisecond)
+				c.after(w, leader)
+				calling.Wait()
+				time.Sleep(5 * time.Second)
+				if n.Revision() != revision+6 || len(n.Leases()) != 2 || n.Term() == term {
+					t.Errorf("got %d revisions, %d leases and %d elections; want 6, 2 and some", n.Revision()-revision, len(n.Leases()), n.Term()-term)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,287 @@
+package inflight
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/rule"
+)
+
+const (
+	// tagVersion is the first version whose commands can have a tag.
+	tagVersion = 11
+	// maxWait bounds the wait for an election, also for a caller without a deadline.
+	maxWait = 10 * time.Second
+	// checkInterval is how often a waiting caller checks whether to give up.
+	checkInterval = 25 * time.Millisecond
+)
+
+// Node is what a [Tracker] needs from its node. Its methods are called concurrently.
+type Node interface {
+	// Version returns the newest entry version that the cluster may use.
+	Version() uint32
+	// TermOf returns the term in which a member leads, or 0 if that is not known.
+	TermOf(leader string) uint64
+	// HeardLeader reports whether the node still follows the leader of term, and has heard from it
+	// after the given time.
+	HeardLeader(term uint64, after time.Time) bool
+	// SeesElection reports whether there is a sign of an election that ends term.
+	SeesElection(term uint64) bool
+	// Stuck reports whether the node cannot apply entries, because it has stopped or its disk hangs.
+	Stuck() bool
+}
+
+// Config says how long a node waits for a sign of an election. Without one, it probably has no quorum.
+type Config struct {
+	FollowerWait time.Duration // after it has lost the leader's response
+	LeaderWait   time.Duration // after it has lost leadership
+}
+
+// A Tracker matches a node's open attempts with the entries that it applies. It is safe for
+// concurrent use.
+type Tracker struct {
+	cfg     Config
+	node    Node
+	origin  uint64
+	spare   sync.Pool // of attempts that have ended
+	decided await.Signal
+
+	mu        sync.Mutex
+	term      uint64              // of the last applied entry
+	last      uint64              // number of the last tag
+	forwarded map[uint64]*Attempt // by number
+	entries   map[position]*Entry
+}
+
+type position struct{ index, term uint64 }
+
+// New returns the tracker of a node. It starts nothing.
+func New(cfg Config, n Node) *Tracker {
+	return &Tracker{
+		cfg: cfg, node: n, origin: rand.Uint64() | 1,
+		spare:     sync.Pool{New: func() any { return new(Attempt) }},
+		forwarded: map[uint64]*Attempt{}, entries: map[position]*Entry{},
+	}
+}
+
+// A Holder lets [Of] find the tracker of the node that embeds it, without an exported method.
+type Holder struct{ t *Tracker }
+
+// Hold returns the holder of t.
+func Hold(t *Tracker) Holder { return Holder{t} }
+
+func (h Holder) tracker() *Tracker { return h.t }
+
+// Of returns the tracker of a node, or nil if it has none or a wrapper hides it.
+func Of(node any) *Tracker {
+	if h, ok := node.(interface{ tracker() *Tracker }); ok {
+		return h.tracker()
+	}
+	return nil
+}
+
+// Outcome is what became of an attempt.
+type Outcome int
+
+// The outcomes.
+const (
+	open    Outcome = iota
+	Unknown         // it may have taken effect, or still may
+	Applied         // it has taken effect
+	Lost            // it has had no effect, and never will
+)
+
+// An Attempt is a forwarded write. A nil *Attempt is one without a tag.
+type Attempt struct {
+	t      *Tracker
+	tag    Tag
+	fields [2 * fieldBytes]byte // saves most writes an allocation
+
+	outcome Outcome // guarded by t.mu, like result
+	result  fsm.Result
+}
+
+// Forward begins an attempt, before the write is sent to the leader. The caller must end it. Forward
+// returns nil if the write cannot be tagged, or if t is nil.
+func (t *Tracker) Forward(leader string) *Attempt {
+	if t == nil || t.node.Version() < tagVersion {
+		return nil
+	}
+	term := t.node.TermOf(leader)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if term == 0 || term < t.term {
+		return nil
+	}
+	t.last++
+	a := t.spare.Get().(*Attempt)
+	a.t, a.tag = t, Tag{t.origin, t.last, term}
+	t.forwarded[t.last] = a
+	return a
+}
+
+// Prepend returns the tag of a, followed by fields. The result is valid until a ends.
+func (a *Attempt) Prepend(fields mux.Fields) mux.Fields {
+	if a == nil {
+		return fields
+	}
+	return append(a.tag.appendField(a.fields[:0]), fields...)
+}
+
+// Await waits for the outcome of a write whose response was lost. The result is for [Applied].
+func (a *Attempt) Await(ctx context.Context) (fsm.Result, Outcome) {
+	if a == nil {
+		return fsm.Result{}, Unknown
+	}
+	if o := a.t.await(ctx, &a.outcome, a.tag.Term, a.t.cfg.FollowerWait); o != Applied {
+		return fsm.Result{}, o
+	}
+	return a.result, Applied
+}
+
+// End releases a.
+func (a *Attempt) End() {
+	if a == nil {
+		return
+	}
+	a.t.mu.Lock()
+	delete(a.t.forwarded, a.tag.Number)
+	a.t.mu.Unlock()
+	a.outcome, a.result = open, fsm.Result{}
+	a.t.spare.Put(a)
+}
+
+// An Entry is an attempt of the leader itself. The outcome of the zero value is unknown.
+type Entry struct {
+	t    *Tracker
+	term uint64
+
+	outcome Outcome // guarded by t.mu, like results
+	results []fsm.Result
+}
+
+// Appended begins to track e, before any other member can have it.
+func (t *Tracker) Appended(e *Entry, index, term uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.t, e.term = t, term
+	t.entries[position{index, term}] = e
+}
+
+// Await waits for the outcome of an entry whose leader was deposed. The results are for [Applied].
+func (e *Entry) Await(ctx context.Context) ([]fsm.Result, Outcome) {
+	if e.t == nil {
+		return nil, Unknown
+	}
+	if o := e.t.await(ctx, &e.outcome, e.term, e.t.cfg.LeaderWait); o != Applied {
+		return nil, o
+	}
+	return e.results, Applied
+}
+
+// await waits until an attempt of term has an outcome, for as long as an election may bring one.
+func (t *Tracker) await(ctx context.Context, outcome *Outcome, term uint64, patience time.Duration) Outcome {
+	ctx, cancel := context.WithTimeout(ctx, max(maxWait, patience))
+	defer cancel()
+	until, electing := time.Now().Add(patience), false
+	for {
+		decided := t.decided.Next()
+		t.mu.Lock()
+		o := *outcome
+		t.mu.Unlock()
+		electing = electing || t.node.SeesElection(term)
+		switch {
+		case o != open:
+			return o
+		case ctx.Err() != nil, t.node.Stuck(), t.node.HeardLeader(term, until):
+			return Unknown
+		case !electing && !time.Now().Before(until):
+			return Unknown
+		case rule.Off(rule.LaterTerm) && electing:
+			return Lost
+		}
+		await.SleepOrWake(ctx, checkInterval, decided)
+	}
+}
+
+// KeepsResults reports whether [Tracker.Applied] may keep the slice of results of the next entry.
+func (t *Tracker) KeepsResults() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.entries) > 0
+}
+
+// Applied must be called for each entry with commands, once readers can see its changes.
+func (t *Tracker) Applied(e fsm.Entry, results []fsm.Result) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := len(t.forwarded) + len(t.entries)
+	if e.Version < tagVersion { // its leader may run a release that drops tags
+		t.endForwarded(Unknown, math.MaxUint64)
+	}
+	if e.Term > t.term {
+		t.term = e.Term
+		t.endForwarded(Lost, e.Term)
+		t.endEntries(Lost, e.Term)
+	}
+	if at := (position{e.Index, e.Term}); t.entries[at] != nil && !rule.Off(rule.OwnEntry) {
+		t.entries[at].outcome, t.entries[at].results = Applied, results
+		delete(t.entries, at)
+	}
+	if len(t.forwarded) > 0 && !rule.Off(rule.OwnTag) {
+		t.matchTags(e, results)
+	}
+	if len(t.forwarded)+len(t.entries) < before {
+		t.decided.Send()
+	}
+}
+
+func (t *Tracker) matchTags(e fsm.Entry, results []fsm.Result) {
+	for i, c := range e.Commands {
+		if c.GetTagOrigin() != t.origin || results[i].Err != nil {
+			continue
+		}
+		if a := t.forwarded[c.GetTagNumber()]; a != nil {
+			a.outcome, a.result = Applied, results[i]
+			delete(t.forwarded, a.tag.Number)
+		}
+	}
+}
+
+// Skipped must be called when a snapshot replaces the state, with the term of its last entry.
+func (t *Tracker) Skipped(term uint64) {
+	if rule.Off(rule.SkippedEntries) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.endForwarded(Unknown, term+1)
+	t.endEntries(Unknown, term+1)
+	t.decided.Send()
+}
+
+// endForwarded gives an outcome to the forwarded writes of the terms before the given one.
+func (t *Tracker) endForwarded(o Outcome, term uint64) {
+	for number, a := range t.forwarded {
+		if a.tag.Term < term {
+			a.outcome = o
+			delete(t.forwarded, number)
+		}
+	}
+}
+
+// endEntries is like endForwarded for the node's own entries.
+func (t *Tracker) endEntries(o Outcome, term uint64) {
+	for at, e := range t.entries {
+		if at.term < term {
+			e.outcome = o
+			delete(t.entries, at)
+		}
+	}
+}
