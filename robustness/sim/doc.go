@@ -21,6 +21,7 @@
 // demoted. Purges make every member drop its log and older snapshots in the middle of all that.
 // Name lookups fail, and members restart at new, earlier or each other's addresses.
 // Connections are reset or stay half-open, and a leader that serves reads looks dead to the others.
+// Forwarded writes arrive in a later term, or their follower learns of them only from the next leader.
 //
 // Copies of machines start only while no other fault is active, because a copy whose original is
 // unreachable looks like a move. They either reach the cluster and must halt, or first elect a leader
@@ -66,6 +67,9 @@
 //   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately, or
 //     renews an inherited one without the log; logged time outlasts a renewal, counts against a
 //     renewed lease, or counts in a later term; an expiry hits a new lease with the same id.
+//   - Lost responses: a forwarded write is valid in a later term; a node sends a write again although
+//     it has applied it, as a follower or as a deposed leader; it does so before it has applied an
+//     entry of the next term, or after a snapshot.
 //   - Slowness: a leader stays although its disk is slow, or hangs; a node exits when its disk
 //     pauses; leases expire while the leader cannot serve renewals; the log is truncated while a
 //     member needs it; a follower ignores how long the leader's messages took; heartbeats wait

@@ -1,11 +1,13 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"time"
 
@@ -21,6 +23,10 @@ type session struct {
 	rand    *rand.Rand
 	count   int // number of values written
 	cleaned int // epochs whose keys it has deleted
+
+	// For requests that bypass client.
+	endpoint  string
+	transport http.RoundTripper
 
 	known map[string]found // the last observed state of each key
 }
@@ -42,7 +48,7 @@ func (w *Workload) session(name string, endpoints []string) (*session, error) {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(name)) // never fails
 	return &session{
-		w: w, name: name, client: c,
+		w: w, name: name, client: c, endpoint: endpoints[0], transport: cmp.Or(o.Transport, http.DefaultTransport),
 		rand: rand.New(rand.NewPCG(w.opts.Seed, h.Sum64())), known: make(map[string]found),
 	}, nil
 }

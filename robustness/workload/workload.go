@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -93,6 +94,7 @@ type Workload struct {
 // Roles of the clients that know only one node.
 const (
 	local   = "local"
+	plain   = "plain"
 	witness = "witness"
 )
 
@@ -118,6 +120,7 @@ func Start(o Options) (*Workload, error) {
 		{"register", (w.opts.Registers + 1) / 2, (*session).useRegisters},
 		{local, w.opts.Registers / 2, (*session).useRegisters},
 		{witness, w.witnesses(), (*session).witness},
+		{plain, len(w.opts.Endpoints), (*session).putPlain},
 		{"bank", 2, (*session).transfer},
 		{"lock", 2, (*session).lock},
 		{"lease", 1, (*session).lease},
@@ -127,7 +130,7 @@ func Start(o Options) (*Workload, error) {
 	for _, role := range roles {
 		for i := range role.count {
 			endpoints := w.opts.Endpoints
-			if role.name == local || role.name == witness {
+			if slices.Contains([]string{local, plain, witness}, role.name) {
 				endpoints = endpoints[i%len(endpoints):][:1]
 			}
 			s, err := w.session(fmt.Sprintf("%s%d", role.name, i), endpoints)

@@ -72,6 +72,7 @@ func seenAll(w *Workload) bool {
 		note("leased key", len(o.Writes) == 1 && o.Writes[0].Leased)
 		note("read by etcd's API", len(o.Reads) > 0 && strings.HasPrefix(o.Client, "etcd"))
 		note("write by etcd's API", len(o.Writes) > 0 && strings.HasPrefix(o.Client, "etcd"))
+		note("plain write", o.Outcome == check.Done && strings.HasPrefix(o.Client, plain))
 		note("guarded write", len(o.Writes) == 1 && o.Writes[0].Key == fencedKey && !o.Failed)
 	})
 	for _, seen := range kinds {
