@@ -265,7 +265,7 @@ bench-millions: build ## measure the memory, disk and restart of two million key
 
 FAILOVER_FLAGS ?=
 
-bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in six minutes: FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'
+bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in ten minutes (needs strace): FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'
 	@sh scripts/measured.sh docs/bench/failover.txt 'make $@$(if $(FAILOVER_FLAGS), FAILOVER_FLAGS="$(FAILOVER_FLAGS)")' \
 		sh -c 'cd bench/peers && exec $(GO) run ./failover -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(FAILOVER_FLAGS)'
 

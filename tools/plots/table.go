@@ -74,6 +74,10 @@ var tables = []table{
 		{"rolling restart of three nodes: gap, ms", failover("rolling-restart", 3, 0), "gap-ms"},
 		{"failed calls", failover("rolling-restart", 3, 0), "failed-calls"},
 	}, optional: []row{
+		{"the leader of three nodes crashes: failed calls to the other two", failover("crash", 3, 0), "failed-at-survivors"},
+		{"it crashes while each sync takes 100 ms longer: gap, ms", failover("slow-sync-crash", 3, 0), "gap-ms"},
+		{"failed calls", failover("slow-sync-crash", 3, 0), "failed-calls"},
+		{"failed calls to the other two", failover("slow-sync-crash", 3, 0), "failed-at-survivors"},
 		{"a leader with 1 GB of data crashes: gap, ms", failover("crash", 3, 1), "gap-ms"},
 		{"a leader with 2 GB of data crashes: gap, ms", failover("crash", 3, 2), "gap-ms"},
 	}},

@@ -83,7 +83,8 @@ func dial(endpoints ...string) (*clientv3.Client, error) {
 	reconnect := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: every, Multiplier: 1, MaxDelay: every}, MinConnectTimeout: time.Minute,
 	})
-	return clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{reconnect}})
+	options := []grpc.DialOption{reconnect, grpc.WithChainUnaryInterceptor(notePeer)}
+	return clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: options})
 }
 
 func (c *cluster) awaitAll(ctx context.Context) error {

@@ -12,13 +12,16 @@ type scenario struct {
 	name  string
 	nodes int
 	// inject causes the fault and repairs it. It returns the time up to which gaps count.
-	inject func(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error)
-	once   bool // one fault is enough for a turn, because it stops every member
+	inject    func(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error)
+	once      bool          // one fault is enough for a turn, because it stops every member
+	kills     bool          // the calls that the leader has received die with it
+	syncDelay time.Duration // added to each sync of every member
 }
 
 var scenarios = []scenario{
-	{name: "crash", nodes: 3, inject: crash},
-	{name: "crash", nodes: 5, inject: crash},
+	{name: "crash", nodes: 3, inject: crash, kills: true},
+	{name: "crash", nodes: 5, inject: crash, kills: true},
+	{name: "slow-sync-crash", nodes: 3, inject: crash, kills: true, syncDelay: 100 * time.Millisecond},
 	{name: "freeze", nodes: 3, inject: freeze},
 	{name: "rolling-restart", nodes: 3, inject: rollingRestart, once: true},
 }
@@ -32,7 +35,10 @@ const (
 )
 
 // An outage is the time in which a fault may interrupt writes.
-type outage struct{ from, until time.Time }
+type outage struct {
+	from, until time.Time
+	killed      string // the client address of the member that was killed, if any
+}
 
 // run injects the fault several times.
 func (sc scenario) run(ctx context.Context, c *cluster, w *writer, faults int) ([]outage, error) {
@@ -45,6 +51,9 @@ func (sc scenario) run(ctx context.Context, c *cluster, w *writer, faults int) (
 		leader, err := c.leader(ctx)
 		if err != nil {
 			return nil, err
+		}
+		if sc.kills {
+			outages[i].killed = c.members[leader].Client
 		}
 		outages[i].from = time.Now()
 		if outages[i].until, err = sc.inject(ctx, c, w, leader); err != nil {

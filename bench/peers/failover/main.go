@@ -44,6 +44,17 @@ type store struct {
 	command []string
 }
 
+// withSyncDelay returns s with slower syncs. strace runs beside the store, which thus gets the signals,
+// and stops it for no other system call.
+func (s store) withSyncDelay(delay time.Duration) store {
+	if delay > 0 {
+		inject := fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dus", delay.Microseconds())
+		strace := []string{"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", inject}
+		s.command = slices.Concat(strace, s.command)
+	}
+	return s
+}
+
 // plan describes what to measure.
 type plan struct {
 	stores         []store
@@ -87,7 +98,7 @@ func (p plan) run(ctx context.Context) error {
 
 // turn starts a new cluster, and returns the effect of each fault on it.
 func (p plan) turn(ctx context.Context, sc scenario, s store) (effects []effect, err error) {
-	c := &cluster{store: s}
+	c := &cluster{store: s.withSyncDelay(sc.syncDelay)}
 	defer func() { err = errors.Join(err, c.close()) }()
 	if err := c.open(ctx, p.dir, sc.nodes); err != nil {
 		return nil, err
@@ -106,19 +117,20 @@ func (p plan) turn(ctx context.Context, sc scenario, s store) (effects []effect,
 
 func report(name string, effects []effect) {
 	var gaps []time.Duration
-	failed := 0
+	failed, atSurvivors := 0, 0
 	for _, e := range effects {
 		fmt.Fprintf(os.Stderr, "\tgap of %d ms", e.gap.Milliseconds())
 		for why, count := range e.failures {
 			fmt.Fprintf(os.Stderr, "; %d failed with %q", count, why)
 			failed += count
 		}
-		fmt.Fprintln(os.Stderr)
+		fmt.Fprintf(os.Stderr, "; %d failed at surviving members\n", e.atSurvivors)
+		atSurvivors += e.atSurvivors
 		gaps = append(gaps, e.gap)
 	}
 	slices.Sort(gaps)
 	n := len(gaps)
 	median := (gaps[(n-1)/2] + gaps[n/2]) / 2
-	fmt.Printf("BenchmarkFailover/%s\t%d\t%d gap-ms\t%d longest-gap-ms\t%.1f failed-calls\n",
-		name, n, median.Milliseconds(), gaps[n-1].Milliseconds(), float64(failed)/float64(n))
+	fmt.Printf("BenchmarkFailover/%s\t%d\t%d gap-ms\t%d longest-gap-ms\t%.1f failed-calls\t%.1f failed-at-survivors\n",
+		name, n, median.Milliseconds(), gaps[n-1].Milliseconds(), float64(failed)/float64(n), float64(atSurvivors)/float64(n))
 }

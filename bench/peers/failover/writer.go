@@ -9,6 +9,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -23,6 +25,7 @@ type call struct {
 	key          string
 	began, ended time.Time
 	err          error
+	member       string // the address to which it was last sent; empty if it was not
 }
 
 // A writer starts writes at a fixed rate, so that a call that hangs does not delay the next.
@@ -53,10 +56,26 @@ func (w *writer) put(ctx context.Context, kv clientv3.KV, key string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	began := time.Now()
-	_, err := kv.Put(ctx, key, strings.Repeat("v", 128))
+	var to peer.Peer
+	_, err := kv.Put(context.WithValue(ctx, peerKey{}, &to), key, strings.Repeat("v", 128))
+	member := ""
+	if to.Addr != nil {
+		member = to.Addr.String()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.calls = append(w.calls, call{key, began, time.Now(), err})
+	w.calls = append(w.calls, call{key, began, time.Now(), err, member})
+}
+
+type peerKey struct{}
+
+// notePeer is an interceptor that fills in the peer in a call's context. etcd's client takes no options
+// for a single call.
+func notePeer(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if to, ok := ctx.Value(peerKey{}).(*peer.Peer); ok {
+		options = append(slices.Clip(options), grpc.Peer(to))
+	}
+	return invoke(ctx, method, request, reply, conn, options...)
 }
 
 // stop waits for the calls in flight, and returns all calls.
@@ -82,7 +101,7 @@ func (w *writer) awaitSuccess(ctx context.Context) error {
 	return fmt.Errorf("waiting for a write to succeed: %w", ctx.Err())
 }
 
-// verify checks that the store has every acknowledged write.
+// verify checks that the store has every acknowledged write, and has applied none twice.
 func verify(ctx context.Context, kv clientv3.KV, calls []call) error {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -92,6 +111,9 @@ func verify(ctx context.Context, kv clientv3.KV, calls []call) error {
 	}
 	stored := make(map[string]bool)
 	for _, entry := range listed.Kvs {
+		if entry.Version > 1 {
+			return fmt.Errorf("the write of %s was applied %d times", entry.Key, entry.Version)
+		}
 		stored[string(entry.Key)] = true
 	}
 	for _, c := range calls {
@@ -104,8 +126,9 @@ func verify(ctx context.Context, kv clientv3.KV, calls []call) error {
 
 // An effect is what the client noticed of one fault.
 type effect struct {
-	gap      time.Duration
-	failures map[string]int // by error
+	gap         time.Duration
+	failures    map[string]int // by error
+	atSurvivors int            // the failures of calls that were not sent to a killed member
 }
 
 // effectsOf returns the effect of each outage. A gap counts in full if it overlaps the outage. A failed
@@ -123,6 +146,9 @@ func effectsOf(outages []outage, calls []call) []effect {
 				i--
 			}
 			effects[i].failures[status.Convert(c.err).Message()]++
+			if killed := outages[i].killed; killed == "" || c.member != killed {
+				effects[i].atSurvivors++
+			}
 			continue
 		}
 		for i, o := range outages {
