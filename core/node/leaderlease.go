@@ -52,8 +52,8 @@ func (l *leaderLease) use() bool {
 		return false
 	}
 	l.neededUntil.Store(int64(time.Since(n.opened) + 2*n.cfg.Timing.HeartbeatTimeout))
-	granted := n.peers.Leased(term, n.raftID(), n.servers())
-	return n.peers.Quorum().Term == term && time.Since(granted) < n.cfg.Timing.lease() && n.handedOver.Load() != term
+	until := n.peers.LeasedUntil(term, n.raftID(), n.servers())
+	return n.peers.Quorum().Term == term && time.Now().Before(until) && n.handedOver.Load() != term
 }
 
 // ledUntil returns the latest time, up to now, by which no term after the given one can have had a leader,
@@ -63,7 +63,7 @@ func (l *leaderLease) ledUntil(term uint64, follower raft.ServerID) time.Time {
 	now, q := time.Now(), n.peers.Quorum()
 	onDemand := l.onDemand()
 	if !onDemand && n.handedOver.Load() != term {
-		q.At = q.At.Add(n.cfg.Timing.HeartbeatTimeout)
+		q.At = q.At.Add(2 * n.raft.ShortestLease()) // the shortest heartbeat timeout
 	}
 	switch {
 	case q.Term == term && now.Before(q.At):

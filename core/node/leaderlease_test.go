@@ -207,6 +207,31 @@ func TestEarlyElectionWaitsForLease(t *testing.T) {
 	})
 }
 
+// During a rolling restart, the followers may already have a shorter heartbeat timeout than the leader.
+func TestLeaseWithShorterTimeoutsOfFollowers(t *testing.T) {
+	for _, early := range []bool{true, false} {
+		with := func(cfg *Config) {
+			if cfg.NoEarlyElections = !early; cfg.Bootstrap {
+				cfg.Timing.HeartbeatTimeout = 20 * time.Second
+			}
+		}
+		inWatchedCluster(t, 3, with, func(t *testing.T, c *watchedCluster) {
+			old := c.nodes[0]
+			old.lease.use()
+			time.Sleep(5 * time.Second)
+			c.cut(0, "n0")
+			c.successor()
+			elected := time.Now()
+			if old.lease.use() {
+				t.Errorf("early elections %t: the former leader still has its lease", early)
+			}
+			if time.Sleep(time.Second); !early && old.lease.ledUntil(c.term, "n3").After(elected) {
+				t.Error("the former leader would tell a follower that it has no successor")
+			}
+		})
+	}
+}
+
 // The winner's requests must count as a transfer again when a leader asks for one.
 func TestTransferAfterEarlyElection(t *testing.T) {
 	inWatchedCluster(t, 3, nil, func(t *testing.T, c *watchedCluster) {

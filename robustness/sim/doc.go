@@ -22,6 +22,7 @@
 // Name lookups fail, and members restart at new, earlier or each other's addresses.
 // Connections are reset or stay half-open, and a leader that serves reads looks dead to the others.
 // Forwarded writes arrive in a later term, or their follower learns of them only from the next leader.
+// A rolling restart shortens the heartbeat timeout.
 //
 // Copies of machines start only while no other fault is active, because a copy whose original is
 // unreachable looks like a move. They either reach the cluster and must halt, or first elect a leader
@@ -61,6 +62,8 @@
 //     leader can trigger an election; a node applies something different from the others.
 //   - Early elections: a voter ignores a lease that it has granted, trusts a reset without a
 //     probe, campaigns without a majority, or blames the leader when it reaches no other node.
+//   - Leader leases: a lease outlasts the timeout of a follower; a follower forgets a longer lease when it
+//     restarts with a shorter timeout.
 //   - Copies: a copy runs on beside its original; a node follows the leader of copies.
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.

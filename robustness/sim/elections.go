@@ -2,6 +2,8 @@ package sim
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -242,6 +244,43 @@ func (c *cluster) returnLeader() (string, func()) {
 		end()
 	}
 	return old.machine.id, nil
+}
+
+// patientFactor makes a leader lease outlast an election among nodes with the usual heartbeat timeout.
+const patientFactor = 10
+
+// changeTimeout is a rolling restart from a longer heartbeat timeout to the usual one. The leader comes last,
+// and is cut off just before or after the last follower restarts.
+func (c *cluster) changeTimeout() (string, func()) {
+	p := c.leader()
+	if p == nil || len(c.machines) < 3 {
+		return "", nil
+	}
+	restart := func(m *machine, patient bool) {
+		m.patient.Store(patient)
+		defer m.patient.Store(false)
+		if m.kill(m.current()) {
+			c.restart(m)
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m == p.machine })
+	heir, grantors := others[0], others[1:][:c.draw(2)*(len(c.machines)/2)]
+	for _, m := range others[:1+len(grantors)] {
+		restart(m, true)
+		time.Sleep(time.Second)
+	}
+	if c.handOver(p, heir) {
+		time.Sleep(3 * time.Second) // until reads have asked for a lease
+	}
+	c.cutOff(heir, true)
+	c.elections.deposed.fire()
+	for _, m := range grantors {
+		restart(m, false)
+	}
+	time.Sleep(patientFactor * time.Second / 2)
+	restart(heir, false)
+	c.cutOff(heir, false)
+	return fmt.Sprintf("of %s and %d followers", heir.id, len(grantors)), nil
 }
 
 // handOver transfers leadership from p to heir, and reports whether a new leader was elected.

@@ -31,6 +31,7 @@ var faults = []fault{
 	{"reset leader", 3, (*cluster).resetLeader},
 	{"half-open connections", 1, (*cluster).leaveHalfOpen},
 	{"returning leader", 1, (*cluster).returnLeader},
+	{"changed timeout", 1, (*cluster).changeTimeout},
 	{"missed leader", 1, (*cluster).missLeader},
 	{"flapping link", 1, (*cluster).flap},
 	{"bad network", 3, (*cluster).degradeNetwork},

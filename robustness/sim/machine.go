@@ -49,6 +49,8 @@ type machine struct {
 	applyDelay atomic.Int64 // how long a change of settings or members takes to apply
 	inbound    inbound
 
+	patient atomic.Bool // its next process has a longer heartbeat timeout
+
 	lost     atomic.Pointer[func(raft.ServerID)] // tells its process that the connections from a peer have ended
 	halfOpen atomic.Bool                         // its process does not notice that
 
@@ -111,6 +113,10 @@ type process struct {
 // config returns the node configuration for p.
 func (m *machine) config(p *process) node.Config {
 	second := time.Duration(float64(time.Second) * m.skew)
+	timeout := second
+	if m.patient.Load() {
+		timeout *= patientFactor
+	}
 	var commitTimeout time.Duration
 	if m.sim.config.Quiet {
 		commitTimeout = 300 * time.Millisecond
@@ -120,7 +126,7 @@ func (m *machine) config(p *process) node.Config {
 		Store: p.store, Snapshots: p.snaps, Transport: p.transport,
 		LogStoreName: "sim", TransportName: "sim",
 		Timing: node.Timing{
-			HeartbeatTimeout: second, ElectionTimeout: second, CommitTimeout: commitTimeout,
+			HeartbeatTimeout: timeout, ElectionTimeout: timeout, CommitTimeout: commitTimeout,
 			SnapshotInterval: 20 * second, SnapshotThreshold: 100, TrailingLogs: 50, LogCache: 64,
 		},
 		Logger: m.sim.logger(m.host),

@@ -484,7 +484,7 @@ func TestKeepsTheNodesOwnValues(t *testing.T) {
 		}
 		mustCopy(t, from, to)
 	}
-	for _, key := range []string{"keyval/Purged", "keyval/Copy", "UsesClusterCA"} {
+	for _, key := range []string{"keyval/Purged", "keyval/Copy", "keyval/Lease", "UsesClusterCA"} {
 		for _, want := range []uint64{7, 0} {
 			mustDo(t, from.SetUint64([]byte(key), want))
 			copyChanged(key)

@@ -79,6 +79,7 @@ type nodeKey struct {
 var nodeKeys = []nodeKey{
 	{"keyval/Purged", true},  // the last purge that the node has finished
 	{"keyval/Copy", true},    // the data is a copy of another node's, and must not vote
+	{"keyval/Lease", true},   // how long the node must not vote after a start
 	{"UsesClusterCA", true},  // the node must not serve plain text
 	{"JoinedCluster", false}, // the node must not vote before its admission
 }

@@ -179,7 +179,7 @@ var Conditions = []Condition{
 	{"failing", Warning, "a member fails at least a tenth of its requests", "check the errors that clients receive, and the load and the log of NODE"},
 	{"snapshot-overdue", Warning, "a snapshot is long overdue, and the log keeps growing", "check the log of NODE for the cause: the disk may be full"},
 	{"memory", Warning, "a node uses more than 90% of its memory limit", "give NODE more memory, or lower the quota"},
-	{"heartbeats", Warning, "members have different heartbeat timeouts, which makes reads with leader consistency unsafe", "start all members with the same -heartbeat-timeout"},
+	{"heartbeats", Warning, "members have different heartbeat timeouts, which can cause needless elections", "start all members with the same -heartbeat-timeout"},
 	{"format-not-held", Warning, "a member's -max-format is not the cluster's format: the data is already newer, or can still become newer", "if the upgrade is complete, restart NODE without -max-format or KEYVAL_MAX_FORMAT; an earlier release can only restore a backup of its own format, which keyval backup verify shows"},
 	{"raft-version", Warning, "a member is built with another hashicorp/raft than the one whose faults keyval corrects", "select keyval's version of hashicorp/raft in the program's go.mod, with a replace directive if necessary, and rebuild it"},
 	{"open-port", Warning, "a port is reachable from other machines without authentication", "secure the cluster with keyval secure, or restrict it to a trusted network and pass -ignore open-port"},

@@ -73,8 +73,7 @@ func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 }
 
 // otherHeartbeat describes a mismatch between the heartbeat timeouts of that node and this one, or
-// returns "". The leader lease assumes that no node starts an election sooner than the leader
-// itself would.
+// returns "". A node with a shorter timeout may give up on a leader between two heartbeats.
 func (c *Client) otherHeartbeat(s api.Status) string {
 	theirs := time.Duration(s.HeartbeatTimeoutMS) * time.Millisecond
 	if theirs == 0 || theirs == c.Heartbeat.Truncate(time.Millisecond) {

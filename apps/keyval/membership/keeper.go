@@ -187,7 +187,7 @@ func (k *Keeper) measure(ctx context.Context, leader node.Peer) bool {
 	}
 	k.Node.MarkCatchUp(s.AppliedIndex)
 	if why := k.Client.otherHeartbeat(s); why != "" {
-		k.Client.Log.Warn("reads with consistency leader may miss writes", "reason", why)
+		k.Client.Log.Warn("different heartbeat timeouts can cause needless elections", "reason", why)
 	}
 	return true
 }

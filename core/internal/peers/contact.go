@@ -16,7 +16,7 @@ type Contact struct {
 	Matched   bool   // its log was once compared with the leader's, and agreed
 
 	sentTo raft.ServerAddress
-	leased time.Time // like Sent, for the newest request that was granted a leader lease
+	leased time.Time // when the leader leases that it has granted expire
 }
 
 // HeardAt returns Sent if the request went to the given address, and otherwise the zero time.
@@ -36,10 +36,10 @@ type Ack struct {
 	Term      uint64
 	Sent      time.Time
 	SentTo    raft.ServerAddress
-	Heartbeat bool   // which does not compare the logs
-	Lease     bool   // the member has granted a leader lease
-	Bytes     uint64 // of the request's entries
-	LastIndex uint64 // of the member's log
+	Heartbeat bool          // which does not compare the logs
+	Lease     time.Duration // of the leader lease that the member has granted, counted from Sent
+	Bytes     uint64        // of the request's entries
+	LastIndex uint64        // of the member's log
 }
 
 // NoteAck records an acknowledgement that arrives now.
@@ -53,8 +53,8 @@ func (t *Tracker) NoteAck(id raft.ServerID, a Ack, now time.Time) {
 	} else {
 		p.Matched = true
 	}
-	if a.Lease && a.Sent.After(p.leased) {
-		p.leased = a.Sent
+	if until := a.Sent.Add(a.Lease); a.Lease > 0 && until.After(p.leased) {
+		p.leased = until
 	}
 	if !a.Sent.After(p.Sent) {
 		return
@@ -99,9 +99,9 @@ func (t *Tracker) Prove(term uint64, self raft.ServerID, servers []raft.Server) 
 	t.proved.Send()
 }
 
-// Leased returns when the newest leader lease began that a quorum of servers has granted to self in term,
+// LeasedUntil returns the end of the leader lease that a quorum of servers has granted to self in term,
 // or the zero time. It is not cached, because a lease lasts only while its grantors are a quorum.
-func (t *Tracker) Leased(term uint64, self raft.ServerID, servers []raft.Server) time.Time {
+func (t *Tracker) LeasedUntil(term uint64, self raft.ServerID, servers []raft.Server) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.quorumTime(term, self, servers, func(p *Peer) time.Time { return p.leased })

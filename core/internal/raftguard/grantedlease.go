@@ -17,6 +17,9 @@ import (
 // and makes none while it votes early.
 //
 // A heartbeat that says nothing, such as one of an older release, gets the promise that Raft implies.
+//
+// No promise outlasts the follower's own timeout, which differs from the leader's while a rolling restart
+// changes it. So a follower reports the longest lease that it grants, and the leader counts no more than that.
 
 // offerBytes is the length of the Leader field (see toldcommit.go) with a lease and a round trip.
 const offerBytes = 1 + 8 + 8
@@ -30,8 +33,29 @@ func PermitEarlyElection(heartbeat *raft.AppendEntriesRequest, lease, roundTrip 
 	return &c
 }
 
-// GrantsLease reports whether the acknowledgement of a heartbeat grants the lease that it asked for.
-func GrantsLease(resp raft.RPCHeader) bool { return flagsIn(resp.Addr)&leaseWithheld == 0 }
+// GrantedLease returns how much of the lease that a heartbeat asked for its acknowledgement grants.
+func GrantedLease(resp raft.RPCHeader, asked time.Duration) time.Duration {
+	if flagsIn(resp.Addr)&leaseWithheld != 0 {
+		return 0
+	}
+	if longest := leaseIn(resp.Addr); longest > 0 && !rule.Off(rule.ShorterLease) {
+		return min(asked, longest)
+	}
+	return asked
+}
+
+// ShortestLease returns the shortest LeaderLeaseTimeout of this node and the members that have reported one.
+func (r *Raft) ShortestLease() time.Duration {
+	shortest := r.config.Raft.LeaderLeaseTimeout
+	r.followers.mu.Lock()
+	defer r.followers.mu.Unlock()
+	for _, f := range r.followers.m {
+		if f.lease > 0 {
+			shortest = min(shortest, f.lease)
+		}
+	}
+	return shortest
+}
 
 // promises is what a follower has promised to leaders and to early candidates.
 type promises struct {
@@ -54,9 +78,6 @@ func (p *promises) agreed(term uint64) bool {
 // grantLease is called between Raft's acknowledgement of a heartbeat and its sending. It reports whether
 // the leader may count it toward its lease.
 func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
-	if r.config.Probe == nil {
-		return true
-	}
 	p, lease := &r.promises, r.config.Raft.HeartbeatTimeout
 	offer := attachment(heartbeat)
 	permits := len(offer) == offerBytes && offer[0] == 0
@@ -64,6 +85,12 @@ func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
 		lease = time.Duration(binary.BigEndian.Uint64(offer[1:]))
 		lease += lease / 10 // this node's clock may run faster
 		r.detector.noteDelay(time.Duration(binary.BigEndian.Uint64(offer[9:])))
+	}
+	if lease > r.config.Raft.HeartbeatTimeout && !rule.Off(rule.ShorterLease) {
+		return false // a leader of an older release would count all of it
+	}
+	if r.config.Probe == nil {
+		return true
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,7 +108,7 @@ func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
 // one. The caller holds the lock of the promises.
 func (r *Raft) mayReplace(term uint64) bool {
 	p := &r.promises
-	forgotten := r.began.Add(r.config.Raft.LeaderLeaseTimeout * 3 / 2) // see forgottenleader.go
+	forgotten := r.began.Add(r.forgottenLease * 3 / 2) // see forgottenleader.go
 	expired := !time.Now().Before(later(p.leaseUntil, forgotten)) || rule.Off(rule.GrantedLease)
 	return expired && p.permitted == term && r.CurrentTerm() == term
 }

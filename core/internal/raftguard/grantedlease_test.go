@@ -52,3 +52,11 @@ func TestNoLeaseDuringEarlyElection(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaseBeyondOwnTimeoutIsWithheld(t *testing.T) {
+	mended(t, func(l *lab) {
+		if r, grants := l.leaseGranter(); grants(r.config.Raft.HeartbeatTimeout) {
+			l.Error("it granted a lease during which it would campaign")
+		}
+	})
+}

@@ -114,6 +114,8 @@ type Raft struct {
 	reloadMu  sync.Mutex            // held while Raft's configuration is changed
 	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
+	forgottenLease time.Duration // see forgottenleader.go
+
 	cluster       clusterTag
 	warnedForeign atomic.Pointer[time.Time] // when a request of another cluster was last logged
 	warnedDropped atomic.Bool               // whether a dropped field was logged
@@ -160,6 +162,9 @@ func (r *Raft) Start(ctx context.Context) error {
 		return err
 	}
 	defer snaps.release()
+	if err := r.loadLease(); err != nil {
+		return err
+	}
 	if c.Bootstrap {
 		self := raft.Server{ID: c.Raft.LocalID, Address: c.Address}
 		err := raft.BootstrapCluster(c.Raft, c.Store, withoutFirstTerm{c.Store}, snaps, r.Transport, raft.Configuration{Servers: []raft.Server{self}})
@@ -186,6 +191,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.work.Go(r.snapshots.run)
 	r.work.Go(r.noticeSilence)
 	r.work.Go(r.campaignIfRemoved)
+	r.work.Go(r.shortenSavedLease)
 	if c.Probe != nil {
 		r.work.Go(r.watchLeader)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestForgetDropsOneMember(t *testing.T) {
-	r := new(Raft)
+	r := &Raft{config: Config{Raft: raft.DefaultConfig()}}
 	for _, id := range []raft.ServerID{"gone", "kept"} {
 		r.NoteReport(id, time.Now(), raft.RPCHeader{Addr: r.newReport(0)})
 		r.budgets.Store(id, minRequestBytes)

@@ -39,11 +39,12 @@ func readingIn(b []byte) reading {
 
 // follower is what a member has reported in its responses to heartbeats.
 type follower struct {
-	older   bool      // it runs a release that reports nothing
-	clock   reading   // from the response that took the least time to arrive
-	arrived time.Time // when that response arrived
-	disk    Disk      // from the last response
-	wall    wallClock // likewise
+	older   bool          // it runs a release that reports nothing
+	clock   reading       // from the response that took the least time to arrive
+	arrived time.Time     // when that response arrived
+	disk    Disk          // from the last response
+	wall    wallClock     // likewise
+	lease   time.Duration // likewise; see leaseIn
 }
 
 // reportBytes is the length of a report: a byte that no address starts with, the monotonic clock, the
@@ -96,7 +97,7 @@ func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
-	known.disk = diskIn(report[1+readingBytes:])
+	known.disk, known.lease = diskIn(report[1+readingBytes:]), leaseIn(report)
 	known.wall = wallClock{int64(binary.BigEndian.Uint64(report[1+readingBytes+diskBytes:])), sent, now}
 	f.m[id] = known
 }
@@ -160,8 +161,17 @@ func (r *Raft) newReport(flags byte) []byte {
 		flags |= linksPassed
 	}
 	disk, _ := r.Disk()
-	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1)))
-	return append(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())), flags)
+	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1+8)))
+	b = append(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())), flags)
+	return binary.BigEndian.AppendUint64(b, uint64(r.config.Raft.LeaderLeaseTimeout))
+}
+
+// leaseIn returns the longest lease that a member grants, which follows the flags. It is 0 for older releases.
+func leaseIn(report []byte) time.Duration {
+	if len(report) < reportBytes+1+8 || report[0] != 0 {
+		return 0
+	}
+	return time.Duration(binary.BigEndian.Uint64(report[reportBytes+1:]))
 }
 
 func flagsIn(report []byte) byte {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -35,6 +36,9 @@ type voteTimes struct {
 // RequestVote implements raft.Transport. It extends the election timeout if this node's disk is
 // slow, and again if the vote was slower still.
 func (t sizedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if wait := t.raft.untilVote(t.raft.withoutPrivilege(args)); wait > 0 && !await.Sleep(t.raft.ctx, wait) {
+		return raft.ErrRaftShutdown
+	}
 	began := time.Now()
 	extend := func() {
 		if t.raft.started.Load() && !rule.Off(rule.SlowElection) {

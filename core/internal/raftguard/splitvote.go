@@ -77,6 +77,7 @@ func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress
 		return t.WithPreVote.RequestPreVote(id, target, args, resp)
 	}
 	until, _ := r.rivals.until()
+	until = later(until, time.Now().Add(r.untilVote(args)))
 	if !r.campaignsAfter(args.Term, func() bool { return time.Now().Before(until) || r.letsAskFirst(id) }) {
 		return nil // not granted
 	}

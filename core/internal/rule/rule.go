@@ -25,6 +25,8 @@ const (
 	EarlyMajority  = "early-majority"  // an early election begins only if a majority suspects the leader
 	OwnFault       = "own-fault"       // a follower that reaches no majority does not blame its leader
 	GrantedLease   = "granted-lease"   // an early election waits for the leader leases that were granted
+	ShorterLease   = "shorter-lease"   // a leader lease is no longer than the follower's own timeout allows
+	SavedLease     = "saved-lease"     // a node that restarts with a shorter timeout waits for the leases of its last run
 )
 
 // The rules that keep a lease from ending early although its time carries over to later leaders.
