@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,9 +27,10 @@ func bubble(t *testing.T, f func(t *testing.T, net *network)) {
 
 // network is a cluster in one process: nodes over raft's in-memory transport.
 type network struct {
-	t     *testing.T
-	nodes map[string]*testNode // by Raft address
-	wrap  func(raft.LoopbackTransport) raft.Transport
+	t       *testing.T
+	nodes   map[string]*testNode // by Raft address
+	timeout time.Duration        // of requests; 0 for half a second
+	wrap    func(raft.LoopbackTransport) raft.Transport
 }
 
 // testNode is a node and the state that survives its restarts.
@@ -73,7 +75,7 @@ func (net *network) start(cfg Config) *testNode {
 
 func (net *network) tryStart(cfg Config) (*testNode, error) {
 	tn := &testNode{cfg: cfg, up: true}
-	_, tn.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(cfg.RaftAddr), 500*time.Millisecond)
+	_, tn.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(cfg.RaftAddr), cmp.Or(net.timeout, 500*time.Millisecond))
 	cfg.Transport = tn.trans
 	if net.wrap != nil {
 		cfg.Transport = net.wrap(tn.trans)

@@ -48,6 +48,7 @@ func inWatchedCluster(t *testing.T, size int, with func(*Config), test func(*tes
 	t.Helper()
 	bubble(t, func(t *testing.T, net *network) {
 		c := &watchedCluster{network: net}
+		net.timeout = 10 * time.Second
 		c.nodes = net.clusterOnDisks(size, func(cfg *Config) {
 			if inner := net.wrap; cfg.Bootstrap {
 				net.wrap = func(l raft.LoopbackTransport) raft.Transport {

@@ -50,6 +50,11 @@ func (g *Guard) deliver(r replica, rpc raft.RPC) {
 		g.advanceTerm(r, request.RPCHeader, request.Term)
 		g.send(rpc)
 	case *raft.RequestVoteRequest, *raft.TimeoutNowRequest:
+		// A vote in the current term changes no term, so the winner's heartbeats need not wait until it is saved.
+		if vote, ok := request.(*raft.RequestVoteRequest); ok && vote.Term <= r.term() {
+			g.send(rpc)
+			return
+		}
 		g.changeTerm(r, func() {
 			g.send(rpc)
 			settle(r)

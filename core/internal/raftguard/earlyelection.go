@@ -121,6 +121,7 @@ func (r *Raft) poll(ctx context.Context, voter raft.Server, term uint64, answers
 			a.verdict = precedes
 		case resp.Term == term && resp.Granted:
 			a.verdict = agrees
+			r.ballot.noteSupport(voter.ID)
 		}
 		select {
 		case answers <- a:

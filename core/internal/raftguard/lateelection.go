@@ -36,7 +36,7 @@ func (r *Raft) noticeSilence() {
 		if _, leader := r.LeaderWithID(); leader == "" {
 			continue
 		}
-		r.setElectionTimeout(r.config.Raft.ElectionTimeout) // see slowelection.go
+		r.setElectionTimeout(r.config.Raft.ElectionTimeout) // see backOff
 		if r.State() == raft.Follower && silence() >= longest {
 			if invariants.Enabled {
 				r.checkInterrupts(r.CampaignNow)

@@ -88,6 +88,15 @@ func isCatchingUp(msg string, args []any) bool {
 	return msg == "appendEntries rejected, sending older logs"
 }
 
+// rejectsAnnouncement reports whether a warning of Raft is the expected answer to an announcement; see
+// slowelection.go.
+func rejectsAnnouncement(msg string, args []any) bool {
+	if msg == "rejecting vote request since our last term is greater" {
+		return slices.Contains(args, any(uint64(0)))
+	}
+	return msg == "rejecting vote request since we have a leader"
+}
+
 // isRoutine reports whether a warning of Raft is a normal part of starting or joining.
 func isRoutine(msg string, args []any) bool {
 	switch msg {
@@ -113,7 +122,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	if isRoutine(msg, args) {
 		to = slog.LevelInfo
 	}
-	if quiet := s.uneventful(msg, to); s.repeated(msg) || quiet || isCatchingUp(msg, args) {
+	if quiet := s.uneventful(msg, to); s.repeated(msg) || quiet || isCatchingUp(msg, args) || rejectsAnnouncement(msg, args) {
 		to = slog.LevelDebug
 	}
 	if !s.log.Enabled(context.Background(), to) {

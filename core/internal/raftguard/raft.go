@@ -107,7 +107,7 @@ type Raft struct {
 	detector  detector
 	promises  promises
 	followers followers
-	votes     voteTimes
+	ballot    ballot
 	budgets   sync.Map              // bytes for the next request that catches up, by server id
 	sent      sync.Map              // sentRequest by server id, if invariants are enabled
 	withheld  atomic.Uint64         // the term in which the last vote was withheld; 0 if it was saved
@@ -135,6 +135,7 @@ func New(c Config) *Raft {
 	r.run = r.cluster.newRun()
 	r.size.overdue = make(chan struct{}, 1)
 	r.disk.Store = c.Store
+	r.ballot.supporters, r.ballot.awaited = map[raft.ServerID]time.Time{}, map[raft.ServerID]uint64{}
 	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
@@ -173,7 +174,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	r.snapshots.SnapshotStore, r.snapshots.raft, r.snapshots.suspect = snaps, r, make(chan struct{}, 1)
-	terms := termStore{&r.stored, r.started.Load, c.Fail}
+	terms := termStore{ballotStore{&r.stored, r}, r.started.Load, c.Fail}
 	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{replacedLog{r.Log, r}, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{&r.snapshots, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
@@ -184,6 +185,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)
 	}
+	r.RegisterObserver(raft.NewObserver(nil, false, r.endElection))
 	r.started.Store(true)
 	r.guard.Attach(r.Raft)
 	stored := r.LastIndex()
@@ -276,7 +278,7 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 			rpc.Respond(r.answerPoll(request), nil)
 			return false
 		}
-		if !r.mayVote() {
+		if !r.mayVote() || r.ballot.isBusy() {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: r.Header(), Term: r.CurrentTerm()}, nil)
 			return false
 		}

@@ -142,6 +142,9 @@ func (r *Raft) report(d diverted) {
 			if invariants.Enabled && resp.Granted {
 				r.checkVoteSaved(resp.Term)
 			}
+			if request, ok := d.Command.(*raft.RequestVoteRequest); ok && !resp.Granted {
+				r.ballot.noteRejection(request, resp.Term)
+			}
 			resp.Addr = r.newReport(0)
 		}
 		d.RespChan <- a

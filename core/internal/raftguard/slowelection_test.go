@@ -28,9 +28,7 @@ func TestSlowElection(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		var nodes []*node
 		for _, id := range []string{"a", "b"} {
-			nodes = append(nodes, l.start(id, setup{store: slowVotes{raft.NewInmemStore()}, config: func(c *raft.Config) {
-				c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = shortTimeout, shortTimeout, shortTimeout
-			}}, "a", "b", "c"))
+			nodes = append(nodes, l.start(id, setup{store: slowVotes{raft.NewInmemStore()}, config: withTimeout(shortTimeout)}, "a", "b", "c"))
 		}
 		for began := time.Now(); !slices.ContainsFunc(nodes, func(n *node) bool { return n.State() == raft.Leader }); {
 			if time.Sleep(10 * time.Millisecond); time.Since(began) > time.Minute {

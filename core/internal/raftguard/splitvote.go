@@ -78,12 +78,17 @@ func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress
 	}
 	until, _ := r.rivals.until()
 	until = later(until, time.Now().Add(r.untilVote(args)))
-	if !r.campaignsAfter(args.Term, func() bool { return time.Now().Before(until) || r.letsAskFirst(id) }) {
+	if !r.campaignsAfter(args.Term, func() bool { return time.Now().Before(until) || r.ballot.isBusy() || r.letsAskFirst(id) }) {
 		return nil // not granted
 	}
 	err := t.WithPreVote.RequestPreVote(id, target, args, resp)
 	if _, better := r.rivals.until(); err == nil && resp.Granted {
 		resp.Granted = r.campaignsAfter(args.Term, func() bool { return time.Now().Before(better) })
+	}
+	if err == nil && resp.Granted { // see slowelection.go
+		r.ballot.noteSupport(id)
+		r.suspendTimer()
+		await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/1000) // or Raft would pick one of the two events at random
 	}
 	return err
 }
