@@ -54,6 +54,9 @@ type remote struct {
 	// snapshots that fill the socket's buffer on a slow link.
 	urgent, bulk *connection
 
+	watchdog  standby.Watchdog
+	snapshots atomic.Int32 // that are being sent
+
 	path        *flow.Path
 	called      atomic.Bool // since Preconnect last found it unlisted
 	reports     atomic.Bool // the peer's last response offered to report parts
@@ -186,10 +189,12 @@ func unary[Req, Resp any](
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
-	defer cancel()
-	resp, err := method(p.urgent, ctx, req)
-	return resp, p.explain(err)
+	var resp *Resp
+	err = p.call(p.urgent, func(ctx context.Context) (err error) {
+		resp, err = method(p.urgent, ctx, req)
+		return err
+	})
+	return resp, err
 }
 
 // RequestVote implements raft.Transport.
@@ -203,38 +208,11 @@ func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args 
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	kept, err := n.remote(id, target)
-	if err != nil {
-		return err
-	}
-	if !n.keepsStandby(id, target) {
-		return kept.preVote(args, resp)
-	}
-	fresh := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-		p, err := n.newRemote(kept.id, kept.address)
-		if err != nil {
-			return err
-		}
-		defer p.close()
-		return p.preVote(args, resp)
-	}
-	urgent, bulk := kept.urgent.current(), kept.bulk.current()
-	stale, err := standby.Hedge(kept.preVote, fresh, *args, resp)
-	if stale {
-		kept.urgent.replace(urgent)
-		kept.bulk.replace(bulk)
-	}
-	return err
-}
-
-func (rm *remote) preVote(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	ctx, cancel := context.WithTimeout(rm.ctx, rm.owner.settings.timeout)
-	defer cancel()
-	m, err := rm.urgent.RequestPreVote(ctx, preVoteToWire(args))
+	m, err := unary(n, id, target, preVoteToWire(args), raftpb.RaftServiceClient.RequestPreVote)
 	if err == nil {
 		*resp = preVotedFromWire(m)
 	}
-	return rm.explain(err)
+	return err
 }
 
 // TimeoutNow implements raft.Transport.
@@ -255,34 +233,34 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	if p.inParts(args) {
 		return p.appendLarge(args, resp)
 	}
-	began := time.Now()
-	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
-	defer cancel()
 	client := p.urgent
 	if len(args.Entries) > 0 {
 		client = p.bulk
 	}
-	stream, err := client.AppendEntries(ctx)
-	if err != nil {
-		return p.explain(err)
-	}
-	if err := stream.Send(appendToWire(args)); err != nil && !errors.Is(err, io.EOF) {
-		return p.explain(err)
-	}
-	_ = stream.CloseSend() // it never fails
-	m, err := stream.Recv()
-	if err != nil {
-		return p.explain(err)
-	}
-	*resp = appendedFromWire(m)
-	if p.reports.Store(m.GetReports()); heartbeat.Is(args) {
-		p.path.NoteHeartbeat(time.Since(began))
-	}
-	_, _ = stream.Recv() // read to the end, or gRPC would reset the stream
-	return nil
+	return p.call(client, func(ctx context.Context) error {
+		began := time.Now()
+		stream, err := client.AppendEntries(ctx)
+		if err != nil {
+			return err
+		}
+		if err := stream.Send(appendToWire(args)); err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		_ = stream.CloseSend() // it never fails
+		m, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		*resp = appendedFromWire(m)
+		if p.reports.Store(m.GetReports()); heartbeat.Is(args) {
+			p.path.NoteHeartbeat(time.Since(began))
+		}
+		_, _ = stream.Recv() // read to the end, or gRPC would reset the stream
+		return nil
+	})
 }
 
-// Probe implements rafttransport.PeerWatcher, with a call that has no requests.
+// Probe implements rafttransport.PeerWatcher.
 func (n *network) Probe(id raft.ServerID, target raft.ServerAddress) error {
 	p, err := n.newRemote(string(id), string(target))
 	if err != nil {
@@ -291,13 +269,18 @@ func (n *network) Probe(id raft.ServerID, target raft.ServerAddress) error {
 	defer p.close()
 	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
 	defer cancel()
-	stream, err := p.urgent.AppendEntries(ctx)
+	return p.explain(ping(ctx, p.urgent))
+}
+
+// ping makes a call without requests, which the peer answers without Raft.
+func ping(ctx context.Context, c raftpb.RaftServiceClient) error {
+	stream, err := c.AppendEntries(ctx)
 	if err != nil {
-		return p.explain(err)
+		return err
 	}
 	_ = stream.CloseSend() // it never fails
 	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
-		return p.explain(err)
+		return err
 	}
 	return nil
 }

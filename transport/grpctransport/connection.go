@@ -25,6 +25,7 @@ type connection struct {
 	open     func() (*grpc.ClientConn, error)
 	answered atomic.Uint64 // counts responses
 	unknown  atomic.Uint64 // counts errors of the code Unknown since the last response
+	dropped  atomic.Uint64 // counts the connections that were found dead
 	renewing atomic.Bool
 
 	mu     sync.Mutex

@@ -14,7 +14,8 @@
 // socket buffer of a slow link.
 //
 // A voter keeps both open to each member: see [rafttransport.Preconnector]. Host names are dialed with
-// package resolve, which remembers their addresses.
+// package resolve, which remembers their addresses. If a request to a member gets no response, a
+// new connection is tried, and replaces the old one if the member answers only there.
 //
 // A peer reports how much of a snapshot or a large request has arrived. The sender keeps only
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind

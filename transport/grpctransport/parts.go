@@ -59,6 +59,9 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 	if p.reports.Load() && !p.noTransfers.Load() {
 		send = p.transferSnapshot
 	}
+	p.snapshots.Add(1)
+	defer p.snapshots.Add(-1)
+	defer p.watch(p.bulk)()
 	m, err := send(args, data)
 	if err == nil {
 		*resp = installedFromWire(m)

@@ -145,8 +145,9 @@ func (p *pipeline) read() {
 func (p *pipeline) receive(f *future) error {
 	for {
 		p.lateTimer.Reset(p.peer.owner.settings.timeout)
+		stop := p.peer.watch(p.peer.bulk)
 		m, err := p.stream.Recv()
-		if err != nil {
+		if stop(); err != nil {
 			return p.peer.explain(err)
 		}
 		if m.GetReceived() == 0 {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/heartbeat"
-	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
 // A peer is a node at an address. Connections are pooled by both, because an address may be an
@@ -71,7 +70,16 @@ func (l link) exchange(kind byte, request, response any, data io.Reader, timeout
 	return l.readResponse(response)
 }
 
-func (n *network) call(to peer, kind byte, request, response any) (err error) {
+// call makes a request, and repeats it if its connection turns out to be dead. Raft tolerates duplicates.
+func (n *network) call(to peer, kind byte, request, response any) error {
+	err := n.callOnce(to, kind, request, response)
+	if errors.Is(err, errDead) {
+		return n.callOnce(to, kind, request, response)
+	}
+	return err
+}
+
+func (n *network) callOnce(to peer, kind byte, request, response any) (err error) {
 	var l link
 	if heartbeat.Is(request) {
 		// After a reset, a heartbeat interval for each closed connection would make the leader step down.
@@ -94,7 +102,7 @@ func (n *network) call(to peer, kind byte, request, response any) (err error) {
 func (n *network) callIdle(to peer, kind byte, request, response any) (done bool, err error) {
 	for l, ok := n.reuse(to, true); ok; l, ok = n.reuse(to, true) {
 		refusal, err := n.callOn(l, to, kind, request, response)
-		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errMoved) {
 			return true, cmp.Or(err, refusal)
 		}
 	}
@@ -123,14 +131,15 @@ func startsCampaign(request any) bool {
 // callOn makes one request on l, and then releases or closes it.
 func (n *network) callOn(l link, to peer, kind byte, request, response any) (refusal, err error) {
 	timeout, began := n.layer.settings.timeout, time.Now()
+	stop := n.watch(n.reserveOf(to), l, request)
 	if r, ok := request.(*raft.AppendEntriesRequest); ok && l.marks(r) {
 		refusal, err = l.transfer(kind, request, response, nil, func(int64) time.Duration { return timeout })
 	} else {
 		refusal, err = l.exchange(kind, request, response, nil, timeout)
 	}
-	if err != nil {
+	if stop(); err != nil {
 		_ = l.Close()
-		return nil, err
+		return nil, l.explain(err)
 	}
 	isHeartbeat := heartbeat.Is(request)
 	if isHeartbeat {
@@ -152,32 +161,7 @@ func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args 
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	to := peer{id, target}
-	kept := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-		return n.vote(to, requestPreVote, args, resp)
-	}
-	if !n.keepsStandby(to) {
-		return kept(args, resp)
-	}
-	var older []*conn
-	fresh := func(args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-		older = n.layer.dialed(to)
-		c, err := n.layer.dial(to)
-		if err != nil {
-			return err
-		}
-		refusal, err := n.callOn(n.linkOn(c), to, requestPreVote, args, resp)
-		return cmp.Or(err, refusal)
-	}
-	stale, err := standby.Hedge(kept, fresh, *args, resp)
-	if stale {
-		for _, c := range older {
-			c.retired.Store(true)
-			c.raw.Close()
-		}
-		n.refill(to)
-	}
-	return err
+	return n.vote(peer{id, target}, requestPreVote, args, resp)
 }
 
 // TimeoutNow implements raft.Transport.
@@ -202,6 +186,7 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 		return err
 	}
 	defer l.Close() //nolint:errcheck // the exchange is complete
+	defer n.watch(n.reserveOf(l.to), l, args)()
 	var refusal error
 	data = &exactReader{data, args.Size}
 	timeout := flow.SnapshotTimeout(n.layer.settings.timeout, args.Size)
@@ -211,7 +196,7 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 		refusal, err = l.exchange(installSnapshot, args, resp, data, timeout(args.Size))
 	}
 	if err != nil {
-		return err
+		return l.explain(err)
 	}
 	return refusal
 }

@@ -17,7 +17,8 @@
 // ends: see [rafttransport.Tunneler].
 //
 // A voter keeps four unused connections to each member: see [rafttransport.Preconnector]. Host names are
-// dialed with package resolve, which remembers their addresses.
+// dialed with package resolve, which remembers their addresses. If a request to a member gets no response, a
+// new connection is tried, and replaces the old one if the member answers only there.
 //
 // [OpenOn] runs the transport on a listener and a dialer of the program, for a port that Raft
 // shares with other protocols.

@@ -81,6 +81,7 @@ type layer struct {
 	names    resolve.Dialer // the default dialer; Go sets TCP_NODELAY, as it does on accepted connections
 	warnings *throttle.Warnings
 	present  presence.Peers
+	dials    sync.Map // the peer of each dial in progress, by its *context.CancelFunc
 
 	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
 	claims  rafttransport.ClaimObserver // may be nil
@@ -244,16 +245,20 @@ func (l *layer) settle(c *conn) bool {
 	return true
 }
 
-// dialed returns the open connections to a peer.
-func (l *layer) dialed(to peer) (conns []*conn) {
+// abandon ends the dials and connections to an address that a peer has left, so that no request waits there.
+func (l *layer) abandon(to peer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.conns {
 		if c.introduced && c.to == to {
-			conns = append(conns, c)
+			c.drop(errMoved)
 		}
 	}
-	return conns
+	for cancel, target := range l.dials.Range {
+		if target == to {
+			(*cancel.(*context.CancelFunc))()
+		}
+	}
 }
 
 func (l *layer) forget(c *conn) {
@@ -333,12 +338,20 @@ type conn struct {
 
 	// retired means that no new request may start on this dialed connection.
 	retired atomic.Bool
-	unused  atomic.Bool // it is on standby
+	unused  atomic.Bool           // it is on standby
+	dropped atomic.Pointer[error] // why this node has given it up
+	reads   atomic.Uint64         // that have returned
 
 	notices    bool // the peer accepts notices
 	reports    bool // the peer reports its progress
 	encrypted  bool
 	introduced bool // guarded by the layer's mu; once set, the fields above are fixed
+}
+
+// Read implements io.Reader.
+func (c *conn) Read(p []byte) (int, error) {
+	defer c.reads.Add(1)
+	return c.Conn.Read(p)
 }
 
 // Close may be called more than once. For an inbound connection it is the last thing that
@@ -359,6 +372,8 @@ func (l *layer) dial(to peer) (*conn, error) {
 	deadline := time.Now().Add(l.limit)
 	ctx, cancel := context.WithDeadline(l.ctx, deadline)
 	defer cancel()
+	l.dials.Store(&cancel, to)
+	defer l.dials.Delete(&cancel)
 	c, err := l.connect(ctx, want, address, deadline)
 	for errors.Is(err, errSwitched) {
 		c, err = l.connect(ctx, want, address, deadline)

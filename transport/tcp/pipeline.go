@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
+	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
 // maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
@@ -44,6 +45,7 @@ type pipeline struct {
 	written   int64     // estimated bytes of all messages
 	confirmed int64     // the part of written that precedes the last response
 	answered  time.Time // time of the last response or report
+	unwatch   func()    // ends the watch for the next of these; may be nil
 	ended     error
 	done      chan struct{} // closed when ended is set
 }
@@ -97,7 +99,7 @@ func (n *network) pipelineOn(to peer, l link) (raft.AppendPipeline, error) {
 	n.pipelines[p] = struct{}{}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lateTimer = time.AfterFunc(s.timeout/4, p.checkTimeout)
+	p.lateTimer = time.AfterFunc(p.checkInterval(), p.checkTimeout)
 	n.readers.Go(p.read)
 	return p, nil
 }
@@ -200,15 +202,31 @@ func (p *pipeline) end(err error) {
 // a time, so each timeout starts at its previous response or report. Checking periodically
 // avoids a timer per request.
 func (p *pipeline) checkTimeout() {
-	timeout := p.owner.layer.settings.timeout
+	timeout, r := p.owner.layer.settings.timeout, p.owner.reserveOf(p.to)
 	p.mu.Lock()
 	overdue := len(p.sent) > 0 && time.Since(p.sent[0].start) > timeout && time.Since(p.answered) > timeout
 	if !overdue && p.ended == nil {
-		p.lateTimer.Reset(timeout / 4)
+		p.lateTimer.Reset(p.checkInterval())
+		if len(p.sent) > 0 && p.unwatch == nil {
+			p.unwatch = p.owner.watch(r, p.link, p.sent[0].req)
+		}
 	}
 	p.mu.Unlock()
 	if overdue {
 		p.end(fmt.Errorf("%s: no answer within %v", p.current().RemoteAddr(), timeout))
+	}
+}
+
+func (p *pipeline) checkInterval() time.Duration {
+	return min(p.owner.layer.settings.timeout/4, standby.Patience)
+}
+
+// noteAnswer records a response or a report. The caller holds mu.
+func (p *pipeline) noteAnswer() {
+	p.answered = time.Now()
+	if p.unwatch != nil {
+		p.unwatch()
+		p.unwatch = nil
 	}
 }
 
@@ -228,7 +246,7 @@ func (p *pipeline) read() {
 			f.err, err = l.readResponse(f.resp)
 		}
 		if err != nil {
-			p.end(err)
+			p.end(l.explain(err))
 			p.abandon()
 			_ = l.Close()
 			return
@@ -243,7 +261,7 @@ func (p *pipeline) read() {
 func (p *pipeline) noteProgress(int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.answered = time.Now()
+	p.noteAnswer()
 }
 
 var errUnexpectedResponse = errors.New("the peer sent an unexpected response or closed the connection")
@@ -264,7 +282,7 @@ func (p *pipeline) drop() {
 	defer p.mu.Unlock()
 	p.confirmed = p.sent[0].end
 	p.sent = slices.Delete(p.sent, 0, 1) // there are few
-	p.answered = time.Now()
+	p.noteAnswer()
 }
 
 // answer completes f and delivers it to the consumer. It returns false if too many

@@ -25,6 +25,8 @@ const standbyConns = 4
 type reserve struct {
 	conns  []*watchedConn // guarded by network.mu
 	refill chan struct{}  // ends the pause between two rounds of dials
+
+	watchdog standby.Watchdog
 }
 
 // A watchedConn is being read while it is unused, to notice when it ends. That read then serves as the first
@@ -77,6 +79,11 @@ func (n *network) Preconnect(members []raft.Server) {
 	defer n.mu.Unlock()
 	if n.closed {
 		return
+	}
+	for to := range n.reserves {
+		if standby.Moved(members, to.id, to.address) {
+			n.layer.abandon(to)
+		}
 	}
 	n.standby.Sync(n.layer.ctx, n.layer.self.ID, members, func(ctx context.Context, id raft.ServerID, address raft.ServerAddress) {
 		to, r := peer{id, address}, &reserve{refill: make(chan struct{}, 1)}
@@ -158,10 +165,11 @@ func (n *network) addStandby(to peer, r *reserve) error {
 	return nil
 }
 
-func (n *network) keepsStandby(to peer) bool {
+// reserveOf returns nil if no connections to a peer are kept.
+func (n *network) reserveOf(to peer) *reserve {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.reserves[to] != nil
+	return n.reserves[to]
 }
 
 // takeStandby returns a standby connection to a peer, or nil. It also reports whether any are kept.

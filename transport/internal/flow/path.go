@@ -88,6 +88,9 @@ func (p *Path) NoteHeartbeat(took time.Duration) {
 	p.roundTrip.Store(int64(slices.Min(p.recent)))
 }
 
+// RoundTrip returns the shortest round trip of the last heartbeats, or 0.
+func (p *Path) RoundTrip() time.Duration { return time.Duration(p.roundTrip.Load()) }
+
 // signal wakes one waiter. It has a capacity of 1.
 type signal chan struct{}
 

@@ -17,37 +17,14 @@ const RetryEvery = time.Second
 // likely to wait for it, when the member is back at another IP address.
 var KeepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 4}
 
-// patience is how long a pre-vote waits on a kept connection before a new one is tried too.
-const patience = 300 * time.Millisecond
-
-// A PreVote asks a member for its pre-vote. Asking twice is harmless.
-type PreVote func(*raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error
-
-// Hedge asks on a kept connection, and also on a new one if the response is late. It reports whether the
-// new one won. The caller must then close the kept connections: a firewall has probably forgotten them, and
-// the election would wait for a timeout on each. The slower call may outlast Hedge.
-func Hedge(kept, fresh PreVote, request raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) (stale bool, err error) {
-	type result struct {
-		response raft.RequestPreVoteResponse
-		err      error
-		fresh    bool
-	}
-	results := make(chan result, 2)
-	ask := func(call PreVote, r result) {
-		if r.err = call(&request, &r.response); r.err == nil || !r.fresh {
-			results <- r
-		}
-	}
-	go ask(kept, result{})
-	defer time.AfterFunc(patience, func() { ask(fresh, result{fresh: true}) }).Stop()
-	r := <-results
-	*response = r.response
-	return r.fresh, r.err
-}
-
 // Lists reports whether members has the node id at address.
 func Lists(members []raft.Server, id raft.ServerID, address raft.ServerAddress) bool {
 	return slices.ContainsFunc(members, func(m raft.Server) bool { return m.ID == id && m.Address == address })
+}
+
+// Moved reports whether members has the node id at another address.
+func Moved(members []raft.Server, id raft.ServerID, address raft.ServerAddress) bool {
+	return slices.ContainsFunc(members, func(m raft.Server) bool { return m.ID == id && m.Address != address })
 }
 
 // Tasks tracks one task for each member to which a node keeps connections. The zero value is ready to use.

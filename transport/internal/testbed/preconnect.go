@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -22,9 +23,14 @@ func CheckPreconnect(t *testing.T, open rafttransport.Opener, conns int64) {
 			checkPreconnect(t, open, conf, conns)
 		})
 	}
-	t.Run("forgotten", func(t *testing.T) {
+	checkForgotten(t, open)
+	t.Run("slow disk", func(t *testing.T) {
 		t.Parallel()
-		checkForgotten(t, open)
+		checkSlowDisk(t, open)
+	})
+	t.Run("moved", func(t *testing.T) {
+		t.Parallel()
+		checkMoved(t, open)
 	})
 	t.Run("paused", func(t *testing.T) {
 		t.Parallel()
@@ -43,17 +49,95 @@ func preconnected(t *testing.T, open rafttransport.Opener, arg string, handle fu
 	return a, relay
 }
 
-// checkForgotten checks that an election does not wait for connections that a firewall has forgotten.
+// noTimeout leaves it to the transport to notice a dead connection.
+const noTimeout = "timeout=1h"
+
+// returns waits for the result of call, and fails the test if there is none.
+func returns(t *testing.T, call func() error) error {
+	t.Helper()
+	result := make(chan error, 1)
+	go func() { result <- call() }()
+	Until(t, "the call returns", func() bool { return len(result) > 0 })
+	return <-result
+}
+
+// checkForgotten checks that no request waits for a connection that a firewall has forgotten.
 func checkForgotten(t *testing.T, open rafttransport.Opener) {
-	a, relay := preconnected(t, open, "", follow)
-	relay.Forget()
-	var response raft.RequestPreVoteResponse
-	err := a.(raft.WithPreVote).RequestPreVote("b", relay.Addr, &raft.RequestPreVoteRequest{Term: 2}, &response)
-	if err != nil || !response.Granted {
-		t.Fatalf("got %+v, %v, want a pre-vote", response, err)
+	type transport = rafttransport.Transport
+	for name, call := range map[string]func(transport, raft.ServerAddress, raft.AppendPipeline) error{
+		"pre-vote": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error {
+			return a.(raft.WithPreVote).RequestPreVote("b", b, &raft.RequestPreVoteRequest{Term: 2}, new(raft.RequestPreVoteResponse))
+		},
+		"vote": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error { return VoteOf("b", a, b) },
+		"transfer": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error {
+			return a.TimeoutNow("b", b, new(raft.TimeoutNowRequest), new(raft.TimeoutNowResponse))
+		},
+		"heartbeat": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error {
+			return a.AppendEntries("b", b, heartbeatRequest(), new(raft.AppendEntriesResponse))
+		},
+		"entry": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error {
+			return a.AppendEntries("b", b, entryRequest(), new(raft.AppendEntriesResponse))
+		},
+		"pipeline": func(_ transport, _ raft.ServerAddress, p raft.AppendPipeline) error {
+			_ = sendEntry(p) // Raft repeats it
+			return nil
+		},
+		"snapshot": func(a transport, b raft.ServerAddress, _ raft.AppendPipeline) error {
+			_ = a.InstallSnapshot("b", b, &raft.InstallSnapshotRequest{Size: 1}, new(raft.InstallSnapshotResponse), strings.NewReader("x")) // Raft repeats it
+			return nil
+		},
+	} {
+		t.Run("forgotten "+name, func(t *testing.T) {
+			t.Parallel()
+			a, relay := preconnected(t, open, noTimeout, follow)
+			p, err := openPipeline(t, a, relay.Addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close() //nolint:errcheck // it never fails
+			relay.Forget()
+			if err := returns(t, func() error { return call(a, relay.Addr, p) }); err != nil {
+				t.Fatal(err)
+			}
+			if err := lead(t, a, relay.Addr); err != nil {
+				t.Error(err)
+			}
+		})
 	}
-	if err := lead(t, a, relay.Addr); err != nil {
-		t.Error(err)
+}
+
+// checkSlowDisk checks that a vote is not asked for again while it is being saved.
+func checkSlowDisk(t *testing.T, open rafttransport.Opener) {
+	const term = 77
+	var asked atomic.Int32
+	a, relay := preconnected(t, open, noTimeout, func(rpc raft.RPC) {
+		if r, ok := rpc.Command.(*raft.RequestVoteRequest); ok && r.Term == term {
+			asked.Add(1)
+			time.Sleep(time.Second)
+		}
+		follow(rpc)
+	})
+	Until(t, "a vote that was asked for once", func() bool { // on a busy machine, a connection may seem dead
+		asked.Store(0)
+		return a.RequestVote("b", relay.Addr, &raft.RequestVoteRequest{Term: term}, new(raft.RequestVoteResponse)) == nil && asked.Load() == 1
+	})
+}
+
+// checkMoved checks that a request does not wait at an address that its member has left.
+func checkMoved(t *testing.T, open rafttransport.Opener) {
+	var gone, waits atomic.Bool
+	a, relay := preconnected(t, open, noTimeout, func(rpc raft.RPC) {
+		if waits.Store(gone.Load()); !gone.Load() {
+			follow(rpc)
+		}
+	})
+	gone.Store(true)
+	result := make(chan error, 1)
+	go func() { result <- VoteOf("b", a, relay.Addr) }()
+	Until(t, "the request waits", waits.Load)
+	a.(rafttransport.Preconnector).Preconnect([]raft.Server{{ID: "a"}, {ID: "b", Address: NewRelay(t, relay.Addr).Addr}})
+	if returns(t, func() error { return <-result }) == nil {
+		t.Error("the member has voted at its old address")
 	}
 }
 
@@ -82,6 +166,8 @@ func follow(rpc raft.RPC) {
 		rpc.Respond(new(raft.AppendEntriesResponse), nil)
 	case *raft.RequestPreVoteRequest:
 		rpc.Respond(&raft.RequestPreVoteResponse{Granted: true}, nil)
+	case *raft.TimeoutNowRequest:
+		rpc.Respond(new(raft.TimeoutNowResponse), nil)
 	default:
 		GrantVotes(rpc)
 	}
@@ -121,27 +207,41 @@ func checkPreconnect(t *testing.T, open rafttransport.Opener, conf *tls.Config, 
 // lead makes the calls of a candidate that wins.
 func lead(t *testing.T, a rafttransport.Transport, b raft.ServerAddress) error {
 	t.Helper()
-	beat := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: 1}
-	entry := &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}
 	if err := errors.Join(
 		VoteOf("b", a, b),
-		a.AppendEntries("b", b, beat, new(raft.AppendEntriesResponse)),
-		a.AppendEntries("b", b, entry, new(raft.AppendEntriesResponse)),
+		a.AppendEntries("b", b, heartbeatRequest(), new(raft.AppendEntriesResponse)),
+		a.AppendEntries("b", b, entryRequest(), new(raft.AppendEntriesResponse)),
 	); err != nil {
 		return err
 	}
-	var p raft.AppendPipeline
-	var err error
+	p, err := openPipeline(t, a, b)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(sendEntry(p), p.Close())
+}
+
+func heartbeatRequest() *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: 1}
+}
+
+func entryRequest() *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}
+}
+
+func openPipeline(t *testing.T, a rafttransport.Transport, b raft.ServerAddress) (p raft.AppendPipeline, err error) {
+	t.Helper()
 	Until(t, "a pipeline", func() bool {
 		p, err = a.AppendEntriesPipeline("b", b)
 		return !errors.Is(err, raft.ErrPipelineReplicationNotSupported)
 	})
+	return p, err
+}
+
+func sendEntry(p raft.AppendPipeline) error {
+	f, err := p.AppendEntries(entryRequest(), new(raft.AppendEntriesResponse))
 	if err != nil {
 		return err
 	}
-	f, err := p.AppendEntries(entry, new(raft.AppendEntriesResponse))
-	if err == nil {
-		err = f.Error()
-	}
-	return cmp.Or(err, p.Close())
+	return f.Error()
 }
