@@ -36,3 +36,18 @@ func TestRelocationEndsWithTheMembership(t *testing.T) {
 		net.join(net.config("n2"))
 	})
 }
+
+// After a start, a member can be located elsewhere while requests to its old address still hang.
+func TestRelocationDoesNotWaitForOldAddress(t *testing.T) {
+	inWatchedCluster(t, 3, nil, func(t *testing.T, c *watchedCluster) {
+		c.kill(c.nodes[2])
+		c.cut(time.Minute, "n2")
+		n := c.start(c.nodes[2].cfg)
+		for _, want := range []string{"raft-n1", "elsewhere"} {
+			time.Sleep(2500 * time.Millisecond)
+			if n.Locate("n1", "elsewhere"); string(n.addressOf("n1", "raft-n1")) != want {
+				t.Errorf("n1 is called at %s, want %s", n.addressOf("n1", "raft-n1"), want)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,9 @@ func (c *twinCheck) mayAsk(id raft.ServerID, at raft.ServerAddress) bool {
 	n := c.node
 	genuine := func() bool { return c.reached.Load() || !n.raft.LastContact().IsZero() } // it may have led
 	if !genuine() && !c.found.Load() {
+		// A connection to an old address takes many seconds to fail, and Locate accepts a new one only then.
+		patience := 2 * max(time.Second, n.cfg.Timing.HeartbeatTimeout)
+		defer time.AfterFunc(patience, func() { n.noteReachability(id, at, fmt.Errorf("no answer within %v", patience)) }).Stop()
 		if answer, err := n.probeAt(id, at); err == nil && answer.Success && !genuine() && !c.found.Swap(true) {
 			n.log.Error("this node does not campaign, because another process acts as its member and gets its requests: if this node is a copy, delete it",
 				"member", n.cfg.ID, "raft_addr", n.cfg.RaftAddr, "reported_by", string(id))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -303,26 +304,26 @@ type Report struct {
 }
 
 // Peek queries all addresses concurrently, and returns the reports that arrive in time.
-func (c *Client) Peek(ctx context.Context, addrs []string, within time.Duration) (all []Report) {
+func (c *Client) Peek(ctx context.Context, addrs []string, within time.Duration) []Report {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	addrs = c.Resolve(ctx, addrs)
-	answers := make([]*Report, len(addrs))
-	var asking sync.WaitGroup
-	for i, addr := range addrs {
-		asking.Go(func() {
-			var s api.Status
-			err := c.Call(ctx, within, http.MethodGet, addr, "/status", nil, &s)
-			if err == nil && s.ClusterID != "" || WasRemoved(err) {
-				answers[i] = &Report{At: addr, Removed: err != nil, Status: s, refusal: err}
+	return slices.SortedFunc(c.reports(ctx, addrs, within), func(a, b Report) int { return slices.Index(addrs, a.At) - slices.Index(addrs, b.At) })
+}
+
+// reports is like Peek for resolved addresses, but yields each report as it arrives.
+func (c *Client) reports(ctx context.Context, addrs []string, within time.Duration) iter.Seq[Report] {
+	return func(yield func(Report) bool) {
+		ask := func(ctx context.Context, addr string) Report {
+			r := Report{At: addr}
+			r.refusal = c.Call(ctx, within, http.MethodGet, addr, "/status", nil, &r.Status)
+			r.Removed = WasRemoved(r.refusal)
+			return r
+		}
+		for _, r := range askEach(ctx, addrs, 0, ask) {
+			if (r.Removed || r.refusal == nil && r.ClusterID != "") && !yield(r) {
+				return
 			}
-		})
-	}
-	asking.Wait()
-	for _, a := range answers {
-		if a != nil {
-			all = append(all, *a)
 		}
 	}
-	return all
 }

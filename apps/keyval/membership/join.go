@@ -165,8 +165,10 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 			c.Log.Warn("could not join yet, trying again", "via", addrs, "error", "the addresses resolve only to this node")
 		}
 		var errs []error
-		for _, addr := range found {
-			err := try(addr)
+		for addr, err := range c.InTurn(ctx, found) {
+			if err == nil {
+				err = try(addr)
+			}
 			if err == nil {
 				return nil
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
@@ -56,7 +57,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		asking.Go(func() { k.askWhetherReplaced(ctx) })
 	}
 	asking.Go(func() { k.reportMove(ctx) })
-	ledAt, caughtUp := time.Now(), false
+	asking.Go(func() { k.awaitTarget(ctx) })
+	ledAt := time.Now()
 	timeout := cmp.Or(k.LeaderTimeout, k.Patience)
 	pause := timeout
 	var nextAsk time.Time
@@ -75,7 +77,6 @@ func (k *Keeper) Run(ctx context.Context) {
 		leader, led := k.Node.Leader()
 		if led {
 			ledAt = time.Now()
-			caughtUp = caughtUp || k.measure(ctx, leader)
 		}
 		inOrder := led && k.Node.Recorded()
 		silent := !led && time.Since(ledAt) > timeout
@@ -83,7 +84,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			pause, lost = timeout, false
 		} else if (led || silent) && time.Now().After(nextAsk) && leader.ID != k.Node.ID() {
 			if silent {
-				if len(k.locate(ctx)) == 0 && !lost && len(k.memberAddrs()) > 0 {
+				if len(slices.Collect(k.locate(ctx))) == 0 && !lost && len(k.memberAddrs()) > 0 {
 					lost = true
 					k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: start the other members; if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
 						"asked", slices.Compact(slices.Sorted(slices.Values(k.addresses()))))
@@ -97,16 +98,23 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // locate looks for members at addresses other than the recorded ones: if all have moved, there is
-// no leader to report to. It returns the reports of the other members.
-func (k *Keeper) locate(ctx context.Context) (found []Report) {
-	self := k.Node.Record()
-	for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
-		if r.ClusterID == self.ClusterID && r.Node.ID != self.ID && r.Node.State != "shutdown" { // as a halted copy is
-			found = append(found, r)
-			k.Node.Locate(r.Node.ID, r.Node.RaftAddr)
+// no leader to report to. It yields the reports of the other members as they arrive.
+func (k *Keeper) locate(ctx context.Context) iter.Seq[Report] {
+	return func(yield func(Report) bool) {
+		self := k.Node.Record()
+		for r := range k.reports(ctx) {
+			if r.ClusterID != self.ClusterID || r.Node.ID == self.ID || r.Node.State == "shutdown" { // as a halted copy is
+				continue
+			}
+			if k.Node.Locate(r.Node.ID, r.Node.RaftAddr); !yield(r) {
+				return
+			}
 		}
 	}
-	return found
+}
+
+func (k *Keeper) reports(ctx context.Context) iter.Seq[Report] {
+	return k.Client.reports(ctx, k.Client.Resolve(ctx, k.addresses()), RequestTimeout)
 }
 
 // moveInterval is how often a node at an unrecorded address looks for a leader.
@@ -114,15 +122,33 @@ const moveInterval = time.Second
 
 // reportMove looks for a leader while this node is at an unrecorded address, until one has answered. It
 // starts at once and does not back off: a copy must learn what it is before its original goes down.
+// Searches overlap, because each waits for the old addresses too.
 func (k *Keeper) reportMove(ctx context.Context) {
-	for k.Node.Halted() == nil && k.hasMoved() {
-		for _, r := range k.locate(ctx) {
-			if r.Leader != nil && k.askAt(ctx, r.At) {
-				return
+	var searches sync.WaitGroup
+	defer searches.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	led := make(chan string) // addresses of members that know a leader
+	search := func() {
+		for r := range k.locate(ctx) {
+			if r.Leader == nil {
+				continue
+			}
+			select {
+			case led <- r.At:
+			case <-ctx.Done():
 			}
 		}
+	}
+	for next := time.After(0); k.Node.Halted() == nil && k.hasMoved(); {
 		select {
-		case <-time.After(moveInterval):
+		case <-next:
+			next = time.After(moveInterval)
+			searches.Go(search)
+		case addr := <-led:
+			if k.askAt(ctx, addr) {
+				return
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -151,7 +177,7 @@ const returnWatch = time.Minute
 func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 	self := k.Node.Record()
 	for begun := time.Now(); time.Since(begun) < returnWatch; {
-		for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
+		for r := range k.reports(ctx) {
 			if k.removedBy(k.Client.askIfRemoved(ctx, r, self)) {
 				return
 			}
@@ -160,6 +186,30 @@ func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 		case <-time.After(RequestTimeout):
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// awaitTarget calls measure until it is done. A call that waits for a leader's old address does not delay one
+// to its new address, or to the next leader.
+func (k *Keeper) awaitTarget(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, done := context.WithCancel(ctx)
+	defer done()
+	var pending sync.Map // by node.Peer
+	for tick.Wait(ctx, keeperInterval) {
+		leader, led := k.Node.Leader()
+		if !led || k.Node.Halted() != nil {
+			continue
+		}
+		if _, waits := pending.LoadOrStore(leader, true); !waits {
+			calls.Go(func() {
+				defer pending.Delete(leader)
+				if k.measure(ctx, leader) {
+					done()
+				}
+			})
 		}
 	}
 }
@@ -199,8 +249,8 @@ func (k *Keeper) ask(ctx context.Context) {
 	if len(addrs) == 0 { // the node stopped before it learned of any member
 		k.Client.Log.Warn("this node has no leader and knows no other node: start it with -join")
 	}
-	for _, addr := range addrs {
-		if k.askAt(ctx, addr) {
+	for addr, err := range k.Client.InTurn(ctx, addrs) {
+		if err == nil && k.askAt(ctx, addr) {
 			return
 		}
 	}

@@ -487,7 +487,11 @@ var errNoOtherMember = errors.New("there is no other member to ask")
 // askMembers tries the members in turn until one answers.
 func (c *clusterCA) askMembers(ctx context.Context, path string, in, out any) error {
 	err := errNoOtherMember
-	for _, addr := range c.cfg.Peers.Resolve(ctx, append(c.node.PeerHTTPAddrs(), c.cfg.JoinAddrs...)) {
+	addrs := c.cfg.Peers.Resolve(ctx, append(c.node.PeerHTTPAddrs(), c.cfg.JoinAddrs...))
+	for addr, silent := range c.cfg.Peers.InTurn(ctx, addrs) {
+		if err = silent; err != nil {
+			continue
+		}
 		if err = c.cfg.Peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, path, in, out); err == nil {
 			return nil
 		}
