@@ -112,30 +112,17 @@ func (l *Link) UsePeerPort(p PeerPort) { l.peerPort = p }
 // the old ones.
 func (l *Link) Reconnect() {
 	l.mu.Lock()
-	// A new pool: a connection that is in use or being dialed now would return to the old one.
-	old := l.transport.Swap(l.transport.Load().Clone())
+	l.transport.Store(l.transport.Load().Clone()) // the standbys belong to the old one
 	before := l.newest
 	l.newest = [2]*stream{{}, {}}
 	l.mu.Unlock()
-	old.CloseIdleConnections()
 	for _, s := range before {
-		if s.opened == nil { // there is none
-			continue
-		}
-		go func() {
-			<-s.opened
-			if s.conn != nil {
-				s.conn.Close()
-			}
-		}()
+		s.drain()
 	}
 }
 
 // Close aborts the operations in flight.
-func (l *Link) Close() {
-	l.cancel()
-	l.transport.Load().CloseIdleConnections()
-}
+func (l *Link) Close() { l.cancel() }
 
 // Do sends o to the leader, at most once, and returns the result. A node that is no longer the
 // leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only

@@ -125,12 +125,9 @@ func TestReconnectDropsBusyConnections(t *testing.T) {
 	l := New(n, "c1", nil)
 	defer l.Close()
 	get := func(path string) {
-		resp, err := l.request(t.Context(), n.peer, path, l.header)
-		if err != nil {
+		if _, err := l.Get(t.Context(), n.peer, path, func(int) error { return nil }); err != nil {
 			t.Error(err)
-			return
 		}
-		_ = resp.Body.Close()
 	}
 	var slow sync.WaitGroup
 	slow.Go(func() { get("/slow") })

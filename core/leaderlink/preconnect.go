@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -13,6 +14,9 @@ import (
 const (
 	// standbyEvery is how often missing standby streams are opened.
 	standbyEvery = time.Second
+
+	// standbyPatience is how long a standby may take to answer before a new stream is opened too.
+	standbyPatience = 100 * time.Millisecond
 
 	// pingEvery is well below the minute after which an unused stream closes.
 	pingEvery   = 20 * time.Second
@@ -106,19 +110,41 @@ func (l *Link) retire(s *stream) {
 	}
 }
 
-// takeStandby returns the standby stream for s, or nil. It first checks that the member answers, because a
-// write on a dead stream would have an unknown outcome.
-func (l *Link) takeStandby(s *stream) *mux.Conn {
+// acquire returns a connection for s: its standby, or a new one. It first checks that the member answers on
+// the standby, because a write on a dead stream would have an unknown outcome. If that answer is late, it
+// also connects anew, and takes whichever works first.
+func (l *Link) acquire(s *stream) (*mux.Conn, error) {
 	held, ok := l.standbys.LoadAndDelete(s.via)
 	if !ok {
-		return nil
+		return l.connect(s.ctx, s.to)
 	}
-	conn := held.(*mux.Conn)
-	if ping(s.ctx, conn, dialTimeout) != nil {
-		conn.Abort()
-		return nil
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	var (
+		kept, pinged = held.(*mux.Conn), make(chan struct{})
+		answers      bool
+	)
+	go func() {
+		defer close(pinged)
+		if answers = ping(ctx, kept, dialTimeout) == nil; answers {
+			cancel()
+		}
+	}()
+	var fresh *mux.Conn
+	err := l.unreachable(s.to, context.Canceled)
+	if await.SleepOrWake(ctx, standbyPatience, pinged); ctx.Err() == nil {
+		if fresh, err = l.connect(ctx, s.to); err == nil {
+			cancel()
+		}
 	}
-	return conn
+	if <-pinged; !answers {
+		kept.Abort()
+		return fresh, err
+	}
+	if fresh != nil {
+		fresh.Abort()
+	}
+	return kept, nil
 }
 
 // touchStreams sends an operation on each stream to the leader. It does not wait for the result, because a

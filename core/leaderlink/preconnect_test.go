@@ -23,7 +23,21 @@ type pipeMember struct {
 	accepted chan net.Conn
 	closed   chan struct{}
 	streams  atomic.Int32
-	blocked  atomic.Bool // new connections hang
+	blocked  atomic.Bool  // new connections hang
+	epoch    atomic.Int32 // connections from an earlier one drop what is sent
+}
+
+type forgettableConn struct {
+	net.Conn
+	to    *pipeMember
+	epoch int32
+}
+
+func (c forgettableConn) Write(p []byte) (int, error) {
+	if c.to.epoch.Load() != c.epoch {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
 }
 
 func newPipeMember(t *testing.T, id string) *pipeMember {
@@ -53,7 +67,7 @@ func (m *pipeMember) dial() (net.Conn, error) {
 	}
 	near, far := net.Pipe()
 	m.accepted <- far
-	return near, nil
+	return forgettableConn{near, m, m.epoch.Load()}, nil
 }
 
 func (m *pipeMember) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -136,5 +150,49 @@ func TestPreconnect(t *testing.T) {
 		members = []node.Member{{Peer: next}}
 		mu.Unlock()
 		wantStreams("after n1 was removed", map[string]int32{"n3": 2})
+	})
+}
+
+func TestForgottenConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, n := newPipeMember(t, "n1"), newFake("n1:1")
+		l := New(n, "c1", func(context.Context, string, string) (net.Conn, error) { return m.dial() })
+		defer time.Sleep(2 * time.Minute) // for the timers of ended streams
+		defer l.Close()
+		l.Preconnect(func() node.Cluster { return node.Cluster{Members: []node.Member{{Peer: n.peer}}} })
+		use := func(when string) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), 3*standbyPatience)
+			defer cancel()
+			for _, size := range []int{1, 2 * bulkFrom} {
+				o := put()
+				o.Body = make([]byte, size)
+				if _, err := l.Do(WithGroup(ctx, "a"), n.peer, o); err != nil {
+					t.Errorf("%s, a write of %d bytes: %v", when, size, err)
+				}
+			}
+			if _, err := l.Get(ctx, n.peer, "/", func(int) error { return nil }); err != nil {
+				t.Errorf("%s, a read: %v", when, err)
+			}
+		}
+		forgetAndPing := func() (last error) {
+			m.epoch.Add(1)
+			for range 3 {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				last = l.Ping(ctx, n.peer)
+				cancel()
+			}
+			return last
+		}
+		time.Sleep(3 * standbyEvery)
+		m.epoch.Add(1)
+		use("with dead standbys")
+		if err := forgetAndPing(); err != nil {
+			t.Errorf("a ping while new connections work: %v", err)
+		}
+		use("after pings on a dead stream")
+		if m.blocked.Store(true); forgetAndPing() == nil {
+			t.Error("a ping succeeded while no connection works")
+		}
 	})
 }

@@ -2,9 +2,13 @@ package leaderlink
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // One connection can stall while others work, as on a path that drops large packets. Everything behind the
@@ -30,6 +34,7 @@ func (s *stream) send(ctx context.Context, o *mux.Operation) (mux.Result, error)
 	r, err := s.conn.Do(ctx, o, time.Time{})
 	if err == nil {
 		s.silence.Store(0)
+		s.answered.Store(true)
 	} else {
 		s.silence.CompareAndSwap(0, 1) // it may still block the stream
 	}
@@ -68,6 +73,39 @@ func (l *Link) replace(s *stream) {
 	l.stalled.Store(new(time.Now()))
 	l.use(next)
 	s.conn.Close()
+	l.newest[bulkLane].drain() // it may have stalled too, and its silence proves nothing
+}
+
+// Ping returns an error unless l can forward to a member. For the leader, it tests the stream in use, so a
+// dead one is replaced before a write needs it. Any result since the last call counts as an answer.
+func (l *Link) Ping(ctx context.Context, member node.Peer) error {
+	err := l.pingMember(ctx, member)
+	if e, ok := errors.AsType[*NotServedError](err); ok && e.Reason == Unreachable {
+		return fmt.Errorf("no answer at %s: %w", e.at, e.Cause)
+	}
+	return err
+}
+
+func (l *Link) pingMember(ctx context.Context, member node.Peer) error {
+	if leader, _ := l.node.Leader(); leader != member {
+		conn, err := l.connect(ctx, member)
+		if err == nil {
+			conn.Abort()
+		}
+		return err
+	}
+	s := l.streamTo(member, mainLane)
+	if s.answered.Swap(false) {
+		return nil
+	}
+	patient, cancel := context.WithCancel(l.ctx) // a deadline would end a stream that is only slow
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	_, err := l.Do(patient, member, &mux.Operation{Method: http.MethodGet, Target: "/healthz"})
+	if err != nil && ctx.Err() != nil {
+		return l.unreachable(member, ctx.Err())
+	}
+	return err
 }
 
 // diverts reports whether o must avoid the main lane.

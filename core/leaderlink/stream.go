@@ -33,8 +33,9 @@ type stream struct {
 	err    error       // a *NotServedError
 	detach func() bool // keeps the end of ctx from aborting conn
 
-	pending atomic.Int32 // operations whose callers wait
-	silence atomic.Int32 // consecutive checks at which a result was due, and none had come
+	pending  atomic.Int32 // operations whose callers wait
+	silence  atomic.Int32 // consecutive checks at which a result was due, and none had come
+	answered atomic.Bool  // a result has come since the last [Link.Ping]
 }
 
 // streamTo returns the stream to a leader, or one that is being opened.
@@ -81,6 +82,18 @@ func (s *stream) idle() bool {
 	default:
 		return false
 	}
+}
+
+// drain makes s end after the results of its operations. It does not block.
+func (s *stream) drain() {
+	if s.opened == nil { // its lane has had no stream
+		return
+	}
+	go func() {
+		if <-s.opened; s.conn != nil {
+			s.conn.Close()
+		}
+	}()
 }
 
 // ended reports whether s accepts no more operations.
@@ -136,10 +149,7 @@ func (l *Link) endIfLost(s *stream) {
 
 func (l *Link) open(s *stream) {
 	defer close(s.opened)
-	if s.conn = l.takeStandby(s); s.conn == nil {
-		s.conn, s.err = l.connect(s.ctx, s.to)
-	}
-	if s.err != nil {
+	if s.conn, s.err = l.acquire(s); s.err != nil {
 		s.cancel()
 		return
 	}
@@ -150,10 +160,11 @@ func (l *Link) open(s *stream) {
 func (l *Link) connect(ctx context.Context, member node.Peer) (*mux.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	if err := l.verifyPeer(ctx, member); err != nil {
+	to := l.transportTo(member).fresh()
+	defer to.CloseIdleConnections()
+	if err := l.verifyPeer(ctx, to, member); err != nil {
 		return nil, err
 	}
-	to := l.transportTo(member)
 	conn, err := mux.Open(ctx, checkedstream.Offer{RoundTripper: to}, "http://"+to.addr, l.header)
 	if err != nil {
 		return nil, l.unreachable(member, err)
@@ -162,8 +173,8 @@ func (l *Link) connect(ctx context.Context, member node.Peer) (*mux.Conn, error)
 }
 
 // verifyPeer checks that the node at the leader's address is the expected one.
-func (l *Link) verifyPeer(ctx context.Context, leader node.Peer) error {
-	resp, err := l.request(ctx, leader, "/healthz", l.header)
+func (l *Link) verifyPeer(ctx context.Context, to nodeTransport, leader node.Peer) error {
+	resp, err := to.get(ctx, "/healthz", l.header)
 	if err != nil {
 		return l.unreachable(leader, err)
 	}
@@ -181,17 +192,6 @@ func (l *Link) verifyPeer(ctx context.Context, leader node.Peer) error {
 	return &NotServedError{Leader: leader, Reason: OtherCluster, Cause: errors.New(refused.Detail)}
 }
 
-// request sends a GET request to a member.
-func (l *Link) request(ctx context.Context, member node.Peer, target string, header http.Header) (*http.Response, error) {
-	to := l.transportTo(member)
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+to.addr+target, nil)
-	if err != nil {
-		return nil, err
-	}
-	r.Header = header
-	return to.RoundTrip(r)
-}
-
 // Get reads from any member. It calls room with the size of the response before reading it.
 func (l *Link) Get(ctx context.Context, member node.Peer, target string, room func(size int) error) ([]byte, error) {
 	return l.GetFor(ctx, "", member, target, room)
@@ -206,7 +206,9 @@ func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target
 	}
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	resp, err := l.request(ctx, member, target, header)
+	to := l.transportTo(member).fresh()
+	defer to.CloseIdleConnections()
+	resp, err := to.get(ctx, target, header)
 	if err != nil {
 		return nil, err
 	}
@@ -221,8 +223,7 @@ func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target
 }
 
 // nodeTransport accepts responses from one node only. The node's host name may still resolve to an
-// old address that another node now uses. Such a connection is dropped instead of being reused for
-// that name.
+// old address that another node now uses.
 type nodeTransport struct {
 	*http.Transport
 	node, addr string
@@ -241,6 +242,22 @@ func (l *Link) transportTo(member node.Peer) nodeTransport {
 	return nodeTransport{l.transport.Load(), member.ID, member.HTTPAddr, false}
 }
 
+// fresh returns o with a pool of its own, which the caller must close. An idle connection in a shared pool
+// might be dead, or lead to a member's old address.
+func (o nodeTransport) fresh() nodeTransport {
+	o.Transport = o.Clone()
+	return o
+}
+
+func (o nodeTransport) get(ctx context.Context, target string, header http.Header) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+o.addr+target, nil)
+	if err != nil {
+		return nil, err
+	}
+	r.Header = header
+	return o.RoundTrip(r)
+}
+
 // RoundTrip implements http.RoundTripper.
 func (o nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if o.peerPort {
@@ -252,7 +269,6 @@ func (o nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if id := resp.Header.Get(api.HeaderNode); id != "" && id != o.node {
 		_ = resp.Body.Close()
-		o.CloseIdleConnections() // includes this one if the response had no body
 		return nil, fmt.Errorf("node %.64q answers there", id)
 	}
 	return resp, nil
