@@ -136,7 +136,7 @@ func TestServiceImportsNoProtocol(t *testing.T) {
 // A component of the node declares what it needs. Neither it nor its tests use a node, a running Raft or
 // another component.
 func TestComponentsStandAlone(t *testing.T) {
-	components := []string{keyval + "core/internal/expiry", keyval + "core/internal/inflight", keyval + "core/internal/members", keyval + "core/internal/purge"}
+	components := []string{keyval + "core/internal/expiry", keyval + "core/internal/inflight", keyval + "core/internal/members", keyval + "core/internal/purge", keyval + "core/internal/reach"}
 	banned := append([]string{keyval + "core/node", keyval + "core/internal/raftguard"}, components...)
 	all := list(t)
 	for _, component := range components {

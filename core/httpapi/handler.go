@@ -308,6 +308,11 @@ func (h *Handler) Reconnect() { h.leader.Reconnect() }
 // leader while DNS or a firewall prevents new ones. Call it at most once.
 func (h *Handler) Preconnect() { h.leader.Preconnect(h.node.Cluster) }
 
+// Ping returns an error unless h can forward requests to a member. It is meant for [node.Config.Ping].
+func (h *Handler) Ping(ctx context.Context, member node.Peer) error {
+	return h.leader.Ping(ctx, member)
+}
+
 // Close ends the watches, lets their clients know, and drops the connection to the
 // leader.
 func (h *Handler) Close() {

@@ -19,6 +19,9 @@ import (
 // commits nothing. It then gives way as it does for its disk: only to a member that would do better. That
 // member must first deliver a large probe to a quorum without the leader, so leadership stays if all links
 // are equally bad. It also stays on a link that is only thin, where requests are slow but do not fail.
+//
+// A leader also gives way if no follower can forward requests to it. It must be able to forward to its
+// successor, which thus has no such reason to pass leadership on.
 
 const (
 	// linkPatience is how long a leader's entries must fail, and how long a member's test may take.
@@ -90,8 +93,8 @@ func (l *linkTester) passed() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// watch transfers leadership if this node's entries reach no quorum, and another member's would. ctx ends
-// when leadership is lost.
+// watch transfers leadership if this node's entries reach no quorum or no follower reaches this node, and
+// another member would do better. ctx ends when leadership is lost.
 func (l *linkTester) watch(ctx context.Context) {
 	n := l.node
 	commit, since := n.raft.CommitIndex(), time.Now() // since when the entry after commit has waited
@@ -104,13 +107,28 @@ func (l *linkTester) watch(ctx context.Context) {
 		return len(reached) < peers.OthersNeeded(n.raftID(), n.servers()) && time.Since(since) >= linkPatience && !n.deposed()
 	}
 	for tick.Wait(ctx, reconcileInterval) {
-		if !cutOff() {
-			continue
-		}
-		if able := l.successors(ctx); len(able) > 0 && cutOff() {
-			l.giveWay(ctx, able)
+		switch {
+		case cutOff():
+			if able := l.successors(ctx); len(able) > 0 && cutOff() {
+				l.giveWay(ctx, able, "its heartbeats reached a majority, but its entries did not (check the MTU of its network)")
+			}
+		case l.unreached():
+			// A member that is drained or has a slow disk would hand leadership back.
+			unfit := func(id raft.ServerID) bool {
+				return !n.mayLead(id) || n.hasSlowDisk(id) || host{n}.Ping(ctx, string(id)) != nil
+			}
+			if able := slices.DeleteFunc(l.successors(ctx), unfit); len(able) > 0 && l.unreached() {
+				l.giveWay(ctx, able, "no follower could forward requests to it (check its firewall and its advertised address)")
+			}
 		}
 	}
+}
+
+// unreached reports whether the voters that respond are a majority, and none can forward to this node.
+func (l *linkTester) unreached() bool {
+	n := l.node
+	served := n.votersThat(func(id raft.ServerID) bool { return !n.raft.CannotForward(id) })
+	return n.cfg.Ping != nil && len(served) == 0 && len(n.votersThat(n.raft.CannotForward)) >= n.quorum()
 }
 
 // successors returns the voters that pass the test, and can win an election without this node's vote.
@@ -151,8 +169,7 @@ func (l *linkTester) successors(ctx context.Context) (able []raft.ServerID) {
 }
 
 // giveWay transfers leadership to one of the given voters.
-func (l *linkTester) giveWay(ctx context.Context, able []raft.ServerID) {
-	const why = "its heartbeats reached a majority, but its entries did not (check the MTU of its network)"
+func (l *linkTester) giveWay(ctx context.Context, able []raft.ServerID, why string) {
 	n := l.node
 	err := n.stepAside(ctx, able, func(term uint64, to raft.ServerID) {
 		n.log.Warn("transferring leadership because of this node's network", "to", string(to), "reason", why)

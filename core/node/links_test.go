@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -160,4 +161,60 @@ func (c linkCase) run(t *testing.T) {
 
 func TestLeaderWhoseEntriesAreDroppedYields(t *testing.T) {
 	linkCase{size: 3, fault: dropLarge(ofLeader), want: "n1 n2"}.run(t)
+}
+
+func TestLeaderThatFollowersCannotReach(t *testing.T) {
+	toLeader := func(_, to string) bool { return to == "n0" }
+	for _, tc := range []struct {
+		name      string
+		blocked   func(from, to string) bool
+		drained   []string
+		elections uint64
+		unready   string
+	}{
+		{"its port is blocked", toLeader, nil, 1, ""},
+		{"one follower is blocked", func(from, _ string) bool { return from == "n1" }, nil, 0, "n1"},
+		{"all ports are blocked", func(_, _ string) bool { return true }, nil, 0, "n1n2"},
+		{"only the leader can connect", func(from, to string) bool { return from+to != "n0n2" }, nil, 1, "n1"},
+		{"the others are drained", toLeader, []string{"n1", "n2"}, 0, "n1n2"},
+		{"short outages", func(_, to string) bool { return to == "n0" && time.Now().Unix()%5 > 0 }, nil, 0, ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				var broken atomic.Bool
+				nodes := net.clusterOnDisks(3, func(cfg *Config) {
+					cfg.Timing.CommitTimeout = time.Second // fewer idle requests
+					cfg.Ping = func(_ context.Context, to Peer) error {
+						if broken.Load() && tc.blocked(cfg.ID, to.ID) {
+							return errors.New("connection refused")
+						}
+						return nil
+					}
+				})
+				for _, id := range tc.drained {
+					if err := nodes[0].SetDrained(t.Context(), id, true); err != nil {
+						t.Fatal(err)
+					}
+				}
+				unready := func() (ids string) {
+					for _, n := range nodes {
+						if n.MarkCatchUp(0); slices.ContainsFunc(n.Ready(), func(c Check) bool { return !c.OK }) {
+							ids += n.ID()
+						}
+					}
+					return ids
+				}
+				term := nodes[0].Term()
+				broken.Store(true)
+				time.Sleep(40 * time.Second)
+				if got := net.leader().Term() - term; got != tc.elections || unready() != tc.unready {
+					t.Errorf("got %d elections and %q not ready, want %d and %q", got, unready(), tc.elections, tc.unready)
+				}
+				broken.Store(false)
+				if time.Sleep(2 * time.Second); unready() != "" {
+					t.Errorf("after the fault, %q is not ready", unready())
+				}
+			})
+		})
+	}
 }

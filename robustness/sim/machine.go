@@ -130,9 +130,17 @@ func (m *machine) config(p *process) node.Config {
 			SnapshotInterval: 20 * second, SnapshotThreshold: 100, TrailingLogs: 50, LogCache: 64,
 		},
 		Logger: m.sim.logger(m.host),
-		OnFail: p.fail, OnChange: m.applying,
+		OnFail: p.fail, OnChange: m.applying, Ping: p.ping,
 		KeepSlowLeader: m.sim.config.KeepSlowLeader,
 	}
+}
+
+// ping implements node.Config.Ping.
+func (p *process) ping(ctx context.Context, member node.Peer) error {
+	if p.machine.process() != p {
+		return nil
+	}
+	return p.handler.Ping(ctx, member)
 }
 
 // start starts a process. It returns an error if the node refuses to run on the contents

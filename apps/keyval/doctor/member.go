@@ -89,6 +89,9 @@ func (m *Member) judgeReadiness(r *Report) {
 				r.add("state", m.ID, "%s", c.Reason)
 			case c.Name == "log_store":
 				r.add("log-store", m.ID, "%s", c.Reason)
+			case c.Name == "forwarding":
+				r.add("not-ready", m.ID, "%s", c.Reason)
+				r.last().Remedy = "check the firewalls between this member and the leader, and the leader's advertised address"
 			case c.Name == "caught_up" && !m.Status.CaughtUp:
 				r.add("not-ready", m.ID, "started %v ago and is still catching up: %s", m.uptime(), c.Reason)
 			case c.Name == "caught_up":

@@ -11,10 +11,19 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // requestGrace is how long a graceful shutdown waits for requests to finish.
 const requestGrace = 10 * time.Second
+
+// ping implements node.Config.Ping. Until the API is published, the node has nothing to forward.
+func (s *server) ping(ctx context.Context, member node.Peer) error {
+	if h := s.api.Load(); h != nil {
+		return h.Ping(ctx, member)
+	}
+	return nil
+}
 
 // publish opens the gate. On shutdown, the node first transfers leadership and forwards writes to
 // the new leader. Only then does it stop accepting requests and drain those in flight.

@@ -370,7 +370,7 @@ func (s *server) nodeConfig() node.Config {
 		Timing:    timing,
 		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
-		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace, HoldLeases: s.holdsLeases,
+		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace, HoldLeases: s.holdsLeases, Ping: s.ping,
 	}
 	s.security.ConfigureNode(&c)
 	if s.traces != nil {

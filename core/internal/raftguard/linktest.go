@@ -24,3 +24,9 @@ func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
 func AsksForLinkTest(request *raft.AppendEntriesRequest) bool {
 	return string(attachment(request)) == linkTestMark
 }
+
+// CannotForward reports whether a member has said in its last report that it cannot forward requests to its
+// leader. A member of an older release never does.
+func (r *Raft) CannotForward(id raft.ServerID) bool {
+	return r.followers.of(id).flags&cannotForward != 0
+}

@@ -75,6 +75,8 @@ type Config struct {
 	// LinksPassed reports whether this node's links have just passed the test that a leader asked for. It
 	// may be nil.
 	LinksPassed func() bool
+	// CannotForward reports whether this node cannot forward requests to its leader. It may be nil.
+	CannotForward func() bool
 	// HasSpace reports whether the log's disk has room for that many more bytes. It may be nil.
 	HasSpace func(bytes uint64) bool
 

@@ -45,6 +45,7 @@ type follower struct {
 	disk    Disk          // from the last response
 	wall    wallClock     // likewise
 	lease   time.Duration // likewise; see leaseIn
+	flags   byte          // likewise
 }
 
 // reportBytes is the length of a report: a byte that no address starts with, the monotonic clock, the
@@ -97,7 +98,7 @@ func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
-	known.disk, known.lease = diskIn(report[1+readingBytes:]), leaseIn(report)
+	known.disk, known.lease, known.flags = diskIn(report[1+readingBytes:]), leaseIn(report), flagsIn(report)
 	known.wall = wallClock{int64(binary.BigEndian.Uint64(report[1+readingBytes+diskBytes:])), sent, now}
 	f.m[id] = known
 }
@@ -157,11 +158,15 @@ func (r *Raft) report(d diverted) {
 const (
 	linksPassed   = 1 << iota // see linktest.go
 	leaseWithheld             // see grantedlease.go
+	cannotForward             // see linktest.go
 )
 
 func (r *Raft) newReport(flags byte) []byte {
 	if r.config.LinksPassed != nil && r.config.LinksPassed() {
 		flags |= linksPassed
+	}
+	if r.config.CannotForward != nil && r.config.CannotForward() {
+		flags |= cannotForward
 	}
 	disk, _ := r.Disk()
 	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1+8)))
