@@ -76,7 +76,7 @@ var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthSta
 // harmlessCommands never revoke access. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn revert purge configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token
-	announce_member withdraw_member set_quota report_archive forget_archive`)
+	announce_member withdraw_member set_quota report_archive forget_archive age_leases`)
 
 // spelledOut formats each pair of a key and a word of its value.
 func spelledOut(format string, tables ...map[string]string) (all []string) {
@@ -129,7 +129,7 @@ func (tr *trial) sweep() error {
 	}
 	for _, method := range spelledOut(methodFormat, protectedMethods) {
 		empty := dynamicpb.NewMessage(describeMethod(method).Input())
-		if tr.credential.ofClient && strings.HasSuffix(method, "/Alarm") { // a certificate needs no user to list them
+		if (tr.ofClient || tr.m.anyClient != nil) && strings.HasSuffix(method, "/Alarm") { // a client certificate needs no user to list them
 			action := empty.Descriptor().Fields().ByName("action")
 			empty.Set(action, protoreflect.ValueOfEnum(action.Enum().Values().ByName("DEACTIVATE").Number()))
 		}

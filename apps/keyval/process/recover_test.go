@@ -135,11 +135,20 @@ func TestRecoveryWithoutCAKey(t *testing.T) {
 				runIn(t, o.dir, "recover", n.dir).expect(t, 1, "is unchanged", "delete ca.key")
 				hide(t, key)
 			}
-			runIn(t, o.dir, "recover", "-dry-run", n.dir).expect(t, 0, "would create a new CA")
+			warns := func(flag string, words ...string) {
+				t.Helper()
+				got := succeedsIn(t, o.dir, "recover", flag, n.dir).stderr
+				for _, want := range append(words, "user root keeps: account") {
+					if !strings.Contains(got, want) {
+						t.Errorf("recover %s: got %q, want %q", flag, got, want)
+					}
+				}
+			}
+			warns("-dry-run", "would create a new CA")
 			if f.AuthoritiesPEM() != before {
 				t.Fatal("the CA changed before the recovery")
 			}
-			runIn(t, o.dir, "recover", "-o=json", n.dir).expect(t, 0, "has a new CA", f.RootToken())
+			warns("-o=json", "has a new CA", f.RootToken())
 
 			n.start()
 			home := t.TempDir()
