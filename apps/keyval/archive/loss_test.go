@@ -158,6 +158,7 @@ func TestPruningIsNoLoss(t *testing.T) {
 			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
 				stop := fourBases(t, c, s, Options{Interval: time.Second})
 				must(0, stop())
+				c.poll = time.Second
 				time.AfterFunc(1500*time.Millisecond, func() { start(t, c, s, Options{}) }) // during a slow prune
 				prune(s)
 				for range 4 {
