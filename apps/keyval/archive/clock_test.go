@@ -40,6 +40,12 @@ func TestBriefWrongClock(t *testing.T) {
 						wantState(t, s.open(), Target{Time: c.times[before-1]}, c, before)
 						wantRefusal(t, s.open(), Target{Time: c.times[0].Add(-time.Minute)}, "does not have")
 					}
+
+					c.newBase()
+					must(0, s.open().PlanPruning("ONE", time.Now()).Apply(t.Context()))
+					c.write(3, time.Minute)
+					wantLoss(t, c, s, false)
+					wantState(t, s.open(), Target{}, c, len(c.log))
 				})
 			})
 		}

@@ -60,14 +60,14 @@ func timesOf(spans []*span) (all periods) {
 // expected returns the times that a cluster's archive has or once had, including those that the caller
 // knows of, unless they were released or have expired.
 func (a *Archive) expected(cluster string, keep time.Duration, known periods) periods {
-	spans := a.spansOf(cluster)
-	var ahead periods // what a clock showed before it was corrected
-	for _, s := range spans {
+	var present, ahead periods // ahead is what a clock showed before it was corrected
+	for _, s := range a.spansOf(cluster) {
 		shown, _ := s.shown()
+		present = append(present, shown.without(laterThan(s.until))...)
 		ahead = ahead.with(shown.within(laterThan(s.until))...)
 	}
 	claims := slices.Concat(known, a.noted(cluster, noteHeld), a.reportedTimes(cluster), a.holes(cluster))
-	all := timesOf(spans).with(filter(claims, func(p period) bool { return !ahead.has(p.to) })...)
+	all := present.with(filter(claims, func(p period) bool { return !ahead.has(p.to) })...)
 	now := min(time.Now().UnixMilli(), all.end()) // nothing expires without an archiver
 	return all.without(earlierThan(now - keep.Milliseconds())).without(a.noted(cluster, noteReleased)...).without(a.silentlyPruned(cluster)...)
 }
