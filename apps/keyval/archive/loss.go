@@ -16,19 +16,33 @@ func (a *Archive) Expect(cluster string, reported api.Archive) {
 	a.reported[cluster] = reported
 }
 
-// AcceptLoss records that the restore points which a timeline's cluster has lost are no longer expected. It
-// describes each lost period.
+// AcceptLoss records that the missing restore points for which [Archive.Verify] fails are no longer expected.
+// It describes each lost period.
 func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []string, err error) {
-	spans := a.spansOf(timeline)
-	if len(spans) == 0 {
-		return nil, nil
+	for _, head := range a.checkedHeads(timeline) {
+		lost := a.lost(head.cluster)
+		if err := head.addNotes(ctx, a.store, periodNotes(noteReleased, lost)...); err != nil {
+			return accepted, err
+		}
+		for _, p := range lost {
+			accepted = append(accepted, p.String())
+		}
 	}
-	head := spans[len(spans)-1].timeline.folders[0]
-	lost := a.lost(head.cluster)
-	for _, p := range lost {
-		accepted = append(accepted, p.String())
+	return accepted, nil
+}
+
+// checkedHeads returns the newest folder of each cluster whose losses fail the verification of a timeline.
+// That of the running cluster covers the earlier ones, whose folders may be the only copy of their data.
+func (a *Archive) checkedHeads(timeline string) (heads []*folder) {
+	if _, running := a.reported[timeline]; running {
+		timeline = ""
 	}
-	return accepted, head.addNotes(ctx, a.store, periodNotes(noteReleased, lost)...)
+	for _, s := range slices.Backward(a.spansOf(timeline)) {
+		if !slices.ContainsFunc(heads, func(f *folder) bool { return f.cluster == s.timeline.cluster }) {
+			heads = append(heads, s.timeline.folders[0])
+		}
+	}
+	return heads
 }
 
 // lost returns the times that a cluster's archive should have, but lacks.

@@ -210,3 +210,17 @@ func TestDeletingEarlierClusterIsNoLoss(t *testing.T) {
 		wantLoss(t, recovered, s, false)
 	})
 }
+
+func TestPartialLossOfEarlierCluster(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		must(0, fourBases(t, c, s, Options{})())
+		empty := newCluster("TWO")
+		archiveWrites(t, empty, s, Options{}, 1)
+		s.remove(matching(`^ONE/[\w-]+_000000/.*base$`))
+		_, err := openExpecting(empty, s).Verify(t.Context(), "TWO", false)
+		wantError(t, err, "^cluster ONE: .* were not pruned")
+		must(s.open().Verify(t.Context(), "TWO", false))
+		must(openExpecting(empty, s).AcceptLoss(t.Context(), "TWO"))
+		wantLoss(t, empty, s, false)
+	})
+}

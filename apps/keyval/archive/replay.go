@@ -68,7 +68,9 @@ const verifiedPeriod = 26 * time.Hour
 // Verify replays the last day of a timeline or a cluster, or with all its whole past. It also checks that each
 // later base equals the replayed state. After damage it continues at the next base, and reports the newest damage.
 // It fails if the cluster has lost restore points of any age, until they expire or [Archive.AcceptLoss] is called.
+// Without a timeline, or for the cluster given to [Archive.Expect], the losses of all clusters count.
 func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restored, error) {
+	heads := a.checkedHeads(timeline)
 	if spans := a.spansOf(timeline); len(spans) > 0 {
 		timeline = spans[len(spans)-1].timeline.id()
 	}
@@ -84,8 +86,13 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	if err != nil {
 		return s.result(), err
 	}
-	if err := lossError(a.lost(r.Cluster)); err != nil {
-		return s.result(), withRanges(err, a.spans)
+	for _, head := range heads {
+		if err := lossError(a.lost(head.cluster)); err != nil {
+			if head.cluster != r.Cluster {
+				err = fmt.Errorf("cluster %s: %w", head.cluster, err)
+			}
+			return s.result(), withRanges(err, a.spans)
+		}
 	}
 	return r, nil
 }
