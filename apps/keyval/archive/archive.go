@@ -118,8 +118,9 @@ func (a *Archive) findTimelines() {
 }
 
 func (a *Archive) timelineOf(f *folder) *timeline {
-	t := &timeline{cluster: f.cluster}
-	for limit := ^uint64(0); f != nil && len(f.objects) > 0 && !slices.Contains(t.folders, f); f = a.parent(f) {
+	t, seen := &timeline{cluster: f.cluster}, map[*folder]bool{}
+	for limit := ^uint64(0); f != nil && len(f.objects) > 0 && !seen[f]; f = a.parent(f) {
+		seen[f] = true
 		for _, o := range f.objects {
 			if o.last <= limit {
 				t.objects = append(t.objects, o)
@@ -218,9 +219,11 @@ func (a *Archive) spansOf(id string) []*span {
 	if exact := filter(a.spans, func(s *span) bool { return s.timeline.id() == id }); exact != nil {
 		return exact
 	}
-	return filter(a.spans, func(s *span) bool {
-		return id == "" || s.timeline.cluster == id || slices.ContainsFunc(s.timeline.folders, func(f *folder) bool { return f.id == id || f.run() == id })
-	})
+	matches := map[*timeline]bool{}
+	for _, t := range a.timelines {
+		matches[t] = id == "" || t.cluster == id || slices.ContainsFunc(t.folders, func(f *folder) bool { return f.id == id || f.run() == id })
+	}
+	return filter(a.spans, func(s *span) bool { return matches[s.timeline] })
 }
 
 func filter[T any](all []T, keep func(T) bool) (kept []T) {

@@ -67,7 +67,10 @@ func (r *run) maintain(ctx, grace context.Context) {
 		r.baseDue = time.Time{}
 		if base, err = r.takeBase(ctx); err == nil {
 			r.baseDue = time.Now().Add(baseEvery)
-			if survey(grace); r.baseDue.IsZero() {
+			if !r.skipSurvey(grace, base.Time) {
+				survey(grace)
+			}
+			if r.baseDue.IsZero() {
 				err = errNotListed
 			}
 		}

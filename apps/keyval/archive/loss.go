@@ -63,12 +63,13 @@ func lossError(lost periods) error {
 		which, period{lost[0].from, lost.end()})
 }
 
-func timesOf(spans []*span) (all periods) {
+func timesOf(spans []*span) periods {
+	var all []period
 	for _, s := range spans {
 		shown, _ := s.shown()
-		all = all.with(shown...)
+		all = append(all, shown...)
 	}
-	return all
+	return periods{}.with(all...)
 }
 
 // expected returns the times that a cluster's archive has or once had, including those that the caller
@@ -99,15 +100,20 @@ func (a *Archive) reportedTimes(cluster string) periods {
 
 // holes returns the times that are missing within a cluster's timelines, because no archiver leaves any, and
 // the first time of each folder that has only its notes left.
-func (a *Archive) holes(cluster string) (all periods) {
-	emptied := filter(a.foldersOf(cluster), func(f *folder) bool { return len(f.objects) == 0 })
+func (a *Archive) holes(cluster string) (all []period) {
+	emptied := map[*folder][]uint64{} // their forks, by parent
+	for _, f := range a.foldersOf(cluster) {
+		if parent := a.parent(f); len(f.objects) == 0 {
+			emptied[parent] = append(emptied[parent], f.fork)
+		}
+	}
 	reached := map[*timeline]*span{}
 	for _, s := range a.spansOf(cluster) {
-		if len(s.bases) > 0 && slices.ContainsFunc(emptied, func(f *folder) bool { return a.parent(f) == s.timeline.folders[0] && f.fork == s.last }) {
-			all = all.with(period{s.until, s.until + 1})
+		if len(s.bases) > 0 && slices.Contains(emptied[s.timeline.folders[0]], s.last) {
+			all = append(all, period{s.until, s.until + 1})
 		}
 		if before := reached[s.timeline]; before != nil && before.last < s.after {
-			all = all.with(period{before.until, s.until})
+			all = append(all, period{before.until, s.until})
 		} else if len(s.bases) > 0 {
 			reached[s.timeline] = s
 		}

@@ -52,15 +52,19 @@ func (s periods) with(more ...period) (union periods) {
 	return union
 }
 
-func (s periods) without(others ...period) periods {
-	for _, q := range others {
-		var rest []period
-		for _, p := range s {
-			rest = append(rest, p.overlap(earlierThan(q.from)), p.overlap(laterThan(q.to)))
+func (s periods) without(others ...period) (rest periods) {
+	cuts := periods{}.with(others...)
+	for _, p := range s {
+		for len(cuts) > 0 && cuts[0].to <= p.to {
+			rest = append(rest, p.overlap(earlierThan(cuts[0].from)))
+			p, cuts = p.overlap(laterThan(cuts[0].to)), cuts[1:]
 		}
-		s = periods{}.with(rest...)
+		if len(cuts) > 0 {
+			p = p.overlap(earlierThan(cuts[0].from))
+		}
+		rest = append(rest, p)
 	}
-	return s
+	return periods{}.with(rest...)
 }
 
 func (s periods) within(others ...period) periods { return s.without(s.without(others...)...) }

@@ -42,6 +42,7 @@ type run struct {
 	oldestBase   string    // at the last survey
 	lookedAt     time.Time // for that base
 	restorableTo int64     // the end of the run at the last survey, or 0 if it lacked a base
+	large        bool      // it found more than manyFolders
 
 	batches chan api.Log
 	queue   chan segment

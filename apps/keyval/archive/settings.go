@@ -31,8 +31,11 @@ func (n note) settings() settings {
 
 // newestFolders returns a cluster's folders, newest first, and then those of the clusters that it has replaced.
 func (a *Archive) newestFolders(cluster string) (all []*folder) {
+	seen := map[*timeline]bool{}
 	for _, s := range slices.Backward(slices.Concat(a.spans, a.spansOf(cluster))) {
-		all = append(all, s.timeline.folders...)
+		if t := s.timeline; !seen[t] {
+			all, seen[t] = append(all, t.folders...), true
+		}
 	}
 	return all
 }

@@ -15,6 +15,9 @@ const (
 	settlePause = 2 * time.Second
 	// roomEvery is how often a store is pruned while it refuses an upload.
 	roomEvery = 10 * time.Minute
+	// An archive with more than manyFolders is not surveyed after each base, because a bucket takes a request
+	// to list each folder.
+	manyFolders = 100
 )
 
 var errNotListed = errors.New("the store does not list objects that it has acknowledged: check that no lifecycle rule or other program deletes them")
@@ -73,9 +76,7 @@ func (r *run) shortened(ctx context.Context) bool {
 func (r *run) survey(ctx context.Context) error {
 	newest := r.stored.Load()
 	cluster := newest.folder.cluster
-	if known := r.inventories[cluster]; r.restorableTo != 0 {
-		r.inventories[cluster] = inventory{known.expected.with(period{r.restorableTo, newest.until}), known.lost}
-	}
+	r.expectUpTo(newest)
 	listed, err := Open(ctx, r.store)
 	if err == nil {
 		listed, err = r.compare(ctx, listed, cluster, newest.until)
@@ -83,6 +84,7 @@ func (r *run) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.large = len(listed.folders) > manyFolders
 	r.status.noteEarlier(listed)
 	unnoted := r.writeNotes(ctx, listed, *newest.folder)
 	own := filter(listed.spansOf(newest.folder.id), func(s *span) bool { return len(s.bases) > 0 && s.last >= newest.last })
@@ -97,6 +99,26 @@ func (r *run) survey(ctx context.Context) error {
 		r.oldestBase = plan.oldest.name()
 	}
 	return cmp.Or(r.prune(ctx, plan), unnoted)
+}
+
+// expectUpTo adds to the inventory what the run has stored since the last survey.
+func (r *run) expectUpTo(newest *object) {
+	cluster := newest.folder.cluster
+	if known := r.inventories[cluster]; r.restorableTo != 0 {
+		r.inventories[cluster] = inventory{known.expected.with(period{r.restorableTo, newest.until}), known.lost}
+	}
+}
+
+// skipSurvey reports whether a new base can wait for the next survey. If so, it has stored the notes of its folder.
+func (r *run) skipSurvey(ctx context.Context, base time.Time) bool {
+	if !r.large || r.restorableTo == 0 || base.IsZero() {
+		return false
+	}
+	newest := r.stored.Load()
+	r.expectUpTo(newest)
+	f := *newest.folder
+	notes := append(periodNotes(noteHeld, r.inventories[f.cluster].expected), r.settings.note(), baseNote(&object{until: base.UnixMilli()}))
+	return f.addNotes(ctx, r.store, notes...) == nil
 }
 
 // writeNotes records what the next archiver and a verification must know. Each folder repeats it, so that
