@@ -16,11 +16,16 @@ import (
 // startArchiver returns once a new archive has the cluster. The caller must kill the archiver.
 func (c *cluster) startArchiver() (dir string, archiver *fleet.Process) {
 	dir = c.newPath("archive")
-	archiver, err := fleet.Start(dir+".log", c.program, "archive", "run", "-interval=100ms", "-endpoints="+strings.Join(c.endpoints(), ","), dir)
-	c.must(err)
-	c.t.Cleanup(archiver.Kill)
+	archiver = c.archiveTo(dir)
 	c.awaitArchived(dir, c.acknowledged())
 	return dir, archiver
+}
+
+func (c *cluster) archiveTo(dir string) *fleet.Process {
+	archiver, err := fleet.Start(dir+".log", "env", append(c.clientEnv(), c.program, "archive", "run", "-interval=100ms", dir)...)
+	c.must(err)
+	c.t.Cleanup(archiver.Kill)
+	return archiver
 }
 
 // awaitArchived waits until the newest range of an archive reaches a revision.
@@ -86,6 +91,10 @@ func rebuildFromArchive(c *cluster) {
 	newest := func() string { return find(`(?m)^(\S+) .* to r\d+`, c.succeed("keyval archive list %s", dir).output) }
 	f, lost := c.backedUp(path, floor), newest()
 	c.lose(f)
+	if c.secured { // the empty cluster refuses its token
+		archiver.Kill()
+		archiver = c.archiveTo(dir)
+	}
 	c.await("a base of the empty cluster", func() error {
 		if newest() == lost {
 			return errors.New("the archive has only the lost cluster")
@@ -94,7 +103,46 @@ func rebuildFromArchive(c *cluster) {
 	})
 	c.refuse("-cluster", "keyval archive prune %s -before now", dir)
 	c.refuse("-timeline", "keyval restore -archive %s", dir)
-	c.replaced(f.keys, c.number(restoredAt, c.succeed("keyval restore -archive %s -timeline %s", dir, lost)))
+	c.replaced(f.keys, c.number(restoredAt, c.succeed("keyval restore -access -archive %s -timeline %s", dir, lost)))
+	c.logIn()
+	archiver.Stop(patience)
+	c.succeed("keyval archive forget %s", dir)
+}
+
+// recoverBehindArchive loses two disks while the third node is down. The archive has what that node missed,
+// so the commands that recover prints must lose nothing.
+func recoverBehindArchive(c *cluster) {
+	dir, archiver := c.startArchiver()
+	defer archiver.Kill()
+	n, rest := c.split()
+	c.await(n.id+" to know of the archive", func() error {
+		status, _, err := c.ask(n)
+		if err == nil && len(status.Archives) == 0 {
+			err = errors.New("its status has none")
+		}
+		return err
+	})
+	c.stop(n)
+	c.replaceAdmin()
+	c.awaitWrites()
+	c.pause()
+	c.awaitArchived(dir, c.acknowledged())
+	c.wipe(rest...)
+	plan := c.succeed("keyval recover %s", n.data).output
+	c.succeed("%s", advice("archive list", plan))
+	c.bringUp(c.nodes...)
+	warns := func(code string) bool { return strings.Contains(c.run("keyval doctor -o json").output, `"`+code) }
+	c.await("keyval doctor to name the archive", func() error {
+		if !warns("archive-newer") {
+			return errors.New("it does not")
+		}
+		return nil
+	})
+	c.replaced(c.keysThrough(math.MaxUint64), c.number(restoredAt, c.succeed("%s", advice("restore", plan))))
+	clear(c.announced) // the archive has the revocation too
+	if warns("archive-") {
+		c.fail("keyval doctor still warns after the archive was restored")
+	}
 	archiver.Stop(patience)
 	c.succeed("keyval archive forget %s", dir)
 }

@@ -40,6 +40,7 @@ func (r *round) check() {
 		c.past = append(c.past, c.recent)
 		c.mu.Unlock()
 		c.checkPast(kv)
+		c.checkAccess(kv)
 	}
 }
 
@@ -117,7 +118,7 @@ func (c *cluster) checkHistory(kv *client.Client) {
 	revision := c.acknowledged()
 	for _, n := range c.nodes {
 		c.await(n.id+" to catch up", func() error {
-			s, err := kv.Status(c.t.Context(), n.http)
+			s, err := kv.Status(c.t.Context(), c.url(n))
 			if err == nil && s.Revision < revision {
 				err = fmt.Errorf("it has revision %d, want %d", s.Revision, revision)
 			}
@@ -194,8 +195,15 @@ func (c *cluster) surroundings() (s surroundings) {
 
 // settings returns the current settings. [client.Client.Settings] may return those of a node that lags.
 func (c *cluster) settings() (string, error) {
-	web := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := web.Get("http://" + c.nodes[0].http + "/settings?consistency=linearizable")
+	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, c.url(c.nodes[0])+"/settings?consistency=linearizable", nil)
+	c.must(err)
+	transport := &http.Transport{DisableKeepAlives: true}
+	if c.secured {
+		var bearer string
+		transport.TLSClientConfig, bearer = c.trust()
+		req.Header.Set("Authorization", "Bearer "+bearer)
+	}
+	resp, err := (&http.Client{Timeout: time.Minute, Transport: transport}).Do(req)
 	if err != nil {
 		return "", err
 	}

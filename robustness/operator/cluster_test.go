@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,10 +21,14 @@ import (
 // memoryLimit is that of each node, in MiB.
 const memoryLimit = 48
 
+// stores are the log stores. Each cluster has a node on each.
+var stores = []string{"wal", "bolt", "pebble"}
+
 // cluster is a set of machines, and the model of what they hold. It outlives the loss of its data.
 type cluster struct {
 	*round
 	model
+	access
 	name   string
 	nodes  []*node
 	writer *writer // nil while the clients are paused
@@ -31,7 +36,7 @@ type cluster struct {
 
 // node is a machine. It starts with the same flags, as under a service manager, unless it has moved.
 type node struct {
-	id, http, raft, data, log string
+	id, http, raft, data, log, store string
 
 	process *fleet.Process // nil if the operator has stopped it
 	printed int            // the length of the log at its last start
@@ -40,13 +45,19 @@ type node struct {
 }
 
 func (r *round) newCluster(name string, size int) *cluster {
-	c := &cluster{round: r, name: name, model: newModel()}
+	c := &cluster{round: r, name: name, model: newModel(), access: access{announced: map[string]bool{}}}
 	addrs, err := fleet.FreeAddrs(2 * size)
 	r.must(err)
+	first := r.rand.IntN(len(stores))
 	for i := range size {
 		id := fmt.Sprint(name, i)
 		data := filepath.Join(r.dir, id)
-		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log", setAside: map[string][]string{}})
+		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log", store: stores[(first+i)%len(stores)], setAside: map[string][]string{}})
+	}
+	if r.secured {
+		secret, err := exec.CommandContext(r.t.Context(), r.program, "token", "new").Output()
+		r.must(err)
+		c.secret = strings.TrimSpace(string(secret))
 	}
 	return c
 }
@@ -65,16 +76,23 @@ func (c *cluster) split() (one *node, rest []*node) {
 	return c.nodes[i], slices.Delete(slices.Clone(c.nodes), i, i+1)
 }
 
+func (c *cluster) url(n *node) string {
+	if c.secured {
+		return "https://" + n.http
+	}
+	return "http://" + n.http
+}
+
 func (c *cluster) endpoints() (all []string) {
 	for _, n := range c.nodes {
-		all = append(all, n.http)
+		all = append(all, c.url(n))
 	}
 	return all
 }
 
 // connect returns a new client, which knows nothing of the cluster's past. The caller closes it.
 func (c *cluster) connect() *client.Client {
-	kv, err := client.New(c.endpoints(), client.Options{Timeout: time.Minute})
+	kv, err := client.New(c.endpoints(), client.Options{Timeout: time.Minute, Token: c.token})
 	c.must(err)
 	return kv
 }
@@ -92,11 +110,15 @@ func (c *cluster) start(nodes ...*node) {
 func (c *cluster) launch(n *node, join *cluster) {
 	c.record("%s starts", n.id)
 	n.printed += len(n.output())
+	var addrs []string
+	for _, other := range join.nodes {
+		addrs = append(addrs, other.http)
+	}
 	var err error
 	n.process, err = fleet.Start(n.log, "env", slices.Concat(c.env, []string{
-		fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), c.program,
-		"-id", n.id, "-haddr", n.http, "-raddr", n.raft,
-		"-join", strings.Join(join.endpoints(), ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
+		fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), fmt.Sprint("KEYVAL_SECURE=", c.secured), "KEYVAL_JOIN_TOKEN=" + c.secret, c.program,
+		"-id", n.id, "-haddr", n.http, "-raddr", n.raft, "-log-store", n.store,
+		"-join", strings.Join(addrs, ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
 		// Short intervals, so that elections are quick, and nodes also start from snapshots.
 		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
 		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",
@@ -192,6 +214,9 @@ func (c *cluster) bringUp(nodes ...*node) {
 
 // serving returns an error unless the nodes are voters of one cluster, and have caught up.
 func (c *cluster) serving(nodes []*node) error {
+	if err := c.readRootToken(); err != nil {
+		return err
+	}
 	for _, n := range nodes {
 		status, members, err := c.ask(n)
 		if err != nil {
@@ -213,10 +238,10 @@ func (c *cluster) serving(nodes []*node) error {
 
 // ask returns a node's own view of itself and its cluster.
 func (c *cluster) ask(n *node) (status api.Status, members api.Cluster, err error) {
-	kv, err := client.New([]string{n.http}, client.Options{Timeout: time.Second})
+	kv, err := client.New([]string{c.url(n)}, client.Options{Timeout: time.Second, Token: c.token})
 	c.must(err)
 	defer kv.Close()
-	if status, err = kv.Status(c.t.Context(), n.http); err == nil {
+	if status, err = kv.Status(c.t.Context(), c.url(n)); err == nil {
 		members, err = kv.Members(c.t.Context())
 	}
 	return status, members, err

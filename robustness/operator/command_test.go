@@ -23,16 +23,22 @@ func (r result) String() string {
 	return fmt.Sprintf("%s\nexited with %d:\n%s", r.line, r.code, r.output)
 }
 
+// clientEnv returns the environment of a command that connects to c.
+func (c *cluster) clientEnv() []string {
+	return append(slices.Clone(c.env), "KEYVAL_ENDPOINTS="+strings.Join(c.endpoints(), ","), "KEYVAL_TOKEN="+c.token)
+}
+
 // runFor runs a line in a shell whose commands connect to c, and kills it after limit.
 func (c *cluster) runFor(limit time.Duration, line string) result {
 	ctx, cancel := context.WithTimeout(c.t.Context(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+line)
 	cmd.Dir, cmd.WaitDelay = c.dir, time.Second
-	cmd.Env = append(slices.Clone(c.env), "KEYVAL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
+	cmd.Env = c.clientEnv()
 	output, _ := cmd.CombinedOutput() // the exit code says how it ended
 	r := result{line, string(output), cmd.ProcessState.ExitCode()}
 	c.record("%s$ %s\n%s[exit %d]", c.name, line, output, r.code)
+	c.noteAnnounced(r)
 	return r
 }
 
@@ -110,6 +116,6 @@ func advice(verb, text string) string {
 	if line := find(`(?m)^ +(keyval `+verb+` .*)$`, text); line != "" {
 		return line
 	}
-	const argument = `(?:-[a-z]|/|(?:http://)?127\.)[\w=.:,/-]*|[A-Z]{3,}\b`
+	const argument = `(?:-[a-z]|/|(?:https?://)?127\.)[\w=.:,/-]*|[A-Z]{3,}\b`
 	return strings.TrimRight(find(`(keyval `+verb+`(?: (?:`+argument+`))*)`, text), ".,:")
 }

@@ -194,6 +194,7 @@ func recoverSurvivor(c *cluster) {
 func recoverStale(c *cluster) {
 	n, rest := c.split()
 	c.stop(n)
+	c.replaceAdmin()
 	c.awaitWrites()
 	c.pause()
 	c.kill(rest...)

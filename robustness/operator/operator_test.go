@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the seed of the first round")
+	firstSeed = flag.Uint64("seed", 1, "the seed of the first round; rounds with an odd seed are secured")
 	hours     = flag.Float64("hours", 0, "start rounds with the following seeds for this long")
 	times     = flag.Int("times", 0, "how often a round runs each procedure; 0 runs each once in one of two rounds, and ignores -hours and -only")
 	only      = flag.String("only", "", "run only the procedures whose names contain this text")
@@ -37,6 +37,7 @@ func TestOperator(t *testing.T) {
 		return
 	}
 	// A round mostly waits for elections and timeouts, so two that share the table take half the time.
+	// One of them is secured.
 	var halves [2][]procedure
 	for i, p := range procedures {
 		halves[i%2] = append(halves[i%2], p)
@@ -44,7 +45,7 @@ func TestOperator(t *testing.T) {
 	for i, steps := range halves {
 		t.Run(fmt.Sprint("half ", i+1), func(t *testing.T) {
 			t.Parallel()
-			playRound(t, program, *firstSeed, steps, "go test -tags long ./robustness/operator")
+			playRound(t, program, *firstSeed+uint64(i), steps, "go test -tags long ./robustness/operator")
 		})
 	}
 }
@@ -56,7 +57,7 @@ func playRound(t *testing.T, program string, seed uint64, steps []procedure, rep
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &round{t: t, program: program, dir: dir, seed: seed}
+	r := &round{t: t, program: program, dir: dir, seed: seed, secured: seed%2 == 1}
 	if err := r.play(steps); err != nil {
 		t.Fatalf("%v\n%s has the nodes' files and output, and all commands in transcript.txt\nto repeat: %s", err, dir, repeat)
 	}
@@ -83,6 +84,7 @@ type round struct {
 	program string
 	dir     string
 	seed    uint64
+	secured bool     // the clusters have TLS and authentication
 	env     []string // for all nodes and commands
 
 	rand       *rand.Rand // the choices of the current procedure

@@ -52,7 +52,7 @@ func rehearse(c *cluster) {
 		data := c.newPath("copy")
 		c.record("%s is copied to %s", n.id, data)
 		c.must(os.CopyFS(data, os.DirFS(n.data)))
-		copied := &node{id: n.id, data: data, log: data + ".log"}
+		copied := &node{id: n.id, data: data, log: data + ".log", store: n.store}
 		c.giveNewAddresses(copied)
 		copies.nodes = append(copies.nodes, copied)
 	}

@@ -12,8 +12,8 @@ type procedure struct {
 
 var procedures = []procedure{
 	{"change the settings, a quota and the leases", (*cluster).configure},
-	{"back up", func(c *cluster) { c.backUp() }},
 	{"restore a backup", restoreOwn},
+	{"restore a backup with its users, and undo it", restoreAccess},
 	{"restore the other cluster's backup, and undo it", restoreForeign},
 	{"restore a file that is no whole backup", restoreDamaged},
 	{"kill a restore, and repeat it", restoreInterrupted},
@@ -40,4 +40,5 @@ var procedures = []procedure{
 	{"restore the wrong moment from an archive, and then the right one", restoreFromArchive},
 	{"lose every disk while the archiver runs, and restore its archive", rebuildFromArchive},
 	{"delete all keys, and revert them from an archive", revertFromArchive},
+	{"recover a node that is behind the archive", recoverBehindArchive},
 }

@@ -17,7 +17,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/client"
@@ -158,7 +160,7 @@ func undoEarlier(c *cluster) {
 func importOther(c *cluster) {
 	source := c.other()
 	source.pause() // as the manual says
-	line := "keyval import -from-etcd http://" + pick(c.rand, source.nodes...).http
+	line := "keyval import " + source.importFlags()
 	c.refuse("-replace", "%s", line)
 	c.refuse("-prefix", "%s -replace -prefix dat/", line)
 	u := c.replace(source.keysThrough(math.MaxUint64), c.rand.IntN(3) == 0, line+" -replace -save %s")
@@ -196,7 +198,7 @@ func (c *cluster) largeCluster() *largeCluster {
 			return err
 		})
 	}
-	c.succeed("keyval backup -endpoints %s %s", nodes.Endpoints()[0], c.large.backup)
+	c.succeed("env KEYVAL_TOKEN= keyval backup -endpoints %s %s", nodes.Endpoints()[0], c.large.backup)
 	return c.large
 }
 
@@ -213,13 +215,14 @@ func (c *cluster) lose(f *file) {
 	c.pause()
 	c.wipe(c.nodes...)
 	c.discard(0, math.MaxUint64)
-	c.past, c.undos = slices.Clone(f.past), nil
+	c.past, c.undos, c.token = slices.Clone(f.past), nil, ""
 	c.bringUp(c.nodes...)
 }
 
 // rebuild restores a backup into the empty cluster.
 func (c *cluster) rebuild(f *file) {
-	c.replaced(f.keys, c.number(restoredAt, c.succeed("keyval restore %s", f.path)))
+	c.replaced(f.keys, c.number(restoredAt, c.succeed("keyval restore -access %s", f.path)))
+	c.logIn()
 }
 
 // rebuildFromBackup lets the nightly backup, which keeps one file, also run on the empty cluster.
@@ -232,6 +235,7 @@ func rebuildFromBackup(c *cluster) {
 		return filepath.Join(dir, find(`(?m)^wrote (\S+):`, c.succeed("sh '%s' %s 1", script, dir).output))
 	}
 	f := pick(c.rand, c.backedUp(nightly(), floor), c.anyBackup())
+	c.replaceAdmin()
 	c.lose(f)
 	nightly()
 	c.rebuild(f)
@@ -258,13 +262,18 @@ func rebuildFromSnapshot(c *cluster) {
 
 // saveSnapshot does what etcdctl snapshot save does, after a read that makes the node catch up.
 func (c *cluster) saveSnapshot(path string) error {
-	conn, err := grpc.NewClient("passthrough:///"+c.nodes[0].http, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	ctx, transport := c.t.Context(), insecure.NewCredentials()
+	if c.secured {
+		config, bearer := c.trust()
+		ctx, transport = metadata.AppendToOutgoingContext(ctx, "token", bearer), credentials.NewTLS(config)
+	}
+	conn, err := grpc.NewClient("passthrough:///"+c.nodes[0].http, grpc.WithTransportCredentials(transport))
 	c.must(err)
 	defer conn.Close() //nolint:errcheck // it is only read
-	if _, err := etcdserverpb.NewKVClient(conn).Range(c.t.Context(), &etcdserverpb.RangeRequest{Key: []byte(newestKey)}); err != nil {
+	if _, err := etcdserverpb.NewKVClient(conn).Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(newestKey)}); err != nil {
 		return err
 	}
-	stream, err := etcdserverpb.NewMaintenanceClient(conn).Snapshot(c.t.Context(), &etcdserverpb.SnapshotRequest{})
+	stream, err := etcdserverpb.NewMaintenanceClient(conn).Snapshot(ctx, &etcdserverpb.SnapshotRequest{})
 	var content []byte
 	for err == nil {
 		var part *etcdserverpb.SnapshotResponse
