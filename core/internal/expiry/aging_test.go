@@ -23,7 +23,9 @@ func TestLeaseEndsDespiteElections(t *testing.T) {
 			l := newLog(t)
 			l.lead()
 			l.apply(command.GrantLeaseWithID(1, ttl))
-			l.promised[1] = time.Now().Add(ttl)
+			if err := l.renew(1); err != nil {
+				t.Fatal(err)
+			}
 			end := time.Now().Add(3 * ttl)
 			for l.electAfter(ttl - time.Second); time.Now().Before(end); {
 				l.electAfter(min(term, time.Until(end)))
