@@ -49,7 +49,9 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n, ctx := &network{nodes: nodes}, t.Context()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			n := &network{nodes: nodes}
 			c := n.client(t)
 			if _, err := c.Members(ctx); err != nil {
 				t.Errorf("%s: Members: %v", name, err)
