@@ -93,7 +93,7 @@ func (r *run) survey(ctx context.Context) error {
 	} else {
 		r.restorableTo = max(own[0].until, own[0].restorable().end())
 	}
-	plan := listed.planPruning(cluster, r.windowStart(max(r.began, newest.until)), false)
+	plan := listed.planPruning(cluster, r.pruneBefore(listed, cluster, max(r.began, newest.until)), false)
 	r.status.surveyed(plan.Ranges, own != nil)
 	if r.oldestBase = ""; plan.oldest != nil {
 		r.oldestBase = plan.oldest.name()
@@ -146,6 +146,27 @@ func (r *run) writeNotes(ctx context.Context, listed *Archive, current folder) e
 // windowStart returns the oldest time to keep. Both this clock and the cluster's must have passed the retention.
 func (a *archiver) windowStart(clusterTime int64) time.Time {
 	return time.UnixMilli(min(time.Now().UnixMilli(), clusterTime)).Add(-a.settings.keep)
+}
+
+// pruneBefore returns the start of the window, less the recent periods without any object. Such a period may
+// be an outage, but also a leap of both clocks, which is yet to be corrected.
+func (a *archiver) pruneBefore(listed *Archive, cluster string, clusterTime int64) time.Time {
+	start := a.windowStart(clusterTime)
+	now := start.Add(a.settings.keep).UnixMilli()
+	times := []int64{now}
+	for _, f := range listed.foldersOf(cluster) {
+		for _, o := range f.objects {
+			times = append(times, min(o.until, now))
+		}
+	}
+	slices.Sort(times)
+	recent := now - min(a.settings.keep, day).Milliseconds()
+	for i, t := range times[1:] {
+		if silence := t - times[i]; t > recent && silence > maxInterval+minLeap {
+			start = start.Add(-time.Duration(silence) * time.Millisecond)
+		}
+	}
+	return start
 }
 
 func (a *archiver) prune(ctx context.Context, plan *Pruning) error {

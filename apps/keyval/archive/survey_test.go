@@ -79,3 +79,17 @@ func TestLargeArchiveIsNotListedForEachBase(t *testing.T) {
 		}
 	})
 }
+
+// Virtual time cannot go back, but until then, wrong clocks look like an outage.
+func TestPruningWaitsAfterLeap(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		must(0, fourBases(t, c, s, Options{Keep: 2 * time.Hour, Interval: time.Minute})())
+		time.Sleep(30 * day)
+		archiveWrites(t, c, s, Options{}, 3)
+		start(t, c, s, Options{})
+		c.write(3, 30*time.Minute)
+		wantAll(t, s.open(), c, 2)
+		c.write(2, time.Hour)
+		wantRefusal(t, s.open(), Target{Time: c.times[1]}, "does not have")
+	})
+}
