@@ -163,7 +163,7 @@ func (s *session) printReport(r *doctor.Report) error {
 		}
 	}
 	for _, a := range r.Archives {
-		if err := s.line("the archive", a.Name, restorable(a.Archive)); err != nil {
+		if err := s.line("the archive", a.Name, restorable(a)); err != nil {
 			return err
 		}
 	}
@@ -197,16 +197,21 @@ func (s *session) printReport(r *doctor.Report) error {
 	return s.line(summary)
 }
 
-// restorable describes the range that can be restored from an archive.
-func restorable(a api.Archive) string {
+// restorable describes the range that can be restored from an archive. The range is in doubt after an error,
+// and if no archiver updates it.
+func restorable(a api.ArchiveStatus) string {
 	if a.From.IsZero() || a.To.IsZero() {
 		return "has nothing to restore yet"
 	}
-	text := "can be restored from " + exactTime(a.From) + " to " + exactTime(a.To)
+	text := "from " + exactTime(a.From) + " to " + exactTime(a.To)
 	if a.LastGap.After(a.From) {
 		text += ", with gaps before " + exactTime(a.LastGap)
 	}
-	return text
+	behind := slices.ContainsFunc(a.Warnings, func(w api.Warning) bool { return w.Code == api.WarningArchiveBehind })
+	if behind || a.Error != "" || a.VerifyError != "" {
+		return "was last reported to range " + text + "; keyval archive list shows what it has now"
+	}
+	return "can be restored " + text
 }
 
 const debugAbout = `FILE is a tar.gz with each node's status, members, metrics and settings, and the findings of
