@@ -96,7 +96,7 @@ func (a *Archive) checkEncryption(cluster string, o Options) error {
 	case omitted && before.encrypted:
 		return errors.New("the archive is encrypted: pass its public keys with -recipient, or -recipient none to store all data in plain text from now on")
 	case omitted && emptied:
-		return errors.New("the archive's contents are gone, and may have been encrypted: check its URL and its mount; to begin again, pass -recipient with its public keys, or -recipient none")
+		return errors.New("the archive's contents are gone, and may have been encrypted: check its URL and its mount; to begin again, pass -recipient with its public keys, or -recipient none, and keep any sse parameter in the URL")
 	case o.ServerEncryption == nil && before.serverEncrypted:
 		return errors.New("the archive uses server-side encryption: add its sse parameter to the URL, or sse=none to use the bucket's default from now on")
 	}
