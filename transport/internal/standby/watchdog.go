@@ -62,7 +62,7 @@ func (w *Watchdog) Watch(r Request) (stop func()) {
 			if began := time.Now(); r.Ask() {
 				// A peer that was paused answers on both connections, in any order.
 				grace := minGrace + min(time.Since(began), bulkPatience)
-				if silentAfter(grace) && (!r.Bulk || w.mayDropBulk()) {
+				if silentAfter(grace) && w.mayDrop(r.Bulk) {
 					r.Drop()
 				}
 				return
@@ -75,9 +75,13 @@ func (w *Watchdog) Watch(r Request) (stop func()) {
 	}
 }
 
-func (w *Watchdog) mayDropBulk() bool {
+func (w *Watchdog) mayDrop(bulk bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !bulk { // this request was not just slow, so the others may be dead too
+		w.droppedBulk = time.Time{}
+		return true
+	}
 	if time.Since(w.droppedBulk) < bulkPause {
 		return false
 	}

@@ -49,3 +49,12 @@ func TestWatchdog(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadHeartbeatEndsBulkPause(t *testing.T) {
+	var w Watchdog
+	for i, bulk := range []bool{true, false, true} {
+		if !w.mayDrop(bulk) {
+			t.Errorf("connection %d is kept", i)
+		}
+	}
+}
