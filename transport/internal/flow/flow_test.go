@@ -263,7 +263,7 @@ func TestWindowSize(t *testing.T) {
 	}{
 		{"unknown path", nil, 0, atPeer},
 		{"local network with a late heartbeat", []time.Duration{200 * time.Microsecond, time.Second}, 0, atPeer},
-		{"long path", []time.Duration{64 * time.Millisecond}, 0, atPeer + maxOnPath},
+		{"long path, before any response", []time.Duration{64 * time.Millisecond}, 0, 8},
 		{"fixed", []time.Duration{time.Second}, 5, 5},
 	} {
 		p, done := new(Uplink).NewPath(), make(chan struct{})

@@ -15,6 +15,10 @@ const (
 	// fraction of a round trip for its request. More would make a longer queue at a disk that slows down.
 	maxOnPath = 64
 
+	// firstOnPath is that bound before the first response. The contract of a transport asks for eight
+	// requests in all.
+	firstOnPath = 8 - atPeer
+
 	// Shorter times are below the resolution of timers, and count as zero.
 	resolution = time.Millisecond
 )
@@ -32,6 +36,7 @@ type Window struct {
 	inFlight int
 	answered time.Time     // when the last response arrived
 	service  time.Duration // moving average of the time that the peer needs for a request
+	samples  int           // responses in that average, up to maxOnPath
 }
 
 // NewWindow returns a window for a pipeline on p. If fixed is not zero, the window allows that many
@@ -50,8 +55,10 @@ func (w *Window) limits() (requests int, gap time.Duration) {
 		return atPeer, 0
 	}
 	gap = max(w.service, trip/maxOnPath)
+	// Slow start: the peer's disk is unknown at first, and each request that queues there costs a sync.
+	onPath := min(int(trip/gap), firstOnPath+w.samples)
 	// Sending a little slower than the peer works lets a queue drain.
-	return atPeer + int(trip/gap), min(max(w.service*11/10, gap), trip)
+	return atPeer + onPath, min(max(w.service*11/10, gap), trip)
 }
 
 // Acquire waits until a request may be sent, and counts it. It returns false if done is closed first.
@@ -117,6 +124,7 @@ func (w *Window) Release(sent time.Time, entries int) {
 		// The bound lets the average recover soon from one very slow request.
 		took = min(max(took, 0), 2*trip)
 		w.service += (took - w.service) / 8
+		w.samples = min(w.samples+1, maxOnPath)
 	}
 	w.inFlight--
 	w.answered = now
