@@ -22,8 +22,10 @@ func (s *State) Archives() (all []*pb.Archive) {
 	for _, a := range s.currentCluster().archives {
 		a = proto.CloneOf(a)
 		if a.Earlier != nil {
-			var lacks bool
-			if a.Earlier.KeptRevision, lacks = s.lacksEarlier(a); !lacks {
+			s.mu.RLock()
+			kept, lacks := s.lacksEarlier(a)
+			s.mu.RUnlock()
+			if a.Earlier.KeptRevision = kept; !lacks {
 				a.Earlier = nil
 			}
 		}
@@ -34,10 +36,8 @@ func (s *State) Archives() (all []*pb.Archive) {
 
 // lacksEarlier reports whether a recovery or a restore within the archive's retention has skipped the end
 // of its earlier cluster, and the revision from which it continued. Times count too, because a revocation
-// creates no revision.
+// creates no revision. The caller holds the lock.
 func (s *State) lacksEarlier(a *pb.Archive) (kept uint64, lacks bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	c, end := &s.clock, a.GetEarlier()
 	at := slices.IndexFunc(c.restores, func(r restoreGap) bool {
 		return r.backup.revision <= end.GetRevision() && end.GetRevision() < r.revision
@@ -50,6 +50,18 @@ func (s *State) lacksEarlier(a *pb.Archive) (kept uint64, lacks bool) {
 	replaced := end.GetTimeMs() <= c.wall(gap.time) || s.cluster.descendsFrom(end.GetClusterId(), 0)
 	recent := c.now-gap.time < int64(a.GetKeepSeconds())*1000
 	return gap.backup.revision, later && replaced && recent
+}
+
+// keepsEarlier reports whether a report must not replace the earlier cluster. After a second recovery, the
+// archiver names the cluster in between, which matters only if this state continued from it, but not from its end.
+func (s *State) keepsEarlier(known *pb.EarlierCluster, r *pb.Archive) bool {
+	next := r.GetEarlier()
+	between := next.GetClusterId() != known.GetClusterId() && next.GetRevision() > known.GetRevision()
+	if known == nil || !between || !s.cluster.descendsFrom(known.GetClusterId(), 0) {
+		return false
+	}
+	kept, lacks := s.lacksEarlier(r)
+	return !lacks || kept <= known.GetRevision()
 }
 
 func (c *cluster) findArchive(name string) (at int, found bool) {
@@ -82,7 +94,7 @@ func (s *State) reportArchive(r *pb.Archive) error {
 		update(&a.ToMs, r.GetToMs())
 		update(&a.LastGapMs, r.GetLastGapMs())
 		a.KeepSeconds, a.IntervalSeconds, a.Error = r.GetKeepSeconds(), r.GetIntervalSeconds(), r.GetError()
-		if s.since(version11) {
+		if s.since(version11) && !s.keepsEarlier(a.GetEarlier(), r) {
 			a.Earlier = proto.CloneOf(r.GetEarlier())
 		}
 	}

@@ -76,6 +76,25 @@ func TestArchiveWithEntriesThatARecoveryLacks(t *testing.T) {
 	}
 }
 
+func TestEarlierClusterAfterSecondRecovery(t *testing.T) {
+	for want, missed := range map[string]uint64{"first": 0, "second": 1} {
+		l := &limited{State: New(), t: t, now: time.UnixMilli(1_800_000_000_000)}
+		recoverAs := func(id string, missed uint64) {
+			l.must(put("a", id))
+			end := &pb.EarlierCluster{ClusterId: l.ClusterID(), Revision: l.Revision() + missed, TimeMs: l.now.UnixMilli()}
+			l.now = l.now.Add(time.Minute)
+			l.ForceNewCluster(l.index+1, l.term, l.now, id, "node0")
+			l.must(command.ReportArchive(&pb.Archive{Name: "a", KeepSeconds: 3600, Earlier: end}))
+		}
+		l.must(command.InitCluster("first"))
+		recoverAs("second", 3)
+		recoverAs("third", missed)
+		if got := l.Archives()[0].GetEarlier(); got.GetClusterId() != want {
+			t.Errorf("got %v, want that it lacks writes of the %s cluster", got, want)
+		}
+	}
+}
+
 func TestChecksumCoversArchives(t *testing.T) {
 	hash := func(a *pb.Archive) uint64 {
 		return newCluster().changed(func(c *cluster) { c.archives = []*pb.Archive{a} }).hash
