@@ -215,9 +215,11 @@ func TestPartialLossOfEarlierCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
 		must(0, fourBases(t, c, s, Options{})())
 		empty := newCluster("TWO")
+		_, err := openExpecting(empty, s).Verify(t.Context(), "TWO", false)
+		wantError(t, err, "only other clusters.*start the archiver")
 		archiveWrites(t, empty, s, Options{}, 1)
 		s.remove(matching(`^ONE/[\w-]+_000000/.*base$`))
-		_, err := openExpecting(empty, s).Verify(t.Context(), "TWO", false)
+		_, err = openExpecting(empty, s).Verify(t.Context(), "TWO", false)
 		wantError(t, err, "^cluster ONE: .* were not pruned")
 		must(s.open().Verify(t.Context(), "TWO", false))
 		must(openExpecting(empty, s).AcceptLoss(t.Context(), "TWO"))

@@ -62,6 +62,8 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 	return s.result(), a.explain(first, damaged...)
 }
 
+var errOnlyOthers = errors.New("the archive has only other clusters, which may have writes that this one is missing: start the archiver, verify again, and run keyval doctor")
+
 // verifiedPeriod lets nightly verifications overlap, even if their times vary.
 const verifiedPeriod = 26 * time.Hour
 
@@ -73,6 +75,8 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	heads := a.checkedHeads(timeline)
 	if spans := a.spansOf(timeline); len(spans) > 0 {
 		timeline = spans[len(spans)-1].timeline.id()
+	} else if len(heads) > 0 {
+		return Restored{}, withRanges(errOnlyOthers, a.spans)
 	}
 	s, err := a.choose(ctx, Target{Timeline: timeline})
 	if err != nil {

@@ -32,5 +32,6 @@ func (p program) printCopies(r recovery) {
 		p.PrintLine("If cluster %s goes beyond r%d there, restore it after the recovery, before clients write:", r.ClusterID, r.Revision)
 		p.PrintLine("  keyval restore -access -archive %s -timeline %s", url, r.ClusterID)
 		p.PrintLine("Add -identity FILE if it is encrypted.")
+		p.PrintLine("If it ends at r%d, it may still have later revocations. Once the archiver runs, keyval doctor reports that.", r.Revision)
 	}
 }
