@@ -214,7 +214,7 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
 	if r.undoLogin != nil {
-		g.note("that command uses a new login with the role root, which is valid for a day; to end it sooner, run keyval logout -login %s", shellWord(fullName(f.Name()+undoLoginSuffix)))
+		g.note("that command uses a new login with the role root, which is valid for a day or until that user's password changes; after that, log in and omit -login; to end it sooner, run keyval logout -login %s", shellWord(fullName(f.Name()+undoLoginSuffix)))
 	}
 	if !g.upgraded(ctx) {
 		g.note("warning: until all members are upgraded and run without -max-format, that command leaves settings and quotas that only the new state has")
