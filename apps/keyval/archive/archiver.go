@@ -175,7 +175,7 @@ func (a *archiver) configure(listed *Archive, cluster string) error {
 
 // resume returns a run that continues the cluster's newest timeline if it can.
 func (a *archiver) resume(ctx context.Context, listed *Archive, cluster string) (*run, error) {
-	f := &folder{cluster: cluster, id: folderID(time.Now().UTC().Format("20060102T150405")+"-"+rand.Text()[:6], 0)}
+	f := &folder{cluster: cluster, id: folderID(time.Now().UTC().Format(runTimeLayout)+"-"+rand.Text()[:6], 0)}
 	if parseFolder(f.name()) == nil {
 		return nil, fmt.Errorf("the cluster's id %q cannot be the name of a folder", f.cluster)
 	}

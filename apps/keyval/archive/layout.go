@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // A folder holds the objects of one run, from one base to the next.
@@ -22,6 +23,16 @@ func folderID(run string, number int) string { return fmt.Sprintf("%s_%06d", run
 func (f *folder) run() string {
 	run, _, _ := strings.Cut(f.id, "_")
 	return run
+}
+
+// runTimeLayout is the format of the time with which a run's id begins.
+const runTimeLayout = "20060102T150405"
+
+// started returns when the folder's run began, by the archiver's clock.
+func (f *folder) started() int64 {
+	text, _, _ := strings.Cut(f.id, "-")
+	t, _ := time.Parse(runTimeLayout, text) // any other id counts as the oldest
+	return t.UnixMilli()
 }
 
 // isWholeRun reports whether the folder is from an earlier release, which wrote one for all bases of a run.
@@ -67,6 +78,8 @@ type object struct {
 	hash                uint64 // of a segment's entry at last, or of a base's recipients
 	crc                 uint32 // CRC-32 of a base, after encryption
 	base, purge         bool
+	// precedes is 0, or an earlier time than until at which the log had already gone on: see [markAhead].
+	precedes int64
 }
 
 const unknownRevision = -1

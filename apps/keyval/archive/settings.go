@@ -53,6 +53,14 @@ func (a *Archive) settingsOf(cluster string) (s settings) {
 	if i := slices.IndexFunc(folders, (*folder).showsEncryption); i != noted {
 		s.encrypted = folders[i].bases()[0].hash != 0
 	}
+	// Of two archivers that ran at once, the one that started last may have stopped first.
+	if own := filter(folders, func(f *folder) bool { return f.cluster == cluster && f.notesOf(noteSettings) != nil }); own != nil {
+		last := slices.MaxFunc(own, func(a, b *folder) int { return cmp.Compare(a.id, b.id) })
+		if last.started() > folders[0].started() {
+			n := last.notesOf(noteSettings)[0].settings()
+			s.keep, s.encrypted, s.serverEncrypted = max(s.keep, n.keep), s.encrypted || n.encrypted, s.serverEncrypted || n.serverEncrypted
+		}
+	}
 	// The last archiver may have left no note, or the note may be lost.
 	r := a.reported[cluster]
 	s.keep = cmp.Or(max(s.keep, time.Duration(r.KeepSeconds)*time.Second), a.apparentKeep(cluster))

@@ -82,3 +82,13 @@ func TestNoteFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestEncryptionOutlastsOverlappingArchiver(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		stop := start(t, c, s, Options{})
+		archiveWrites(t, c, s, Options{Recipients: []string{must(age.GenerateX25519Identity()).Recipient().String()}}, 3)
+		c.write(3, time.Second)
+		must(0, stop())
+		wantError(t, start(t, c, s, Options{})(), "is encrypted")
+	})
+}
