@@ -114,6 +114,7 @@ func (a *Archive) findTimelines() {
 			a.timelines, a.spans = append(a.timelines, t), append(a.spans, t.split()...)
 		}
 	}
+	markAhead(a.spans)
 	slices.SortStableFunc(a.spans, func(a, b *span) int { return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.last, b.last)) })
 }
 
@@ -139,7 +140,8 @@ type span struct {
 	bases, segments []*object // likewise
 	eras            []*era    // from the first base on
 	after, last     uint64
-	revision, until int64 // at last
+	revision, until int64   // at last
+	ahead           periods // what a wrong clock showed at its end, after until
 }
 
 func (t *timeline) split() (spans []*span) {
@@ -165,6 +167,7 @@ func (t *timeline) split() (spans []*span) {
 		if len(s.bases) > 0 {
 			s.eras = findEras(s.objects, s.bases[0])
 		}
+		s.trimAhead()
 	}
 	return spans
 }

@@ -91,6 +91,46 @@ func appendLeap(leaps []leap, l leap) []leap {
 	return append(leaps, l)
 }
 
+// markAhead finds the spans that ended while the clock was ahead: a later run has later entries with earlier
+// times. The order of the runs tells that from a rollback of the members' disks.
+func markAhead(spans []*span) {
+	now := time.Now().UnixMilli()
+	for _, next := range spans {
+		started := next.objects[0].folder.started()
+		began := max(started, slices.MinFunc(next.objects, func(a, b *object) int { return cmp.Compare(a.until, b.until) }).until)
+		for _, s := range spans {
+			if s.until <= began+minLeap || s.last >= next.after || s.timeline.cluster != next.timeline.cluster {
+				continue
+			}
+			own := s.objects[0].folder.started()
+			if archiverAhead := started <= now && now < own; own > started && !archiverAhead {
+				continue
+			}
+			for i := len(s.objects) - 1; i >= 0 && s.objects[i].until > began; i-- {
+				s.objects[i].precedes = began
+			}
+			s.trimAhead()
+		}
+	}
+}
+
+// trimAhead ends a span's times before the objects that [markAhead] has marked. Their revisions stay.
+func (s *span) trimAhead() {
+	wrong := period{s.until, s.until}
+	for i := len(s.objects) - 1; i >= 0 && s.objects[i].precedes != 0; i-- {
+		o := s.objects[i]
+		if wrong.from, s.until = min(wrong.from, o.until), o.precedes-1; i > 0 {
+			s.until = s.objects[i-1].until
+		}
+	}
+	if s.until < wrong.from {
+		s.ahead = s.ahead.with(wrong)
+		for _, e := range s.eras {
+			e.times = e.times.without(laterThan(s.until))
+		}
+	}
+}
+
 // shown returns the times for which a span has a state, and those for which it has several.
 func (s *span) shown() (all, twice periods) {
 	for _, e := range s.eras {

@@ -93,3 +93,38 @@ func TestSegmentDropsTimeThatBothClocksTookBack(t *testing.T) {
 		t.Errorf("the segment ends at %v, want %v", time.UnixMilli(o.until), now)
 	}
 }
+
+func TestTimelineThatEndsInTheFuture(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		c.poll = 30 * time.Second
+		stop := start(t, c, s, Options{})
+		c.write(3, time.Minute)
+		c.with(func() { c.skew = 2 * day })
+		c.write(1, time.Second)
+		c.newBase() // at the right time
+		c.purge()
+		must(0, stop())
+		c.skew = 0
+		c.write(3, time.Minute)
+		gap := c.times[len(c.log)-2]
+		c.first = uint64(len(c.log))
+		archiveWrites(t, c, s, Options{Keep: 30 * day}, 3)
+		start(t, c, s, Options{})
+		c.write(3, time.Minute)
+
+		a := s.open()
+		if len(a.timelines) != 2 || a.settingsOf("ONE").keep != 30*day || c.reported().LastGap.IsZero() {
+			t.Errorf("got %v and the report %+v, want one gap and the newer settings", a.Ranges(), c.reported())
+		}
+		wantAll(t, a, c, len(c.log)-5)
+		wantState(t, a, Target{Time: c.times[2]}, c, 3)
+		wantRefusal(t, a, Target{Time: gap}, "does not have")
+		wantLoss(t, c, s, false)
+
+		must(0, a.PlanPruning("ONE", time.Now()).Apply(t.Context()))
+		c.write(3, time.Minute)
+		if wantLoss(t, c, s, false); len(s.open().timelines) != 1 {
+			t.Errorf("got %v, want the earlier timeline pruned", s.open().Ranges())
+		}
+	})
+}

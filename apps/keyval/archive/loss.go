@@ -79,7 +79,7 @@ func (a *Archive) expected(cluster string, keep time.Duration, known periods) pe
 	for _, s := range a.spansOf(cluster) {
 		shown, _ := s.shown()
 		present = append(present, shown.without(laterThan(s.until))...)
-		ahead = ahead.with(shown.within(laterThan(s.until))...)
+		ahead = ahead.with(shown.within(laterThan(s.until))...).with(s.ahead...)
 	}
 	claims := slices.Concat(known, a.noted(cluster, noteHeld), a.reportedTimes(cluster), a.holes(cluster))
 	all := present.with(filter(claims, func(p period) bool { return !ahead.has(p.to) })...)

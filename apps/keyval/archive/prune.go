@@ -58,7 +58,7 @@ func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Prun
 	var remaining []*span
 	kept := map[*object]bool{} // false for a remnant
 	for i, t := range timelines {
-		if i < len(timelines)-1 && !slices.ContainsFunc(t.objects, func(o *object) bool { return o.until >= horizon }) {
+		if i < len(timelines)-1 && !t.reaches(horizon) {
 			continue
 		}
 		if anchors[i].base {
@@ -85,6 +85,13 @@ func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Prun
 	}
 	p.Objects = len(p.bases) + len(p.rest) + len(p.remnants)
 	return p
+}
+
+// reaches reports whether a timeline has a time or a later one. A future that its clock took back does not count.
+func (t *timeline) reaches(at int64) bool {
+	right := filter(t.objects, func(o *object) bool { return o.precedes == 0 })
+	now := time.Now().UnixMilli()
+	return slices.ContainsFunc(right, func(o *object) bool { return at <= o.until && o.until <= max(now, right[len(right)-1].until) })
 }
 
 // isRemnant reports whether an object is a segment that ends at the anchor, in a folder before the anchor's.
@@ -141,7 +148,7 @@ func (t *timeline) anchor(before time.Time) (base object) {
 		if begins := cmp.Or(o.firstTime, o.until); limit < begins && begins <= now {
 			break
 		}
-		if o.base && o.until <= limit {
+		if o.base && o.until <= limit && o.precedes == 0 {
 			base = *o
 		}
 	}
