@@ -149,11 +149,18 @@ func (s *span) erasAt(t time.Time) []*era {
 	return filter(s.eras, func(e *era) bool { return e.times.has(t.UnixMilli()) })
 }
 
-// checkClock refuses a time that the leaders' clocks have shown twice.
+// checkClock refuses a time that the leaders' clocks have shown twice, or have skipped on their way to a
+// future in which the span ends. The cluster may have gone on at that time, with its clock corrected.
 func (s *span) checkClock(t time.Time) error {
 	if eras := s.erasAt(t); len(eras) > 1 {
 		back := eras[1].setback
 		return fmt.Errorf("%s is ambiguous, because the cluster's clock went back %v: give a revision", formatTime(t), period{back.to, back.from})
+	}
+	if future := time.Now().UnixMilli() + minLeap; s.until > future {
+		eras, leaps := splitAtSetbacks(s.objects)
+		if slices.ContainsFunc(leaps, func(l leap) bool { return l.era == eras[len(eras)-1] && l.to > future && l.has(t.UnixMilli()) }) {
+			return fmt.Errorf("the cluster's clock leapt over %s into the future: give a revision, or correct the clock and run the archiver", formatTime(t))
+		}
 	}
 	return nil
 }

@@ -107,6 +107,7 @@ func TestTimelineThatEndsInTheFuture(t *testing.T) {
 		c.skew = 0
 		c.write(3, time.Minute)
 		gap := c.times[len(c.log)-2]
+		wantRefusal(t, s.open(), Target{Time: gap}, "leapt over")
 		c.first = uint64(len(c.log))
 		archiveWrites(t, c, s, Options{Keep: 30 * day}, 3)
 		start(t, c, s, Options{})
