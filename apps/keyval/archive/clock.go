@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/core/fsm"
@@ -139,28 +140,42 @@ func (s *span) shown() (all, twice periods) {
 	return all, twice
 }
 
+// skipped returns the leaps out of a past in which a span begins, and into a future in which it ends. No
+// setback within the span explains them, and the cluster had other states at those times.
+func (s *span) skipped() (all periods) {
+	if len(s.bases) == 0 {
+		return nil
+	}
+	f := s.bases[0].folder
+	started, future := f.started(), time.Now().UnixMilli()+minLeap
+	resumed := f.parent != "" && !strings.HasPrefix(f.parent, f.run()) // so it may begin with old entries
+	behind := !resumed && slices.ContainsFunc(f.objects, func(o *object) bool { return !o.base && o.until < started-minLeap })
+	eras, leaps := splitAtSetbacks(s.objects)
+	for _, l := range leaps {
+		fromPast := behind && l.era == eras[0] && l.has(started)
+		toFuture := l.era == eras[len(eras)-1] && l.to > future
+		if fromPast || toFuture {
+			all = all.with(l.period)
+		}
+	}
+	return all
+}
+
 // restorable returns the times that select one state, except the future that a wrong clock has shown.
 func (s *span) restorable() periods {
 	all, twice := s.shown()
-	return all.without(twice...).without(laterThan(max(s.until, time.Now().UnixMilli())))
+	return all.without(twice...).without(s.skipped()...).without(laterThan(max(s.until, time.Now().UnixMilli())))
 }
 
 func (s *span) erasAt(t time.Time) []*era {
 	return filter(s.eras, func(e *era) bool { return e.times.has(t.UnixMilli()) })
 }
 
-// checkClock refuses a time that the leaders' clocks have shown twice, or have skipped on their way to a
-// future in which the span ends. The cluster may have gone on at that time, with its clock corrected.
+// checkClock refuses a time that the leaders' clocks have shown twice.
 func (s *span) checkClock(t time.Time) error {
 	if eras := s.erasAt(t); len(eras) > 1 {
 		back := eras[1].setback
 		return fmt.Errorf("%s is ambiguous, because the cluster's clock went back %v: give a revision", formatTime(t), period{back.to, back.from})
-	}
-	if future := time.Now().UnixMilli() + minLeap; s.until > future {
-		eras, leaps := splitAtSetbacks(s.objects)
-		if slices.ContainsFunc(leaps, func(l leap) bool { return l.era == eras[len(eras)-1] && l.to > future && l.has(t.UnixMilli()) }) {
-			return fmt.Errorf("the cluster's clock leapt over %s into the future: give a revision, or correct the clock and run the archiver", formatTime(t))
-		}
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func TestTimelineThatEndsInTheFuture(t *testing.T) {
 		c.skew = 0
 		c.write(3, time.Minute)
 		gap := c.times[len(c.log)-2]
-		wantRefusal(t, s.open(), Target{Time: gap}, "leapt over")
+		wantRefusal(t, s.open(), Target{Time: gap}, "does not have")
 		c.first = uint64(len(c.log))
 		archiveWrites(t, c, s, Options{Keep: 30 * day}, 3)
 		start(t, c, s, Options{})
@@ -127,5 +127,24 @@ func TestTimelineThatEndsInTheFuture(t *testing.T) {
 		if wantLoss(t, c, s, false); len(s.open().timelines) != 1 {
 			t.Errorf("got %v, want the earlier timeline pruned", s.open().Ranges())
 		}
+	})
+}
+
+func TestTimelineThatBeginsInThePast(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		archiveWrites(t, c, s, Options{}, 3)
+		c.skew = -10 * day
+		c.write(3, time.Minute)
+		c.first = uint64(len(c.log))
+		start(t, c, s, Options{})
+		c.write(1, time.Minute)
+		c.with(func() { c.skew = 0 })
+		c.write(3, time.Minute)
+
+		a := s.open()
+		wantRefusal(t, a, Target{Time: time.Now().Add(-5 * day)}, "does not have")
+		wantState(t, a, Target{Time: c.times[2]}, c, 3)
+		wantAll(t, a, c, len(c.log)-2)
+		wantLoss(t, c, s, false)
 	})
 }

@@ -112,7 +112,7 @@ func (s *status) setRanges(ranges []Range) {
 	slices.SortFunc(ranges, func(a, b Range) int { return a.From.Compare(b.From) })
 	covered := ranges[0].To
 	for _, r := range ranges[1:] {
-		if r.From.After(covered) {
+		if r.From.After(covered) && time.Until(r.From) < reportEvery { // a leap into the future is no gap yet
 			s.report.LastGap = r.From
 		}
 		if r.To.After(covered) {

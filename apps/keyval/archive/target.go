@@ -74,7 +74,7 @@ func (t Target) endsBy(o *object) bool {
 // base, so that an older state is not mistaken for it.
 func (s *span) mayHave(t Target) bool {
 	if !t.Time.IsZero() {
-		return s.erasAt(t.Time) != nil
+		return s.erasAt(t.Time) != nil && !s.skipped().has(t.Time.UnixMilli())
 	}
 	end := &object{last: s.last, revision: s.revision, until: s.until}
 	return t.isNewest() || len(s.bases) > 0 && t.follows(s.bases[0]) &&
