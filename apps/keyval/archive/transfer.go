@@ -134,7 +134,7 @@ func (r *resumingReader) Read(b []byte) (int, error) {
 		n, err := 0, r.connect()
 		if err == nil {
 			n, err = r.body.Read(b)
-			if r.offset += int64(n); err == nil || err == io.EOF { // a wrapped EOF is a failure
+			if r.offset += int64(n); err == nil || err == io.EOF { //nolint:errorlint // a wrapped EOF is a failure
 				return n, err
 			}
 		}

@@ -37,9 +37,9 @@ func callsOf(t *testing.T, w *virtualCluster, n *virtualNode) map[string]func() 
 		t.Fatal(err)
 	}
 	t.Cleanup(stream.Abort)
-	send := func(method, target string, fields mux.Fields) func() (any, error) {
+	put := func(target string, fields mux.Fields) func() (any, error) {
 		return func() (any, error) {
-			r, err := stream.Do(ctx, &mux.Operation{Method: method, Target: target, Fields: fields}, time.Time{})
+			r, err := stream.Do(ctx, &mux.Operation{Method: "PUT", Target: target, Fields: fields}, time.Time{})
 			return r.Status, err
 		}
 	}
@@ -71,11 +71,11 @@ func callsOf(t *testing.T, w *virtualCluster, n *virtualNode) map[string]func() 
 			r, err := n.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 2})
 			return r.GetGrantedTTL(), err
 		},
-		"PUT: 200":              send("PUT", "/key/plain", nil),
-		"PUT with prev: 200":    send("PUT", "/key/prev?prev=true", nil),
-		"conditional PUT: 200":  send("PUT", "/key/new", mux.Fields(nil).With("If-None-Match", "*")),
-		"failed condition: 412": send("PUT", "/key/missing", mux.Fields(nil).With("If-Match", "*")),
-		"rejected PUT: 404":     send("PUT", "/key/leased?lease=99", nil),
+		"PUT: 200":              put("/key/plain", nil),
+		"PUT with prev: 200":    put("/key/prev?prev=true", nil),
+		"conditional PUT: 200":  put("/key/new", mux.Fields(nil).With("If-None-Match", "*")),
+		"failed condition: 412": put("/key/missing", mux.Fields(nil).With("If-Match", "*")),
+		"rejected PUT: 404":     put("/key/leased?lease=99", nil),
 	}
 }
 

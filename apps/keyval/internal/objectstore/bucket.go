@@ -72,7 +72,7 @@ type download struct {
 
 func (d *download) Read(b []byte) (int, error) {
 	n, err := d.body.Read(b)
-	if err != io.EOF {
+	if err != io.EOF { //nolint:errorlint // a wrapped EOF is a failure
 		err = d.bucket.explain(d.call, err)
 	}
 	return n, err
