@@ -170,7 +170,6 @@ func (c *cluster) checkAccess(kv *client.Client) {
 		})
 	}
 	clear(c.announced)
-	c.replaceAdmin()
 }
 
 // restoreAccess restores the users from before an admin left, and undoes that.
@@ -182,6 +181,7 @@ func restoreAccess(c *cluster) {
 		c.fail("the restore has not brought back the backup's admin")
 	}
 	c.check()
+	c.replaceAdmin()
 	c.undo(u)
 }
 

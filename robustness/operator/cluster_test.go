@@ -214,6 +214,11 @@ func (c *cluster) bringUp(nodes ...*node) {
 
 // serving returns an error unless the nodes are voters of one cluster, and have caught up.
 func (c *cluster) serving(nodes []*node) error {
+	for _, n := range nodes { // this is much cheaper than a request
+		if !strings.Contains(n.output(), " serves http") {
+			return fmt.Errorf("%s has not said that it serves", n.id)
+		}
+	}
 	if err := c.readRootToken(); err != nil {
 		return err
 	}
@@ -238,7 +243,7 @@ func (c *cluster) serving(nodes []*node) error {
 
 // ask returns a node's own view of itself and its cluster.
 func (c *cluster) ask(n *node) (status api.Status, members api.Cluster, err error) {
-	kv, err := client.New([]string{c.url(n)}, client.Options{Timeout: time.Second, Token: c.token})
+	kv, err := client.New([]string{c.url(n)}, client.Options{Timeout: 5 * time.Second, Token: c.token})
 	c.must(err)
 	defer kv.Close()
 	if status, err = kv.Status(c.t.Context(), c.url(n)); err == nil {

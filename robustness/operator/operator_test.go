@@ -133,6 +133,7 @@ func (r *round) play(steps []procedure) (err error) {
 		steps[n].run(c)
 		c.bringUp(c.nodes...)
 		r.check()
+		c.replaceAdmin()
 		r.t.Logf("seed %d, %s (%.1f s)", r.seed, r.step, time.Since(began).Seconds())
 	}
 	return nil
@@ -152,6 +153,7 @@ func (r *round) open() {
 	}
 	for _, c := range r.clusters {
 		c.bringUp(c.nodes...)
+		c.replaceAdmin()
 	}
 	r.check()
 }
@@ -182,14 +184,14 @@ func (r *round) newPath(kind string) string {
 // patience bounds every wait. It is reached only if keyval hangs.
 const patience = 3 * time.Minute
 
-// await calls try until it succeeds.
+// await calls try until it succeeds. It backs off, because an attempt may start a process or set up TLS.
 func (r *round) await(what string, try func() error) {
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for first := time.Now(); ; time.Sleep(min(20*time.Millisecond+time.Since(first)/10, time.Second)) {
 		err := try()
 		if err == nil {
 			return
 		}
-		if time.Now().After(end) {
+		if time.Since(first) > patience {
 			r.fail("waited %v for %s: %v", patience, what, err)
 		}
 	}
