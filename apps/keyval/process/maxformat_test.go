@@ -276,6 +276,7 @@ func (h *heldCluster) use() {
 		h.must(binary, args...)
 	}
 	h.acked["team/secret"] = "new"
+	h.leader().mustAsk("POST", "/archives", `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`)
 	h.write(func(w *writes) { h.restart(h.leader(), binary, w) })
 	await(h.t, "a lease to expire", func() error { return h.leader().lacks("brief") })
 
