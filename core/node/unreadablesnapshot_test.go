@@ -48,6 +48,10 @@ func TestLeaderWithoutSnapshotHandsOver(t *testing.T) {
 				}
 				stores[0].broken.Store(true)
 				stores[1].broken.Store(both)
+				time.Sleep(time.Second) // a request with the deleted entries may be on its way
+				if oldest, _ := first.raft.Log.FirstIndex(); oldest <= behind.raft.LastIndex()+1 {
+					t.Fatalf("the log begins at %d, so a member at %d needs no snapshot", oldest, behind.raft.LastIndex())
+				}
 				term := first.Term()
 				net.heal(behind)
 				if both {

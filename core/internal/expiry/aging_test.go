@@ -12,7 +12,9 @@ import (
 func (l *fakeLog) electAfter(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
+	l.mu.Lock()
 	l.depose()
+	l.mu.Unlock()
 	synctest.Wait()
 }
 

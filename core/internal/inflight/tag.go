@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 
-	"github.com/forkbikash/keyval/client/api/mux"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
@@ -29,7 +28,7 @@ const (
 	fieldBytes  = len(fieldPrefix) + 2*tagBytes
 )
 
-func (t Tag) appendField(fields mux.Fields) mux.Fields {
+func (t Tag) appendField(fields []byte) []byte {
 	var b [tagBytes]byte
 	binary.BigEndian.PutUint64(b[:], t.Origin)
 	binary.BigEndian.PutUint64(b[8:], t.Number)
@@ -51,7 +50,7 @@ func Parse(text []byte) (t Tag, ok bool) {
 }
 
 // Cut reverses [Attempt.Prepend]. It removes nothing unless the first field is a valid tag.
-func Cut(fields mux.Fields) (t Tag, rest mux.Fields) {
+func Cut(fields []byte) (t Tag, rest []byte) {
 	if after, found := bytes.CutPrefix(fields, []byte(fieldPrefix)); found {
 		text, _, _ := bytes.Cut(after, []byte("\n"))
 		if t, ok := Parse(text); ok {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
@@ -126,8 +125,9 @@ func (t *Tracker) Forward(leader string) *Attempt {
 	return a
 }
 
-// Prepend returns the tag of a, followed by fields. The result is valid until a ends.
-func (a *Attempt) Prepend(fields mux.Fields) mux.Fields {
+// Prepend returns the tag of a, followed by fields, which are encoded as in streams of operations.
+// The result is valid until a ends.
+func (a *Attempt) Prepend(fields []byte) []byte {
 	if a == nil {
 		return fields
 	}

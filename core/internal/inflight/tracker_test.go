@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -136,14 +135,14 @@ func TestTagsNeedTheirVersion(t *testing.T) {
 
 func TestTagInFields(t *testing.T) {
 	a := newTracker().Forward("leader")
-	for _, others := range []mux.Fields{nil, mux.Fields(nil).With("If-Match", "*")} {
+	for _, others := range [][]byte{nil, []byte("\nIf-Match: *")} {
 		if tag, rest := Cut(a.Prepend(others)); tag != a.tag || string(rest) != string(others) {
 			t.Errorf("got %v and %q, want %v and %q", tag, rest, a.tag, others)
 		}
 	}
 	whole := string(a.Prepend(nil))
 	for _, bad := range []string{whole + "0", whole[:fieldBytes-1], whole[:fieldBytes-1] + "x", string(Tag{Origin: 1}.appendField(nil))} {
-		if tag, rest := Cut(mux.Fields(bad)); tag != (Tag{}) || string(rest) != bad {
+		if tag, rest := Cut([]byte(bad)); tag != (Tag{}) || string(rest) != bad {
 			t.Errorf("%q: got %v and %q, want no tag and all fields", bad, tag, rest)
 		}
 	}
