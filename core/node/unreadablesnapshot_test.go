@@ -36,10 +36,10 @@ func TestLeaderWithoutSnapshotHandsOver(t *testing.T) {
 				cfg.Snapshots, cfg.Timing.TrailingLogs = &stores[1], 1
 				second, behind := net.join(cfg), net.join(net.config("n2"))
 				net.isolate(behind)
-				time.Sleep(10 * time.Minute) // the leader stops keeping the log for it
 				for _, value := range strings.Fields("1 2 3 4 5") {
 					net.put(first, "key", value)
 				}
+				time.Sleep(2 * time.Minute) // the leader stops keeping the log for either follower
 				for _, n := range []*testNode{first, second} {
 					net.awaitKey(n, "key", "5")
 					if err := n.raft.Snapshot().Error(); err != nil {
