@@ -29,6 +29,7 @@ func TestUpgradeIsUndone(t *testing.T) {
 		t.Errorf("doctor does not show the hold: %s%s", got.stdout.String(), got.stderr.String())
 	}
 	h.use()
+	h.leader().mustAsk("POST", "/archives", `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`)
 
 	archive, backup := filepath.Join(h.dir, "archive"), filepath.Join(h.dir, "held.backup")
 	archiver := h.start(binary, "archive", "run", archive)
@@ -276,7 +277,6 @@ func (h *heldCluster) use() {
 		h.must(binary, args...)
 	}
 	h.acked["team/secret"] = "new"
-	h.leader().mustAsk("POST", "/archives", `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`)
 	h.write(func(w *writes) { h.restart(h.leader(), binary, w) })
 	await(h.t, "a lease to expire", func() error { return h.leader().lacks("brief") })
 
