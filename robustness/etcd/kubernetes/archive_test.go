@@ -46,12 +46,12 @@ func TestArchiveRebuildsLostCluster(t *testing.T) {
 
 	s.start()
 	list := s.must(listCommand("/var/lib/keyval-archive", s.url))
-	lost := strings.Fields(strings.Split(list, "\n")[1])
-	end, err := time.Parse(time.RFC3339, lost[3])
+	listed := strings.Fields(strings.Split(list, "\n")[1])
+	end, err := time.Parse(time.RFC3339, listed[3])
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.must(restoreCommand("/var/lib/keyval-archive", s.url, "$LOST", lost[0], "/etc/keyval-archive.key", "archive.key"))
+	s.must(restoreCommand("/var/lib/keyval-archive", s.url, "$LOST", listed[0], "/etc/keyval-archive.key", "archive.key"))
 	p = s.startControlPlane() // its user exists only in the archive
 	w.controlPlane = p
 	w.checkAcknowledged()
