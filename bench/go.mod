@@ -3,13 +3,13 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102134925-4ccf9bd2d7e8
-	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/core v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/core v0.0.0-20270102174702-ec614d19fae8
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/transport v0.0.0-20270102133652-3d7aa0878729
+	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/transport v0.0.0-20270102174702-ec614d19fae8
 	github.com/hashicorp/raft v1.7.3
 	golang.org/x/sys v0.51.0
 )

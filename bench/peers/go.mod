@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102134925-4ccf9bd2d7e8
-	github.com/forkbikash/keyval/client v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/transport v0.0.0-20270102133652-3d7aa0878729
+	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/transport v0.0.0-20270102174702-ec614d19fae8
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
