@@ -121,7 +121,7 @@ func (c *countdowns) applied(commands []*pb.Command, results []fsm.Result, state
 			continue
 		}
 		l, found := state.FindLease(id)
-		c.note(id, l, found, begins && !results[i].Repeated) // a retry leaves the generation as it is
+		c.note(id, l, found, begins && !results[i].Repeated) // a retry does not change the generation
 	}
 }
 
