@@ -7,7 +7,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270102174702-ec614d19fae8
 	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8
-	github.com/forkbikash/keyval/core v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/core v0.0.0-20270102180350-6404efaeb62d
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6

@@ -6,7 +6,7 @@ require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8
-	github.com/forkbikash/keyval/core v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/core v0.0.0-20270102180350-6404efaeb62d
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8

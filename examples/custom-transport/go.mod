@@ -43,7 +43,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102174702-ec614d19fae8 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102180350-6404efaeb62d // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270102174702-ec614d19fae8 // indirect

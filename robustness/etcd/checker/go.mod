@@ -30,7 +30,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270102174702-ec614d19fae8 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270102174702-ec614d19fae8 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270102180350-6404efaeb62d // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang-jwt/jwt/v5 v5.3.1 // indirect
