@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // movedNetwork drops the packets to hosts whose name begins with "old".
@@ -19,7 +20,7 @@ func (movedNetwork) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
-	body := io.NopCloser(strings.NewReader(`{"cluster_id":"cluster","node":{"id":"b"}}`))
+	body := io.NopCloser(strings.NewReader(`{"cluster_id":"cluster","node_id":"b","node":{"id":"b"}}`))
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{api.HeaderNode: {"b"}}, Body: body}, nil
 }
 
@@ -49,4 +50,18 @@ func TestOldAddressesDoNotDelayNewOnes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOldAddressesDoNotDelayComparisons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, c := &fakeCompared{got: map[string]map[uint64]uint64{}}, quietClient()
+		for _, p := range []node.Peer{{ID: "a", HTTPAddr: "old1"}, {ID: "b", HTTPAddr: "new"}, {ID: "c", HTTPAddr: "old2"}} {
+			f.members = append(f.members, node.Member{Peer: p})
+		}
+		c.HTTP = &http.Client{Transport: movedNetwork{}}
+		go compareOnce(t.Context(), f, c)
+		if synctest.Wait(); f.got["b"] == nil {
+			t.Error("the comparison with b waits for the other members")
+		}
+	})
 }

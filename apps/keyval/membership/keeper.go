@@ -333,24 +333,32 @@ func CompareStates(ctx context.Context, n comparedNode, c *Client) {
 	}
 }
 
+// compareOnce compares each answer as it arrives. A busy node keeps its checksums only for seconds, so after
+// waiting for a silent member it would have no index in common with the earlier answers.
 func compareOnce(ctx context.Context, n comparedNode, c *Client) {
-	cluster, others := n.Cluster(), map[string]map[uint64]uint64{}
+	var comparing sync.Mutex
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	cluster := n.Cluster()
 	for _, m := range cluster.Members {
 		addr := c.AddrOf(m.Peer)
 		if m.ID == n.ID() || addr == "" {
 			continue
 		}
-		var answer api.Checksums
-		if err := c.Call(ctx, RequestTimeout, http.MethodGet, addr, "/checksums", nil, &answer); err != nil {
-			c.Log.Debug("cannot compare state with a member", "member", m.ID, "error", err)
-			continue
-		}
-		// Another node may have the address by now.
-		if answer.NodeID == m.ID && answer.ClusterID == cluster.ClusterID {
-			others[m.ID] = parseChecksums(answer.Checksums)
-		}
+		asking.Go(func() {
+			var answer api.Checksums
+			if err := c.Call(ctx, RequestTimeout, http.MethodGet, addr, "/checksums", nil, &answer); err != nil {
+				c.Log.Debug("cannot compare state with a member", "member", m.ID, "error", err)
+				return
+			}
+			// Another node may have the address by now.
+			if answer.NodeID == m.ID && answer.ClusterID == cluster.ClusterID {
+				comparing.Lock()
+				defer comparing.Unlock()
+				n.CompareStates(map[string]map[uint64]uint64{m.ID: parseChecksums(answer.Checksums)})
+			}
+		})
 	}
-	n.CompareStates(others)
 }
 
 func parseChecksums(written map[uint64]string) map[uint64]uint64 {

@@ -112,9 +112,9 @@ type fakeCompared struct {
 
 func (*fakeCompared) ID() string { return "n0" }
 func (f *fakeCompared) Cluster() node.Cluster {
-	return node.Cluster{ClusterID: "c", Members: f.members}
+	return node.Cluster{ClusterID: "cluster", Members: f.members}
 }
-func (f *fakeCompared) CompareStates(others map[string]map[uint64]uint64) { f.got = others }
+func (f *fakeCompared) CompareStates(others map[string]map[uint64]uint64) { maps.Copy(f.got, others) }
 
 // Each other member is asked, and only an answer from that member counts.
 func TestCompareOnce(t *testing.T) {
@@ -122,13 +122,13 @@ func TestCompareOnce(t *testing.T) {
 		return peer(t, says(http.StatusOK, "application/json", id,
 			`{"node_id":"`+id+`","cluster_id":"`+cluster+`","command_version":`+version+`,"checksums":{"64":"f00000000000000a","65":"1"}}`))
 	}
-	f := &fakeCompared{}
+	f := &fakeCompared{got: map[string]map[uint64]uint64{}}
 	for id, addr := range map[string]string{
 		"n0": "127.0.0.1:1", "unknown": "",
-		"same":    answer("same", "c", "1"),
-		"moved":   answer("other", "c", "1"),
+		"same":    answer("same", "cluster", "1"),
+		"moved":   answer("other", "cluster", "1"),
 		"founded": answer("founded", "d", "1"),
-		"newer":   answer("newer", "c", "1000"),
+		"newer":   answer("newer", "cluster", "1000"),
 		"older":   peer(t, says(http.StatusNotFound, "application/problem+json", "older", `{"code":"not_found"}`)),
 	} {
 		f.members = append(f.members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: addr}})
