@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
@@ -473,19 +475,56 @@ func (h *Handler) pageFromPeer(w *response, r *http.Request, info readInfo, l li
 	if err != nil {
 		return false
 	}
+	var reserving sync.Mutex
+	reserve := func(size int) error {
+		reserving.Lock()
+		defer reserving.Unlock()
+		return h.memory.reserve(w, r, size)
+	}
+	target := r.URL.EscapedPath() + "?" + query.Encode()
+	id, body := h.firstAnswer(ctx, func(ctx context.Context, member node.Peer) ([]byte, error) {
+		body, err := h.leader.GetFor(ctx, onBehalfOf, member, target, reserve)
+		if err != nil {
+			h.opts.Logger.Debug("cannot get a page of a listing from another node", "node", member.ID, "revision", l.Revision, "error", err)
+		}
+		return body, err
+	})
+	if id == "" {
+		return false
+	}
+	w.Header()[headerNode] = []string{id}
+	setReadHeaders(w.Header(), info, node.Read{Revision: l.Revision, Term: h.node.Term()})
+	h.send(w, http.StatusOK, typeJSON, body)
+	return true
+}
+
+// peerStagger is how long a member may take to answer before the next is asked too.
+const peerStagger = 250 * time.Millisecond
+
+// firstAnswer asks the other members in turn, and returns the first success. The id is empty if there is none.
+func (h *Handler) firstAnswer(ctx context.Context, ask func(context.Context, node.Peer) ([]byte, error)) (id string, body []byte) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var asking sync.WaitGroup
+	var first sync.Once
 	for _, m := range h.node.Cluster().Members {
 		if m.ID == h.node.ID() || m.HTTPAddr == "" {
 			continue
 		}
-		body, err := h.leader.GetFor(ctx, onBehalfOf, m.Peer, r.URL.EscapedPath()+"?"+query.Encode(), func(size int) error { return h.memory.reserve(w, r, size) })
-		if err != nil {
-			h.opts.Logger.Debug("another node does not have the revision of a listing either", "node", m.ID, "revision", l.Revision, "error", err)
-			continue
+		failed := make(chan struct{})
+		asking.Go(func() {
+			answer, err := ask(ctx, m.Peer)
+			if err != nil {
+				close(failed)
+				return
+			}
+			first.Do(func() { id, body = m.ID, answer })
+			cancel()
+		})
+		if !await.SleepOrWake(ctx, peerStagger, failed) {
+			break
 		}
-		w.Header()[headerNode] = []string{m.ID}
-		setReadHeaders(w.Header(), info, node.Read{Revision: l.Revision, Term: h.node.Term()})
-		h.send(w, http.StatusOK, typeJSON, body)
-		return true
 	}
-	return false
+	asking.Wait()
+	return id, body
 }

@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -381,4 +383,33 @@ func TestListingContinuesAtAnotherNode(t *testing.T) {
 	if resp.StatusCode != http.StatusOK || body != want || resp.Header.Get(api.HeaderNode) != "n1" || resp.Header.Get(api.HeaderRevision) != "10" {
 		t.Errorf("got %d %s %v, want %s", resp.StatusCode, body, resp.Header, want)
 	}
+}
+
+func TestSilentMembersDoNotDelayListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, other := newKeepingNode("n1"), newKeepingNode("n2")
+		one.write("old")
+		other.write("old")
+		other.write("new")
+		for _, id := range []string{"old1", "old2", "old3", "n1", "spare"} {
+			other.members = append(other.members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: id + ":80"}})
+		}
+		keeper := serveInBubble(t, New(one, Options{}))
+		h := New(other, Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			switch addr {
+			case "n1:80":
+				return keeper.dial(ctx, network, addr)
+			case "spare:80":
+				t.Error("a member was asked after another had answered")
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}})
+		defer h.Close()
+		began := time.Now()
+		w := call(h, "GET", "/keys?cursor="+cursor{10, fsm.Range{From: "4"}}.String(), "")
+		if took := time.Since(began); w.Code != http.StatusOK || took > time.Second {
+			t.Errorf("got %d %s after %v of virtual time, want 200 within a second", w.Code, w.Body, took)
+		}
+	})
 }
