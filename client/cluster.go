@@ -67,9 +67,10 @@ func (c *Client) Compact(ctx context.Context, revision uint64) error {
 func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 	err = c.getJSON(ctx, "/cluster", &members)
 	if errors.Is(err, ErrSeveralClusters) {
-		apart := newClusterState(0) // other calls must not adopt this node's cluster
-		apart.anyCluster.Store(true)
-		err = c.doJSON(ctx, &call{method: http.MethodGet, path: "/cluster", state: apart}, &members)
+		var a response // of a call without a state, which adopts no cluster
+		if a, err = c.doWithRetries(ctx, &call{method: http.MethodGet, path: "/cluster"}); err == nil {
+			err = unmarshal(a.body, &members)
+		}
 	}
 	return members, err
 }

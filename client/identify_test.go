@@ -49,13 +49,16 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			n := &network{nodes: nodes}
+			var c *client.Client
+			for range 20 { // each begins at a random endpoint
+				c = n.client(t)
+				if _, err := c.Members(t.Context()); err != nil {
+					t.Errorf("%s: Members: %v", name, err)
+				}
+			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			n := &network{nodes: nodes}
-			c := n.client(t)
-			if _, err := c.Members(ctx); err != nil {
-				t.Errorf("%s: Members: %v", name, err)
-			}
 			refused := func(_ any, err error) {
 				t.Helper()
 				if !errors.Is(err, client.ErrSeveralClusters) || errors.Is(err, client.ErrUnknownOutcome) {
