@@ -30,9 +30,7 @@ func run(root string) error {
 	errs := []error{
 		all.commit.draw(filepath.Join(dir, "commit.svg")),
 		drawPeers(all.files["peers.txt"], filepath.Join(dir, "peers.svg")),
-	}
-	if f := all.files[steadyFile]; f != nil {
-		errs = append(errs, drawSteady(f, filepath.Join(dir, "steady.svg")))
+		drawSteady(all.files[steadyFile], filepath.Join(dir, "steady.svg")),
 	}
 	for name, text := range texts {
 		errs = append(errs, os.WriteFile(name, []byte(text), 0o644))

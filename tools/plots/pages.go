@@ -15,12 +15,9 @@ type published struct {
 }
 
 func load(dir string) (p published, err error) {
-	names := []string{"commit.txt"}
+	names := []string{"commit.txt", steadyFile}
 	for _, t := range tables {
 		names = append(names, t.from)
-	}
-	if _, err := os.Stat(filepath.Join(dir, steadyFile)); err == nil {
-		names = append(names, steadyFile)
 	}
 	p.files = make(map[string]*results)
 	for _, name := range names {
@@ -34,19 +31,15 @@ func load(dir string) (p published, err error) {
 
 // pages returns the up-to-date text of each page, by its path.
 func (p published) pages(root string) (map[string]string, error) {
+	tails, err := steadyText(p.files[steadyFile])
+	if err != nil {
+		return nil, err
+	}
 	parts := map[string]map[string]string{
 		"README.md":                        {"commit.txt": p.commit.summary(), "kubernetes": p.kubernetesSummary(), "failover": failoverSummary(p.files["failover.txt"])},
-		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64")},
+		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails},
 	}
-	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"]}}
-	if f := p.files[steadyFile]; f != nil {
-		text, err := steadyText(f)
-		if err != nil {
-			return nil, err
-		}
-		page := filepath.Join("docs", performance)
-		parts[page][steadyFile], sources[page] = text, append(sources[page], f)
-	}
+	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"], p.files[steadyFile]}}
 	for _, t := range tables {
 		text, err := t.text(p.files[t.from])
 		if err != nil {
