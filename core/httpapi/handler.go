@@ -252,8 +252,8 @@ func New(n Node, o Options) *Handler {
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.leader.UsePeerPort(h.opts.PeerPort)
-	h.retrier.Node = h.optional.elections
 	h.writes = inflight.Of(n)
+	h.retrier.Node, h.retrier.Electing = h.optional.elections, h.writes.Electing
 	h.start = h.opts.Now()
 	h.service = h.newService()
 	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/failover"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -89,7 +90,7 @@ func New(n Node, clusterID string, dial Dial) *Link {
 		newest: [2]*stream{{}, {}},
 	}
 	l.changes, _ = n.(failover.Node)
-	l.reads.Node = l.changes
+	l.reads.Node, l.reads.Electing = l.changes, inflight.Of(n).Electing
 	l.transport.Store(&http.Transport{
 		Proxy: nil, // peers are reached directly, whatever the environment says
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -20,7 +20,10 @@ func bubble(t *testing.T, f func(t *testing.T, net *network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := &network{t: t, nodes: map[string]*testNode{}}
-		defer net.stop()
+		defer func() {
+			net.stop()
+			time.Sleep(2 * cmp.Or(net.timeout, time.Second)) // closing raft's transport does not end its requests
+		}()
 		f(t, net)
 	})
 }

@@ -1,7 +1,8 @@
 package node
 
 import (
-	"sync/atomic"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,27 +13,44 @@ import (
 // newTracker returns the tracker of n's writes in flight.
 func newTracker(n *Node) *inflight.Tracker {
 	timeout := n.cfg.Timing.HeartbeatTimeout
-	// A leader that was paused finds its successor's requests waiting. Any other has already waited for a quorum.
-	cfg := inflight.Config{FollowerWait: timeout, LeaderWait: timeout / 5}
+	cfg := inflight.Config{MinWait: timeout / 5, FollowerWait: timeout}
 	if n.lease.watcher == nil { // without early elections, Raft's timer takes this long at most
 		cfg.FollowerWait = 3 * timeout
 	}
 	return inflight.New(cfg, host{n})
 }
 
-// campaigns records when another member last asked for a pre-vote. On slow disks, that is the only sign
-// of an election for seconds.
-type campaigns struct{ last atomic.Pointer[time.Time] }
-
-func (c *campaigns) note(request any) {
-	if _, ok := request.(*raft.RequestPreVoteRequest); ok {
-		c.last.Store(new(time.Now()))
-	}
+// campaigns records which other voters have lately asked for a pre-vote, and when.
+type campaigns struct {
+	mu   sync.Mutex
+	last map[string]time.Time
 }
 
-func (c *campaigns) within(d time.Duration) bool {
-	last := c.last.Load()
-	return last != nil && time.Since(*last) < d
+// note records a request, and forgets those that are older than keep.
+func (c *campaigns) note(request any, keep time.Duration) {
+	r, ok := request.(*raft.RequestPreVoteRequest)
+	if !ok {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[string]time.Time{}
+	}
+	maps.DeleteFunc(c.last, func(_ string, at time.Time) bool { return time.Since(at) > keep })
+	c.last[string(r.ID)] = time.Now()
+}
+
+// within returns how many voters have asked in the last d.
+func (c *campaigns) within(d time.Duration) (voters int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, at := range c.last {
+		if time.Since(at) < d {
+			voters++
+		}
+	}
+	return voters
 }
 
 func (h host) TermOf(leader string) uint64 {
@@ -55,8 +73,12 @@ func (h host) SeesElection(term uint64) bool {
 	if l := n.heard.Load(); n.Term() > term || l != nil && l.term > term {
 		return true
 	}
-	savesTerm := n.raft.State() == raft.Candidate && n.waitsForDisk(slowWrite)
-	return savesTerm || n.campaigns.within(n.cfg.Timing.HeartbeatTimeout)
+	others := n.campaigns.within(min(n.cfg.Timing.HeartbeatTimeout, time.Since(n.raft.LastContact())))
+	return n.raft.Voting() || others > 0 && others+1 >= n.quorum()
+}
+
+func (h host) CutOff(d time.Duration) bool {
+	return h.n.raft.CutOff() || time.Since(h.n.raft.LastContact()) >= d
 }
 
 func (h host) Stuck() bool {

@@ -14,6 +14,9 @@ import (
 const (
 	// maxWait is how long a request waits for a leader.
 	maxWait = 500 * time.Millisecond
+	// electionWait replaces it once a majority is seen to be electing one. It ends before the Go client
+	// gives up on an attempt, whose outcome would then be unknown.
+	electionWait = 2500 * time.Millisecond
 	// minWait is how long it still waits if its first attempt has used up that time. A leader that was
 	// paused needs a moment to hear from its successor.
 	minWait = 200 * time.Millisecond
@@ -33,7 +36,8 @@ type Node interface {
 // can then try another node, and one whose deadline passes still knows that nothing was changed.
 // It is safe for concurrent use.
 type Retrier struct {
-	Node Node // nil means that nothing is repeated
+	Node     Node        // nil means that nothing is repeated
+	Electing func() bool // reports whether a majority is electing a leader
 
 	failing atomic.Pointer[time.Time] // since when; nil if the last request reached a leader
 }
@@ -45,8 +49,9 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 		_, err := try()
 		return err
 	}
-	until := time.Now().Add(maxWait)
-	for first := true; ; first = false {
+	began, wait := time.Now(), maxWait
+	var failed time.Time // first
+	for {
 		before := r.Node.LeaderChange()
 		again, err := try()
 		if !again {
@@ -55,11 +60,14 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 			}
 			return err
 		}
-		if first && time.Until(until) < minWait {
-			until = time.Now().Add(minWait)
+		if failed.IsZero() {
+			failed = time.Now()
+		}
+		if r.Electing() {
+			wait = electionWait
 		}
 		if now := r.Node.LeaderChange(); now.Next == before.Next || now.Leader == "" {
-			left := min(time.Until(until), r.patience(now))
+			left := min(max(wait-time.Since(began), minWait-time.Since(failed)), r.patience(now, wait))
 			if left <= 0 {
 				return err
 			}
@@ -72,14 +80,14 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 }
 
 // patience records a failure, and returns how much longer the outage counts as an election.
-func (r *Retrier) patience(c node.LeaderChange) time.Duration {
+func (r *Retrier) patience(c node.LeaderChange, wait time.Duration) time.Duration {
 	if c.Leader == "" {
-		return maxWait - time.Since(c.At)
+		return wait - time.Since(c.At)
 	}
 	since := r.failing.Load()
 	if since == nil || since.Before(c.At) {
 		since = new(time.Now())
 		r.failing.Store(since)
 	}
-	return maxUnreachable - time.Since(*since)
+	return max(wait, maxUnreachable) - time.Since(*since)
 }

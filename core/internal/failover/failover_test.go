@@ -21,15 +21,19 @@ func TestRetrier(t *testing.T) {
 	const ms, never = time.Millisecond, time.Hour
 	for name, c := range map[string]struct {
 		leader           string
+		electing         bool
 		elected, timeout time.Duration
 		waits            []time.Duration // of consecutive requests
 		want             error
 	}{
-		"an election":                   {"", 23 * ms, never, []time.Duration{23 * ms, 0}, nil},
-		"the leader is replaced":        {"old", 321 * ms, never, []time.Duration{321 * ms, 0}, nil},
-		"no quorum":                     {"", never, never, []time.Duration{500 * ms, 0}, node.ErrNoLeader},
-		"the leader stays out of reach": {"old", never, never, []time.Duration{500 * ms, 500 * ms, 0}, node.ErrNoLeader},
-		"the request times out":         {"", never, 70 * ms, []time.Duration{70 * ms}, node.ErrNoLeader},
+		"an election":                   {"", false, 23 * ms, never, []time.Duration{23 * ms, 0}, nil},
+		"the leader is replaced":        {"old", false, 321 * ms, never, []time.Duration{321 * ms, 0}, nil},
+		"a slow election":               {"", true, 2010 * ms, never, []time.Duration{2010 * ms, 0}, nil},
+		"the leader is replaced slowly": {"old", true, 2010 * ms, never, []time.Duration{2010 * ms, 0}, nil},
+		"an endless election":           {"", true, never, never, []time.Duration{2500 * ms, 0}, node.ErrNoLeader},
+		"no quorum":                     {"", false, never, never, []time.Duration{500 * ms, 0}, node.ErrNoLeader},
+		"the leader stays out of reach": {"old", false, never, never, []time.Duration{500 * ms, 500 * ms, 0}, node.ErrNoLeader},
+		"the request times out":         {"", false, never, 70 * ms, []time.Duration{70 * ms}, node.ErrNoLeader},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,7 +45,7 @@ func TestRetrier(t *testing.T) {
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 				defer cancel()
-				r := Retrier{Node: n}
+				r := Retrier{Node: n, Electing: func() bool { return c.electing }}
 				for i, want := range c.waits {
 					began := time.Now()
 					err := r.Do(ctx, func() (bool, error) {
@@ -63,7 +67,7 @@ func TestRequestOfPausedLeaderStillWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNode)
 		n.change.Store(&node.LeaderChange{Leader: "self"})
-		r := Retrier{Node: n}
+		r := Retrier{Node: n, Electing: func() bool { return false }}
 		err := r.Do(t.Context(), func() (bool, error) {
 			if n.LeaderChange().Leader != "self" {
 				return false, nil

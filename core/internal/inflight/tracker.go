@@ -30,16 +30,21 @@ type Node interface {
 	// HeardLeader reports whether the node still follows the leader of term, and has heard from it
 	// after the given time.
 	HeardLeader(term uint64, after time.Time) bool
-	// SeesElection reports whether there is a sign of an election that ends term.
+	// SeesElection reports whether there is a sign that a majority is electing a leader after term.
 	SeesElection(term uint64) bool
+	// CutOff reports whether the node has failed to reach a majority, or has heard no leader for d.
+	CutOff(d time.Duration) bool
 	// Stuck reports whether the node cannot apply entries, because it has stopped or its disk hangs.
 	Stuck() bool
 }
 
 // Config says how long a node waits for a sign of an election. Without one, it probably has no quorum.
 type Config struct {
-	FollowerWait time.Duration // after it has lost the leader's response
-	LeaderWait   time.Duration // after it has lost leadership
+	// MinWait is for a node that was paused, and finds the new leader's requests waiting.
+	MinWait time.Duration
+	// FollowerWait is for a follower that has lost the leader's response, unless it is cut off. A leader
+	// that steps down has already waited for a quorum.
+	FollowerWait time.Duration
 }
 
 // A Tracker matches a node's open attempts with the entries that it applies. It is safe for
@@ -179,7 +184,7 @@ func (e *Entry) Await(ctx context.Context) ([]fsm.Result, Outcome) {
 	if e.t == nil {
 		return nil, Unknown
 	}
-	if o := e.t.await(ctx, &e.outcome, e.term, e.t.cfg.LeaderWait); o != Applied {
+	if o := e.t.await(ctx, &e.outcome, e.term, e.t.cfg.MinWait); o != Applied {
 		return nil, o
 	}
 	return e.results, Applied
@@ -189,25 +194,37 @@ func (e *Entry) Await(ctx context.Context) ([]fsm.Result, Outcome) {
 func (t *Tracker) await(ctx context.Context, outcome *Outcome, term uint64, patience time.Duration) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, max(maxWait, patience))
 	defer cancel()
-	until, electing := time.Now().Add(patience), false
+	began, electing := time.Now(), false
 	for {
 		decided := t.decided.Next()
 		t.mu.Lock()
 		o := *outcome
 		t.mu.Unlock()
 		electing = electing || t.node.SeesElection(term)
-		switch {
+		switch waited := time.Since(began); {
 		case o != open:
 			return o
-		case ctx.Err() != nil, t.node.Stuck(), t.node.HeardLeader(term, until):
+		case ctx.Err() != nil, t.node.Stuck(), t.node.HeardLeader(term, began.Add(patience)):
 			return Unknown
-		case !electing && !time.Now().Before(until):
+		case !electing && waited >= t.cfg.MinWait && (waited >= patience || t.node.CutOff(patience)):
 			return Unknown
 		case rule.Off(rule.LaterTerm) && electing:
 			return Lost
 		}
 		await.SleepOrWake(ctx, checkInterval, decided)
 	}
+}
+
+// Electing reports whether the node sees an election whose winner's entries it has yet to apply. It
+// returns false if t is nil.
+func (t *Tracker) Electing() bool {
+	if t == nil {
+		return false
+	}
+	t.mu.Lock()
+	term := t.term
+	t.mu.Unlock()
+	return t.node.SeesElection(term) && !t.node.Stuck()
 }
 
 // KeepsResults reports whether [Tracker.Applied] may keep the slice of results of the next entry.

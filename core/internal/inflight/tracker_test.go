@@ -13,14 +13,15 @@ import (
 
 // fakeNode follows "leader" in term 5.
 type fakeNode struct {
-	version                uint32
-	hears, electing, stuck bool
+	version                        uint32
+	hears, electing, cutOff, stuck bool
 }
 
-func (n fakeNode) Version() uint32          { return n.version }
-func (n fakeNode) TermOf(id string) uint64  { return map[string]uint64{"leader": 5}[id] }
-func (n fakeNode) SeesElection(uint64) bool { return n.electing }
-func (n fakeNode) Stuck() bool              { return n.stuck }
+func (n fakeNode) Version() uint32           { return n.version }
+func (n fakeNode) TermOf(id string) uint64   { return map[string]uint64{"leader": 5}[id] }
+func (n fakeNode) SeesElection(uint64) bool  { return n.electing }
+func (n fakeNode) CutOff(time.Duration) bool { return n.cutOff }
+func (n fakeNode) Stuck() bool               { return n.stuck }
 
 func (n fakeNode) HeardLeader(_ uint64, after time.Time) bool {
 	return n.hears && !time.Now().Before(after)
@@ -97,11 +98,12 @@ func TestWaitsOnlyForAnElection(t *testing.T) {
 		node          fakeNode
 		timeout, want time.Duration
 	}{
-		"no quorum":           {fakeNode{}, time.Hour, time.Second},
+		"no quorum":           {fakeNode{cutOff: true}, time.Hour, time.Second / 5},
+		"no sign":             {fakeNode{}, time.Hour, time.Second},
 		"the leader stays":    {fakeNode{electing: true, hears: true}, time.Hour, time.Second},
 		"a hung disk":         {fakeNode{electing: true, stuck: true}, time.Hour, 0},
 		"the call times out":  {fakeNode{electing: true}, 3 * time.Second, 3 * time.Second},
-		"an endless election": {fakeNode{electing: true}, time.Hour, maxWait},
+		"an endless election": {fakeNode{electing: true, cutOff: true}, time.Hour, maxWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,7 +111,7 @@ func TestWaitsOnlyForAnElection(t *testing.T) {
 				defer cancel()
 				c.node.version = command.Version
 				began := time.Now()
-				_, got := New(Config{FollowerWait: time.Second}, c.node).Forward("leader").Await(ctx)
+				_, got := New(Config{MinWait: time.Second / 5, FollowerWait: time.Second}, c.node).Forward("leader").Await(ctx)
 				if took := time.Since(began); got != Unknown || took != c.want {
 					t.Errorf("got outcome %d after %v, want an unknown one after %v", got, took, c.want)
 				}

@@ -35,6 +35,7 @@ type detector struct {
 	lostAt    time.Time
 	doubt     doubt // the last one, unless a probe has dispelled it
 	suspected bool  // the probe for that doubt has failed
+	cutOff    doubt // the last one during which a majority was out of reach
 	delay     time.Duration
 	delayAt   time.Time
 }
@@ -109,6 +110,12 @@ func (d *detector) set(about doubt, suspected bool) {
 	d.doubt, d.suspected = about, suspected
 }
 
+func (d *detector) setCutOff(about doubt) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cutOff = about
+}
+
 // NoteDisconnect is called when the last connection from a peer has ended. It does not block.
 func (r *Raft) NoteDisconnect(id raft.ServerID) {
 	if _, leader := r.LeaderWithID(); id != leader {
@@ -128,6 +135,14 @@ func (r *Raft) Doubted(leader raft.ServerID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return disconnected || d.doubt.leader == leader && d.doubt.contact.Equal(contact)
+}
+
+// CutOff reports whether this node has failed to reach a majority since its last contact with a leader.
+func (r *Raft) CutOff() bool {
+	d, contact := &r.detector, r.LastContact()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.cutOff.leader != "" && d.cutOff.contact.Equal(contact)
 }
 
 // suspects reports whether this node suspects its leader, which leads in term.

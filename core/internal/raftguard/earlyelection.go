@@ -83,6 +83,9 @@ func (r *Raft) seekElection(ctx context.Context, about doubt) {
 			return
 		}
 		if len(verdicts)-count(unreachable) < needed && !rule.Off(rule.OwnFault) {
+			if r.isElector() { // others ask nobody
+				r.detector.setCutOff(about)
+			}
 			return
 		}
 		majority := count(agrees) >= needed || rule.Off(rule.EarlyMajority)

@@ -62,6 +62,9 @@ func (b *ballot) isBusy() bool {
 	return b.busy()
 }
 
+// Voting reports whether an election that this node takes part in is waiting for disks.
+func (r *Raft) Voting() bool { return r.ballot.isBusy() }
+
 func (b *ballot) update(change func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
