@@ -69,7 +69,8 @@ type EarlierCluster struct {
 // ArchiveStatus is what a cluster knows about an archive.
 type ArchiveStatus struct {
 	Archive
-	// Started is the time of the first report.
+	// Started is the time of the first report. It is zero for an archive that is known only from the restored
+	// backup of another cluster, and is not monitored.
 	Started  time.Time `json:"started"`
 	Warnings []Warning `json:"warnings,omitempty"`
 }

@@ -15,7 +15,8 @@ import (
 const maxArchives = 8
 
 // Archives returns copies of what has been reported about each archive, ordered by name. Like the
-// members, the reports belong to the running cluster, so a restore keeps them.
+// members, the reports belong to the running cluster, so a restore keeps them. An archive without
+// a start time is known only from the restored backup of another cluster.
 //
 // A copy has its earlier cluster only if this state lacks some of that cluster's entries.
 func (s *State) Archives() (all []*pb.Archive) {
@@ -39,17 +40,37 @@ func (s *State) Archives() (all []*pb.Archive) {
 // creates no revision. The caller holds the lock.
 func (s *State) lacksEarlier(a *pb.Archive) (kept uint64, lacks bool) {
 	c, end := &s.clock, a.GetEarlier()
-	at := slices.IndexFunc(c.restores, func(r restoreGap) bool {
-		return r.backup.revision <= end.GetRevision() && end.GetRevision() < r.revision
-	})
-	if at < 0 {
+	gap, _ := c.gapBefore(mark{end.GetRevision(), end.GetTimeMs()})
+	if gap == nil {
 		return 0, false
 	}
-	gap := &c.restores[at]
-	later := cmp.Or(cmp.Compare(end.GetTimeMs(), c.wall(gap.backup.time)), cmp.Compare(end.GetRevision(), gap.backup.revision)) > 0
 	replaced := end.GetTimeMs() <= c.wall(gap.time) || s.cluster.descendsFrom(end.GetClusterId(), 0)
 	recent := c.now-gap.time < int64(a.GetKeepSeconds())*1000
-	return gap.backup.revision, later && replaced && recent
+	return min(gap.backup.revision, end.GetRevision()), replaced && recent
+}
+
+// gapBefore returns the gap that has skipped another cluster's keys or access rules up to a moment, or nil,
+// and the last moment of which it has kept both. Their times are Unix milliseconds.
+func (c *clock) gapBefore(end mark) (*restoreGap, mark) {
+	for i := range c.restores {
+		gap := &c.restores[i]
+		from := *cmp.Or(gap.access, &mark{gap.backup.revision, c.wall(gap.backup.time)})
+		within := from.revision <= end.revision && end.revision < gap.revision
+		if within && from.time <= end.time && from != end {
+			return gap, from
+		}
+	}
+	return nil, mark{}
+}
+
+// olderAccess returns the moment from which this state's access rules continue, if they may lack changes that
+// another cluster's backup has. A restore of only its data closes the gap for the keys, but revokes nothing.
+func (s *State) olderAccess(backup *State) *mark {
+	gap, from := s.clock.gapBefore(mark{backup.revision, backup.clock.wall(backup.clock.now)})
+	if gap == nil || s.Access().Hash() == backup.Access().Hash() {
+		return nil
+	}
+	return &from
 }
 
 // keepsEarlier reports whether a report must not replace the earlier cluster. After a second recovery, the
@@ -68,6 +89,19 @@ func (c *cluster) findArchive(name string) (at int, found bool) {
 	return slices.BinarySearchFunc(c.archives, name, func(a *pb.Archive, name string) int { return strings.Compare(a.GetName(), name) })
 }
 
+// withArchivesOf adds the names and settings of another cluster's archives, so that an archiver does not take
+// an emptied one for new. They have no start time until it reports, because c may be only a copy for tests.
+func (c *cluster) withArchivesOf(other *cluster) *cluster {
+	return c.changed(func(n *cluster) {
+		for _, a := range other.archives {
+			if at, found := n.findArchive(a.GetName()); !found && len(n.archives) < maxArchives {
+				inherited := &pb.Archive{Name: a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds()}
+				n.archives = slices.Insert(slices.Clone(n.archives), at, inherited)
+			}
+		}
+	})
+}
+
 // reportArchive merges the report of an archiver or of a verification into the archive's record.
 func (s *State) reportArchive(r *pb.Archive) error {
 	all, verification := slices.Clone(s.cluster.archives), r.GetVerifiedMs() != 0
@@ -82,7 +116,7 @@ func (s *State) reportArchive(r *pb.Archive) error {
 	case len(all) >= maxArchives:
 		return fmt.Errorf("%w: the limit is %d", ErrTooManyArchives, maxArchives)
 	default:
-		all = slices.Insert(all, at, &pb.Archive{Name: r.GetName(), StartedMs: s.clock.now})
+		all = slices.Insert(all, at, &pb.Archive{Name: r.GetName()})
 	}
 	// A time in the future would hide a dead archiver until then.
 	update := func(known *int64, reported int64) { *known = min(cmp.Or(reported, *known), s.clock.now) }
@@ -90,6 +124,7 @@ func (s *State) reportArchive(r *pb.Archive) error {
 		update(&a.VerifiedMs, r.GetVerifiedMs())
 		a.VerifyError = r.GetVerifyError()
 	} else {
+		a.StartedMs = cmp.Or(a.GetStartedMs(), s.clock.now)
 		update(&a.FromMs, r.GetFromMs())
 		update(&a.ToMs, r.GetToMs())
 		update(&a.LastGapMs, r.GetLastGapMs())

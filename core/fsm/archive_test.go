@@ -76,6 +76,64 @@ func TestArchiveWithEntriesThatARecoveryLacks(t *testing.T) {
 	}
 }
 
+// restore restores a backup, and continues with a replica of the result.
+func (l *limited) restore(backup []byte, access bool) {
+	l.t.Helper()
+	for _, c := range restoration(l.index+1, backup, 1<<20, access) {
+		l.must(c)
+	}
+	l.State = restored(l.t, l.Successor())
+}
+
+func TestEarlierClusterStaysUntilAccessIsRestored(t *testing.T) {
+	revoke, write := command.DeleteUser("leaver"), put("a", "2")
+	for name, tt := range map[string]struct {
+		missed   []*pb.Command
+		archived int
+		stays    bool
+	}{
+		"a revocation":                {[]*pb.Command{revoke}, 1, true},
+		"a revocation and a write":    {[]*pb.Command{revoke, write}, 2, true},
+		"a backup beyond the archive": {[]*pb.Command{revoke, write}, 1, true},
+		"only a write":                {[]*pb.Command{write}, 1, false},
+	} {
+		old := &limited{State: New(), t: t, now: time.UnixMilli(1_800_000_000_000), step: time.Second}
+		for _, c := range []*pb.Command{command.InitCluster("old"), command.AddUser(&pb.User{Name: "leaver"}), put("a", "1")} {
+			old.must(c)
+		}
+		l := &limited{State: restored(t, old.State), t: t, now: old.now.Add(time.Minute)}
+		l.ForceNewCluster(l.index+1, l.term, l.now, "new", "node0")
+		var end *pb.EarlierCluster
+		for i, c := range tt.missed {
+			if old.must(c); i < tt.archived {
+				end = &pb.EarlierCluster{ClusterId: "old", Revision: old.Revision(), TimeMs: old.now.UnixMilli()}
+			}
+		}
+		for i, access := range []bool{false, false, true, false} {
+			l.restore(snapshotOf(t, old.State), access)
+			l.must(command.ReportArchive(&pb.Archive{Name: "a", KeepSeconds: 3600, Earlier: end}))
+			got, want := l.Archives()[0].GetEarlier(), tt.stays && i < 2
+			if (got != nil) != want || got.GetKeptRevision() != got.GetRevision() {
+				t.Errorf("%s, restore %d: got %v, want that it lacks no writes, but other entries: %t", name, i, got, want)
+			}
+		}
+	}
+}
+
+func TestRebuildInheritsArchives(t *testing.T) {
+	report := command.ReportArchive(&pb.Archive{Name: "a", KeepSeconds: 9, IntervalSeconds: 1, Error: "full"})
+	l := &limited{State: New(), t: t, now: time.UnixMilli(1_800_000_000_000)}
+	backup := snapshotOf(t, follow(t, New(), command.InitCluster("old"), report))
+	l.restore(backup, false)
+	if got, want := l.Archives(), (&pb.Archive{Name: "a", KeepSeconds: 9, IntervalSeconds: 1}); len(got) != 1 || !proto.Equal(got[0], want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	l.must(report)
+	if l.restore(backup, false); l.Archives()[0].GetStartedMs() != l.now.UnixMilli() {
+		t.Errorf("got %v, want the time of the first report", l.Archives())
+	}
+}
+
 func TestEarlierClusterAfterSecondRecovery(t *testing.T) {
 	for want, missed := range map[string]uint64{"first": 0, "second": 1} {
 		l := &limited{State: New(), t: t, now: time.UnixMilli(1_800_000_000_000)}

@@ -211,6 +211,13 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 		return s, err
 	}
 	then, origin, index := n.Access(), n.cluster.id, n.index
+	var olderAccess *mark
+	if s.since(version11) && origin != s.cluster.id {
+		cluster = cluster.withArchivesOf(n.cluster)
+		if !c.GetRestoreBackup().GetAccess() {
+			olderAccess = s.olderAccess(n)
+		}
+	}
 	n.setCluster(cluster)
 	n.access.Store(rules)
 	if s.since(version9) {
@@ -228,6 +235,9 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	}
 	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s, origin, index, s.noteOf(c))
+	if olderAccess != nil {
+		n.clock.restores[len(n.clock.restores)-1].access = olderAccess
+	}
 	n.reassignLeases(then, s)
 	n.restartLeases()
 	n.purged = s.purged

@@ -226,6 +226,9 @@ func (c *clock) checksum() uint64 {
 		for _, p := range c.restores[i].discarded { // since version 10
 			sum += p.hash()
 		}
+		if m := c.restores[i].access; m != nil { // since version 11
+			sum += mix(m.revision, c.restores[i].revision)
+		}
 	}
 	return sum
 }

@@ -105,6 +105,10 @@ func (w *journalWriter) writeGaps(c *clock, j *journal) {
 		for _, p := range r.discarded {
 			m.Discarded = append(m.Discarded, p.message())
 		}
+		if r.access != nil {
+			w.reserve(stampBytes)
+			m.Access = r.access.message()
+		}
 		w.m.Restores = append(w.m.Restores, m)
 	}
 	for _, e := range j.leaseEnds {
@@ -193,6 +197,9 @@ func (rs *restorer) gaps(m *snapshotpb.Journal) error {
 		gap := restoreGap{backup: markOf(r.GetBackup()), stamp: rs.stamp(r.GetStamp())}
 		for _, p := range r.GetDiscarded() {
 			gap.discarded = append(gap.discarded, periodOf(p))
+		}
+		if r.GetAccess() != nil {
+			gap.access = new(markOf(r.GetAccess()))
 		}
 		c.restores, rs.history.resumed = append(c.restores, gap), gap.revision
 	}

@@ -72,6 +72,7 @@ type restoreGap struct {
 	backup mark
 	stamp
 	discarded []period // see [State.discardedBy]
+	access    *mark    // see [State.olderAccess]
 }
 
 // continueAt makes this state, which is that of a backup, continue at a later revision and time.
@@ -93,10 +94,10 @@ func (s *State) continueAt(revision uint64, now int64, n *note, discarded []peri
 	if !s.since(version9) {
 		return
 	}
-	c.restores = append(c.restores, restoreGap{backup, stamp{s.revision, c.now, n}, discarded})
+	c.restores = append(c.restores, restoreGap{backup, stamp{s.revision, c.now, n}, discarded, nil})
 	if len(c.restores) > maxRestores { // the two oldest gaps become one
 		merged := slices.Clone(c.restores[1:])
-		merged[0].backup = c.restores[0].backup
+		merged[0].backup, merged[0].access = c.restores[0].backup, c.restores[0].access
 		merged[0].discarded = mergePeriods(slices.Concat(c.restores[0].discarded, merged[0].discarded))
 		c.restores = merged
 	}

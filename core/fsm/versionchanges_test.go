@@ -223,6 +223,9 @@ var versionChanges = []struct {
 		v.try(command.ReportArchive(&pb.Archive{Name: "a", Earlier: &pb.EarlierCluster{ClusterId: "old"}}))
 		return len(v.cluster.archives) == 1 && v.cluster.archives[0].GetEarlier() != nil
 	}},
+	{version11, "a restore inherits the archives of another cluster", func(v *versioned) bool {
+		return v.in >= version10 && v.must(v.restoring(command.InitCluster("other"), command.ReportArchive(&pb.Archive{Name: "a"}))...).Archives() != nil
+	}},
 	{version11, "leases can be aged", accepts(command.AgeLeases(1, time.Second))},
 	{version11, "a new leader inherits leases", func(v *versioned) bool {
 		v.must(grantSeven()).Apply(9, 2, nil)

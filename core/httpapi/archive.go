@@ -134,10 +134,13 @@ func (h *Handler) Archives() (all []api.ArchiveStatus) {
 
 // archiveWarnings is the one place that judges an archive, for keyval doctor, the alerts and the web page.
 func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
+	if a.Started.IsZero() {
+		return nil
+	}
 	warn := func(code, format string, args ...any) {
 		all = append(all, api.Warning{Code: code, Message: "the archive " + a.Name + " " + fmt.Sprintf(format, args...)})
 	}
-	age := func(t time.Time) time.Duration { return now.Sub(cmp.Or(t, a.Started)).Round(time.Second) }
+	age := func(t time.Time) time.Duration { return max(0, now.Sub(cmp.Or(t, a.Started))).Round(time.Second) }
 	cause := ""
 	if a.Error != "" {
 		cause = "; its archiver last reported: " + a.Error
@@ -156,7 +159,7 @@ func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
 	if e := a.Earlier; e.Revision > e.KeptRevision {
 		warn(api.WarningArchiveNewer, "has writes that this cluster lacks: cluster %s reached r%d, but this one continued from r%d", e.ClusterID, e.Revision, e.KeptRevision)
 	} else if e.ClusterID != "" {
-		warn(api.WarningArchiveNewer, "has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings", e.ClusterID)
+		warn(api.WarningArchiveNewer, "has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings; only a restore with -access applies revocations", e.ClusterID)
 	}
 	if a.VerifyError != "" {
 		warn(api.WarningArchiveUnverified, "failed its last verification: %s", a.VerifyError)

@@ -98,6 +98,8 @@ func TestArchiveWarnings(t *testing.T) {
 		"never worked":   {hour, api.Archive{Error: "denied"}, api.WarningArchiveBehind, "nothing to restore after 1h0m0s; its archiver last reported: denied"},
 		"cannot prune":   {hour, api.Archive{To: now, Error: "denied"}, api.WarningArchiveFailing, "denied"},
 		"gap":            {hour, api.Archive{To: now, LastGap: hour}, api.WarningArchiveGap, "1h0m0s ago"},
+		"clock set back": {hour, api.Archive{To: now, LastGap: now.Add(time.Hour)}, api.WarningArchiveGap, "ended 0s ago"},
+		"inherited":      {time.Time{}, api.Archive{}, "", ""},
 		"lost writes":    {hour, api.Archive{To: now, Earlier: api.EarlierCluster{ClusterID: "old", Revision: 9, KeptRevision: 2}}, api.WarningArchiveNewer, "old reached r9, but this one continued from r2"},
 		"lost entries":   {hour, api.Archive{To: now, Earlier: api.EarlierCluster{ClusterID: "old", Revision: 2, KeptRevision: 2}}, api.WarningArchiveNewer, "may revoke access"},
 		"never verified": {month, api.Archive{To: now}, api.WarningArchiveUnverified, "for 30 days"},

@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // startArchiver returns once a new archive has the cluster. The caller must kill the archiver.
@@ -117,7 +119,7 @@ func recoverBehindArchive(c *cluster) {
 	n, rest := c.split()
 	c.await(n.id+" to know of the archive", func() error {
 		status, _, err := c.ask(n)
-		if err == nil && len(status.Archives) == 0 {
+		if err == nil && !slices.ContainsFunc(status.Archives, func(a api.ArchiveStatus) bool { return !a.Started.IsZero() }) {
 			err = errors.New("its status has none")
 		}
 		return err

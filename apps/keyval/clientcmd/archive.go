@@ -305,7 +305,7 @@ func (s *session) reportedArchive(ctx context.Context, name string) (cluster str
 		return "", reported, failure(ctx, err)
 	}
 	for _, a := range archives {
-		if a.Name == name {
+		if a.Name == name && !a.Started.IsZero() {
 			head, err := c.Log(ctx, 0)
 			return head.ClusterID, a.Archive, err
 		}

@@ -200,6 +200,9 @@ func (s *session) printReport(r *doctor.Report) error {
 // restorable describes the range that can be restored from an archive. The range is in doubt after an error,
 // and if no archiver updates it.
 func restorable(a api.ArchiveStatus) string {
+	if a.Started.IsZero() {
+		return "is known only from a restored backup: start its archiver, or run keyval archive forget"
+	}
 	if a.From.IsZero() || a.To.IsZero() {
 		return "has nothing to restore yet"
 	}

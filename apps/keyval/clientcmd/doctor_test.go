@@ -16,6 +16,7 @@ func TestDoctorCallsOnlySoundArchiveRestorable(t *testing.T) {
 		"behind":  {Warnings: []api.Warning{{Code: api.WarningArchiveBehind}}},
 	} {
 		a.From, a.To = time.Unix(1, 0), time.Unix(2, 0)
+		a.Started = a.From
 		if got, want := restorable(a), name == "sound"; strings.Contains(got, "can be restored") != want {
 			t.Errorf("%s: got %q, want it restorable: %v", name, got, want)
 		}

@@ -89,6 +89,10 @@ func (s *session) noteArchivedVersions(ctx context.Context) {
 		s.note("cannot tell whether an archive still holds the purged versions: %v; keyval doctor lists the archives", err)
 	}
 	for _, a := range archives {
+		if a.Started.IsZero() {
+			s.note("the archive %s of an earlier cluster may hold the purged versions until you delete that cluster's folder", a.Name)
+			continue
+		}
 		until := time.Now().Add(time.Duration(a.KeepSeconds)*time.Second + time.Hour)
 		s.note("the archive %s still holds the purged versions until about %s, or longer if its archiver stops: to remove them now, with every earlier restore point, wait until its archiver has stored a base, and run keyval archive prune URL -before now; the folders of earlier clusters stay until you delete them", a.Name, zonedTime(until))
 	}

@@ -1424,7 +1424,10 @@ type Restore struct {
 	Backup *Stamp                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
 	Stamp  *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// The cluster's own past, where the backup of another cluster has a different one. Since version 10.
-	Discarded     []*Period `protobuf:"bytes,3,rep,name=discarded,proto3" json:"discarded,omitempty"`
+	Discarded []*Period `protobuf:"bytes,3,rep,name=discarded,proto3" json:"discarded,omitempty"`
+	// The moment from which the access rules continue, if it precedes the backup. Its time is in Unix
+	// milliseconds. Since version 11.
+	Access        *Stamp `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1476,6 +1479,13 @@ func (x *Restore) GetStamp() *Stamp {
 func (x *Restore) GetDiscarded() []*Period {
 	if x != nil {
 		return x.Discarded
+	}
+	return nil
+}
+
+func (x *Restore) GetAccess() *Stamp {
+	if x != nil {
+		return x.Access
 	}
 	return nil
 }
@@ -2017,11 +2027,12 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\bstart_ms\x18\x02 \x01(\x03R\astartMs\x12\x1f\n" +
 	"\vprevious_ms\x18\x03 \x01(\x03R\n" +
 	"previousMs\x12\x1b\n" +
-	"\toffset_ms\x18\x04 \x01(\x03R\boffsetMs\"\xa7\x01\n" +
+	"\toffset_ms\x18\x04 \x01(\x03R\boffsetMs\"\xda\x01\n" +
 	"\aRestore\x121\n" +
 	"\x06backup\x18\x01 \x01(\v2\x19.keyval.snapshot.v1.StampR\x06backup\x12/\n" +
 	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\x128\n" +
-	"\tdiscarded\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.PeriodR\tdiscarded\"\x8a\x01\n" +
+	"\tdiscarded\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.PeriodR\tdiscarded\x121\n" +
+	"\x06access\x18\x04 \x01(\v2\x19.keyval.snapshot.v1.StampR\x06access\"\x8a\x01\n" +
 	"\x06Period\x12%\n" +
 	"\x0efirst_revision\x18\x01 \x01(\x04R\rfirstRevision\x12#\n" +
 	"\rlast_revision\x18\x02 \x01(\x04R\flastRevision\x12\x19\n" +
@@ -2130,14 +2141,15 @@ var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
 	18, // 29: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
 	18, // 30: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
 	16, // 31: keyval.snapshot.v1.Restore.discarded:type_name -> keyval.snapshot.v1.Period
-	18, // 32: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	5,  // 33: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	5,  // 34: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	18, // 32: keyval.snapshot.v1.Restore.access:type_name -> keyval.snapshot.v1.Stamp
+	18, // 33: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	5,  // 34: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	5,  // 35: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }

@@ -173,7 +173,8 @@ function members(o, absent) {
  */
 function archives(o) {
   const all = o.members.flatMap((m) => m.status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]?.archives
-  if (!all) return null
+    ?.filter((a) => Date.parse(a.started) > 0)
+  if (!all?.length) return null
   const ago = (/** @type {string} */ at) => `${duration(Math.max(0, Date.parse(o.at) - Date.parse(at)) / 1000)} ago`
   return el('section.panel', { 'aria-labelledby': 'archives' },
     el('header', null, el('h2', { id: 'archives' }, 'Continuous backup'), el('span.muted', null, 'reported once a minute')),

@@ -13,7 +13,7 @@ import { sentence, time } from './text.js'
  * @typedef {{state_bytes: number, quota_bytes: number, history_bytes: number, log_bytes: number, snapshot_bytes: number,
  *   free_bytes?: number}} Usage
  * @typedef {{leader: string, term: number, since: string}} Leadership
- * @typedef {{name: string, from?: string, to?: string, last_gap?: string, verified?: string, verify_error?: string}} Archive
+ * @typedef {{name: string, started: string, from?: string, to?: string, last_gap?: string, verified?: string, verify_error?: string}} Archive
  * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
  *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
  *   caught_up: boolean, shadow?: Shadow, usage?: Usage, archives?: Archive[]}} Status
