@@ -35,7 +35,7 @@ type Options struct {
 	Recipients []string
 	Plaintext  bool
 	// ServerEncryption is whether the store asks its server to encrypt the objects. If it is nil, Run
-	// refuses an archive for which it was true.
+	// refuses an archive for which it was true, or whose settings are lost.
 	ServerEncryption *bool
 	// Interval is the time between uploads. The default is the archive's, or 10 seconds for a new one.
 	Interval time.Duration

@@ -98,7 +98,7 @@ func TestReportsLossUntilAccepted(t *testing.T) {
 						t.Fatalf("got %v, and %v without the cluster; want errors", online, offline)
 					}
 					if archiver == "down" {
-						stop = start(t, c, s, Options{Plaintext: true})
+						stop = start(t, c, s, Options{Plaintext: true, ServerEncryption: new(false)})
 					}
 					c.write(13, 5*time.Minute)
 					wantLoss(t, c, s, true)

@@ -43,6 +43,11 @@ func (a *Archive) newestFolders(cluster string) (all []*folder) {
 // showsEncryption reports whether the names in a folder tell if it is encrypted.
 func (f *folder) showsEncryption() bool { return f.notesOf(noteSettings) != nil || f.bases() != nil }
 
+// showsServerEncryption is the same for server-side encryption, which earlier releases never asked for.
+func (f *folder) showsServerEncryption() bool {
+	return f.notesOf(noteSettings) != nil || f.isWholeRun()
+}
+
 // settingsOf returns the settings with which a cluster was last archived, or the defaults.
 func (a *Archive) settingsOf(cluster string) (s settings) {
 	folders := a.newestFolders(cluster)
@@ -99,14 +104,18 @@ func (a *Archive) settingsFor(cluster string, o Options) settings {
 // store, because all who can write to it could then read the data.
 func (a *Archive) checkEncryption(cluster string, o Options) error {
 	before, omitted := a.settingsOf(cluster), len(o.Recipients) == 0 && !o.Plaintext
-	emptied := !a.reported[cluster].From.IsZero() && !slices.ContainsFunc(a.newestFolders(cluster), (*folder).showsEncryption)
+	r, folders := a.reported[cluster], a.newestFolders(cluster)
+	existed := !r.From.IsZero() || r.KeepSeconds > 0 && len(folders) == 0 // a rebuilt cluster knows no times
+	emptied := existed && !slices.ContainsFunc(folders, (*folder).showsEncryption)
 	switch {
 	case omitted && before.encrypted:
 		return errors.New("the archive is encrypted: pass its public keys with -recipient, or -recipient none to store all data in plain text from now on")
 	case omitted && emptied:
-		return errors.New("the archive's contents are gone, and may have been encrypted: check its URL and its mount; to begin again, pass -recipient with its public keys, or -recipient none, and keep any sse parameter in the URL")
+		return errors.New("the archive's contents are gone, and may have been encrypted: check its URL and its mount; to begin again, pass -recipient with its public keys, or -recipient none")
 	case o.ServerEncryption == nil && before.serverEncrypted:
 		return errors.New("the archive uses server-side encryption: add its sse parameter to the URL, or sse=none to use the bucket's default from now on")
+	case o.ServerEncryption == nil && existed && !slices.ContainsFunc(folders, (*folder).showsServerEncryption):
+		return errors.New("the archive's settings are gone, and it may have used server-side encryption: add its sse parameter to the URL, or sse=none to use the bucket's default")
 	}
 	return nil
 }

@@ -15,6 +15,12 @@ func TestOmittedOptionsWeakenNothing(t *testing.T) {
 		"rebuilt":         func(*fakeCluster, *memoryStore) *fakeCluster { return newCluster("TWO") },
 		"earlier release": func(c *fakeCluster, s *memoryStore) *fakeCluster { s.flatten(); return c },
 		"emptied":         func(c *fakeCluster, s *memoryStore) *fakeCluster { clear(s.objects); return c },
+		"rebuilt and emptied": func(c *fakeCluster, s *memoryStore) *fakeCluster {
+			clear(s.objects)
+			rebuilt := newCluster("TWO")
+			rebuilt.report = api.Archive{KeepSeconds: c.report.KeepSeconds, IntervalSeconds: c.report.IntervalSeconds}
+			return rebuilt
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
@@ -31,7 +37,7 @@ func TestOmittedOptionsWeakenNothing(t *testing.T) {
 				if wantError(t, start(t, c, s, Options{})(), "encrypted.*-recipient none"); len(s.objects) != before {
 					t.Fatal("the refused start has changed the archive")
 				}
-				archiveWrites(t, c, s, Options{Recipients: keys}, 2)
+				archiveWrites(t, c, s, Options{Recipients: keys, ServerEncryption: new(false)}, 2)
 				want(3600_000, 1)
 				archiveWrites(t, c, s, Options{Plaintext: true, Keep: time.Hour, Interval: time.Minute}, 2)
 				archiveWrites(t, c, s, Options{}, 2)
@@ -45,7 +51,11 @@ func TestServerEncryptionEndsOnlyOnRequest(t *testing.T) {
 	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
 		archiveWrites(t, c, s, Options{ServerEncryption: new(true)}, 1)
 		wantError(t, start(t, c, s, Options{})(), "sse=none")
-		archiveWrites(t, c, s, Options{ServerEncryption: new(false)}, 1)
+		for _, lost := range []string{`note$`, ``} {
+			s.remove(matching(lost))
+			wantError(t, start(t, c, s, Options{Plaintext: true})(), "sse=none")
+		}
+		archiveWrites(t, c, s, Options{Plaintext: true, ServerEncryption: new(false)}, 1)
 		archiveWrites(t, c, s, Options{}, 1)
 	})
 }

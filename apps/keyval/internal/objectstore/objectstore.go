@@ -50,9 +50,10 @@ func (l Location) String() string {
 }
 
 // SSE returns the URL's parameter sse, or "" if it has none.
+// For a directory, it is "none".
 func (l Location) SSE() string {
 	if l.s3 == nil {
-		return ""
+		return "none"
 	}
 	return l.s3.sseText
 }
