@@ -21,7 +21,7 @@ func (a *Archive) Expect(cluster string, reported api.Archive) {
 func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []string, err error) {
 	for _, head := range a.checkedHeads(timeline) {
 		lost := a.lost(head.cluster)
-		if err := head.addNotes(ctx, a.store, periodNotes(noteReleased, lost)...); err != nil {
+		if err := head.addNotes(ctx, a.store, a.releaseNotes(head.cluster, lost)...); err != nil {
 			return accepted, err
 		}
 		for _, p := range lost {
@@ -83,8 +83,9 @@ func (a *Archive) expected(cluster string, keep time.Duration, known periods) pe
 	}
 	claims := slices.Concat(known, a.noted(cluster, noteHeld), a.reportedTimes(cluster), a.holes(cluster))
 	all := present.with(filter(claims, func(p period) bool { return !ahead.has(p.to) })...)
+	released, _ := a.released(cluster)
 	now := min(time.Now().UnixMilli(), all.end()) // nothing expires without an archiver
-	return all.without(earlierThan(now - keep.Milliseconds())).without(a.noted(cluster, noteReleased)...).without(a.silentlyPruned(cluster)...)
+	return all.without(earlierThan(now - keep.Milliseconds())).without(released...).without(a.silentlyPruned(cluster)...)
 }
 
 // reportedTimes returns what a cluster believes to be restorable. It knows only the newest gap. A recovered

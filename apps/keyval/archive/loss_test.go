@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"context"
+	"io/fs"
 	"maps"
 	"path"
 	"regexp"
@@ -168,6 +170,43 @@ func TestPruningIsNoLoss(t *testing.T) {
 				if left := filter(s.names(""), matching(`/[\w-]+_000000/`)); left != nil {
 					t.Errorf("%q is left", left)
 				}
+			})
+		})
+	}
+}
+
+// retainingStore refuses to delete some objects.
+type retainingStore struct {
+	*memoryStore
+	retains func(name string) bool
+}
+
+func (s retainingStore) Delete(ctx context.Context, name string) error {
+	if s.retains(name) {
+		return fs.ErrPermission
+	}
+	return s.memoryStore.Delete(ctx, name)
+}
+
+func TestRefusedPruningHidesNoLoss(t *testing.T) {
+	for name, retained := range map[string]string{"all": ``, "the newer folders": `/[\w-]+_00000[123]\.`} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				must(0, fourBases(t, c, s, Options{})())
+				for range 2 {
+					a := must(Open(t.Context(), retainingStore{s, matching(retained)}))
+					wantError(t, a.PlanPruning("ONE", time.Now()).Apply(t.Context()), "cannot delete")
+					wantLoss(t, c, s, false)
+				}
+				damaged := s.clone()
+				delete(damaged.objects, s.names(".base")[0])
+				_, err := damaged.open().Verify(t.Context(), "", false)
+				wantError(t, err, "were not pruned")
+				must(damaged.open().AcceptLoss(t.Context(), ""))
+				wantLoss(t, c, damaged, false)
+
+				must(0, s.open().PlanPruning("ONE", time.Now()).Apply(t.Context()))
+				wantLoss(t, c, s, false)
 			})
 		})
 	}

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -36,6 +37,8 @@ func periodNotes(kind noteKind, all []period) (notes []note) {
 	return notes
 }
 
+func (n note) period() period { return period{n.values[0], n.values[1]} }
+
 func (n note) file() string {
 	name := fmt.Sprintf("%s%s_%d_%d_%d_%d", notePrefix, n.kind, n.values[0], n.values[1], n.values[2], n.values[3])
 	for strings.HasSuffix(name, "_0") {
@@ -69,10 +72,45 @@ func (f *folder) notesOf(kind noteKind) []note {
 func (a *Archive) noted(cluster string, kind noteKind) (all []period) {
 	for _, f := range a.foldersOf(cluster) {
 		for _, n := range f.notesOf(kind) {
-			all = append(all, period{n.values[0], n.values[1]})
+			all = append(all, n.period())
 		}
 	}
 	return all
+}
+
+// A round is the third value of a period's note. One begins when a prune has failed: its held notes take
+// back the releases of earlier rounds, because a locked bucket does not delete notes either.
+func (n note) round() int64 { return n.values[2] }
+
+func inRound(round int64, notes []note) []note {
+	for i := range notes {
+		notes[i].values[2] = round
+	}
+	return notes
+}
+
+// released returns the times that a cluster's archive has given up, and the current round.
+func (a *Archive) released(cluster string) (all periods, round int64) {
+	var held, released []note
+	for _, f := range a.foldersOf(cluster) {
+		held, released = append(held, f.notesOf(noteHeld)...), append(released, f.notesOf(noteReleased)...)
+	}
+	notes := slices.Concat(held, released)
+	slices.SortStableFunc(notes, func(a, b note) int { return cmp.Compare(a.round(), b.round()) })
+	for _, n := range notes {
+		if round = n.round(); n.kind == noteReleased {
+			all = all.with(n.period())
+		} else {
+			all = all.without(n.period())
+		}
+	}
+	return all, round
+}
+
+// releaseNotes returns the notes that give up some of a cluster's times.
+func (a *Archive) releaseNotes(cluster string, times periods) []note {
+	_, round := a.released(cluster)
+	return inRound(round, periodNotes(noteReleased, times))
 }
 
 // addNotes stores those notes that a listed folder lacks.

@@ -27,7 +27,7 @@ type Pruning struct {
 	// remnants are the notes and last segments of the deleted folders. Until released is noted in head, they
 	// show that this was a prune: see [Archive.silentlyPruned].
 	remnants []string
-	released periods
+	released []note
 	head     *folder
 
 	anchors []object // the bases with which the remaining timelines begin
@@ -51,7 +51,7 @@ func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Prun
 		horizon = max(horizon, anchors[i].until)
 		newestBase = max(newestBase, t.anchor(time.Now()).until)
 	}
-	p := &Pruning{store: a.store, released: a.silentlyPruned(cluster).with(earlierThan(horizon))}
+	p, released := &Pruning{store: a.store}, a.silentlyPruned(cluster).with(earlierThan(horizon))
 	if full {
 		horizon = max(horizon, min(before.UnixMilli(), newestBase))
 	}
@@ -74,7 +74,8 @@ func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Prun
 		}
 	}
 	p.Ranges, p.oldest = rangesOf(remaining), oldestBase(kept)
-	p.released = p.released.with(timesOf(a.spansOf(cluster)).without(timesOf(remaining)...)...).without(laterThan(time.Now().UnixMilli()))
+	released = released.with(timesOf(a.spansOf(cluster)).without(timesOf(remaining)...)...).without(laterThan(time.Now().UnixMilli()))
+	p.released = a.releaseNotes(cluster, released)
 	if p.head != nil {
 		p.deleteOthers(a.foldersOf(cluster), kept)
 	}
@@ -175,11 +176,31 @@ func (p *Pruning) Check(ctx context.Context) error {
 
 // Apply notes the pruning in the archive, and deletes the objects. Bases go first, so that an interruption
 // leaves no range with holes. It also works if the store takes no note, because it is full or forbids that.
+// If a deletion fails, the restore points that remain are expected again.
 func (p *Pruning) Apply(ctx context.Context) error {
+	err := p.apply(ctx)
+	if err != nil && p.holdRemaining(ctx) != nil {
+		return fmt.Errorf("%w; until a prune succeeds, a loss of the older restore points may not be reported", err)
+	}
+	return err
+}
+
+// holdRemaining takes back the release of the times that the archive still has.
+func (p *Pruning) holdRemaining(ctx context.Context) error {
+	a, err := Open(ctx, p.store)
+	if err != nil {
+		return err
+	}
+	released, round := a.released(p.head.cluster)
+	remaining := timesOf(a.spansOf(p.head.cluster)).within(released...)
+	return p.head.addNotes(ctx, p.store, inRound(round+1, periodNotes(noteHeld, remaining))...)
+}
+
+func (p *Pruning) apply(ctx context.Context) error {
 	if p.Objects == 0 {
 		return nil
 	}
-	note := func() bool { return p.head.addNotes(ctx, p.store, periodNotes(noteReleased, p.released)...) == nil }
+	note := func() bool { return p.head.addNotes(ctx, p.store, p.released...) == nil }
 	noted := note()
 	if err := p.delete(ctx, p.bases, p.rest); err != nil || !noted && !note() {
 		return err
@@ -193,7 +214,7 @@ func (p *Pruning) delete(ctx context.Context, groups ...[]string) error {
 		deleting.SetLimit(parallelRequests)
 		for _, name := range names {
 			if failed.Err() == nil {
-				deleting.Go(func() error { return p.store.Delete(failed, name) })
+				deleting.Go(func() error { return p.store.Delete(ctx, name) }) // a canceled request might take effect later
 			}
 		}
 		if err := cmp.Or(deleting.Wait(), ctx.Err()); err != nil {

@@ -130,8 +130,9 @@ func (r *run) writeNotes(ctx context.Context, listed *Archive, current folder) e
 	if f.notesOf(noteHeld) == nil {
 		held = known.expected
 	}
-	released := listed.silentlyPruned(cluster).without(listed.noted(cluster, noteReleased)...)
-	notes := slices.Concat([]note{r.settings.note()}, periodNotes(noteHeld, held), periodNotes(noteReleased, released))
+	released, _ := listed.released(cluster)
+	pruned := listed.silentlyPruned(cluster).without(released...)
+	notes := slices.Concat([]note{r.settings.note()}, periodNotes(noteHeld, held), listed.releaseNotes(cluster, pruned))
 	err := f.addNotes(ctx, r.store, notes...)
 	for _, f := range listed.foldersOf(cluster) {
 		for _, base := range f.bases() {
@@ -170,7 +171,7 @@ func (a *archiver) pruneBefore(listed *Archive, cluster string, clusterTime int6
 }
 
 func (a *archiver) prune(ctx context.Context, plan *Pruning) error {
-	err := plan.Apply(ctx)
+	err := plan.apply(ctx) // what remains has expired, and is not reported as restorable
 	if err == nil && plan.Objects > 0 {
 		a.Logger.Info("deleted expired objects", "objects", plan.Objects)
 	}
