@@ -88,6 +88,7 @@ type timeline struct {
 	cluster string
 	folders []*folder // newest first
 	objects []*object // in the order of the log
+	others  []*object // the first base of each span of the other clusters
 }
 
 func (t *timeline) id() string { return t.folders[0].run() }
@@ -112,6 +113,13 @@ func (a *Archive) findTimelines() {
 		if f := a.folders[key]; !continued[f] && len(f.objects) > 0 {
 			t := a.timelineOf(f)
 			a.timelines, a.spans = append(a.timelines, t), append(a.spans, t.split()...)
+		}
+	}
+	for _, t := range a.timelines {
+		for _, s := range a.spans {
+			if s.timeline.cluster != t.cluster && len(s.bases) > 0 {
+				t.others = append(t.others, s.bases[0])
+			}
 		}
 	}
 	markAhead(a.spans)

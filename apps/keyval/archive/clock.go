@@ -147,24 +147,37 @@ func (s *span) skipped() (all periods) {
 		return nil
 	}
 	f := s.bases[0].folder
-	started, future := f.started(), time.Now().UnixMilli()+minLeap
+	started := f.started()
 	resumed := f.parent != "" && !strings.HasPrefix(f.parent, f.run()) // so it may begin with old entries
 	behind := !resumed && slices.ContainsFunc(f.objects, func(o *object) bool { return !o.base && o.until < started-minLeap })
 	eras, leaps := splitAtSetbacks(s.objects)
 	for _, l := range leaps {
 		fromPast := behind && l.era == eras[0] && l.has(started)
-		toFuture := l.era == eras[len(eras)-1] && l.to > future
-		if fromPast || toFuture {
+		corrected := slices.ContainsFunc(eras, func(e *era) bool { return e.after > l.era.after && l.explains(e.setback) > l.length()/2 })
+		if fromPast || !corrected && s.leaptAhead(l.period) {
 			all = all.with(l.period)
 		}
 	}
 	return all
 }
 
-// restorable returns the times that select one state, except the future that a wrong clock has shown.
+// leaptAhead reports whether a leap is known to be no outage: it ends in the future, or did when it was
+// archived, or the cluster had a successor before its end.
+func (s *span) leaptAhead(l period) bool {
+	noted := func(f *folder) bool { return slices.Contains(f.notes, futureNote(l.to+1)) }
+	succeeded := func(base *object) bool { return l.has(base.until) && base.revision > s.lastRevision() }
+	return l.to > time.Now().UnixMilli()+minLeap || slices.ContainsFunc(s.timeline.folders, noted) || slices.ContainsFunc(s.timeline.others, succeeded)
+}
+
+// restorable returns the times that select one state, except those that a wrong clock has shown before the
+// span began, or in the future.
 func (s *span) restorable() periods {
 	all, twice := s.shown()
-	return all.without(twice...).without(s.skipped()...).without(laterThan(max(s.until, time.Now().UnixMilli())))
+	began, now := min(s.bases[0].until, s.bases[0].folder.started()), time.Now().UnixMilli()
+	for began <= now && len(all) > 1 && all[0].to < began-minLeap {
+		all = all[1:]
+	}
+	return all.without(twice...).without(s.skipped()...).without(laterThan(max(s.until, now)))
 }
 
 func (s *span) erasAt(t time.Time) []*era {

@@ -39,6 +39,9 @@ func TestBriefWrongClock(t *testing.T) {
 					if wantLoss(t, c, s, false); archiver != "new" {
 						wantState(t, s.open(), Target{Time: c.times[before-1]}, c, before)
 						wantRefusal(t, s.open(), Target{Time: c.times[0].Add(-time.Minute)}, "does not have")
+						if r := c.reported(); !r.LastGap.IsZero() || r.From.Before(c.times[0].Add(-time.Minute)) {
+							t.Errorf("got the report %+v, want no gap, and no time before the cluster's first", r)
+						}
 					}
 
 					c.newBase()
@@ -128,6 +131,38 @@ func TestTimelineThatEndsInTheFuture(t *testing.T) {
 			t.Errorf("got %v, want the earlier timeline pruned", s.open().Ranges())
 		}
 	})
+}
+
+func TestSkippedTimesStayRefused(t *testing.T) {
+	for _, evidence := range []string{"a note", "a successor", "none"} {
+		t.Run(evidence, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				stop := start(t, c, s, Options{})
+				c.write(3, time.Second)
+				for _, skew := range []time.Duration{2 * day, 2*day - time.Minute} {
+					c.with(func() { c.skew = skew })
+					c.write(1, time.Second)
+				}
+				must(0, stop())
+				skipped := Target{Time: time.Now().Add(day)}
+				if evidence != "a note" { // the archiver's clock was ahead too
+					s.remove(matching(`future`))
+				}
+				other := newCluster("TWO")
+				if evidence == "a successor" {
+					other.write(9, time.Second)
+				}
+				archiveWrites(t, other, s, Options{}, 1)
+				time.Sleep(3 * day)
+
+				if wantState(t, s.open(), Target{Time: c.times[2]}, c, 3); evidence == "none" { // as after an outage
+					wantState(t, s.open(), skipped, c, 4)
+				} else {
+					wantRefusal(t, s.open(), skipped, "does not have")
+				}
+			})
+		})
+	}
 }
 
 func TestTimelineThatBeginsInThePast(t *testing.T) {

@@ -23,12 +23,15 @@ const (
 	noteBase     noteKind = "stored"   // the folder had a base of this time
 	noteHeld     noteKind = "held"     // this period could be restored
 	noteReleased noteKind = "released" // this period was pruned, or its loss was accepted
+	noteFuture   noteKind = "future"   // the cluster's clock leapt to this time, ahead of the archiver's
 )
 
 // notePrefix sorts before all objects, and so before their delete markers.
 const notePrefix = "0-"
 
 func baseNote(base *object) note { return note{noteBase, [4]int64{base.until}} }
+
+func futureNote(t int64) note { return note{noteFuture, [4]int64{t}} }
 
 func periodNotes(kind noteKind, all []period) (notes []note) {
 	for _, p := range all {

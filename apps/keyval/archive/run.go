@@ -61,7 +61,8 @@ type run struct {
 // A segment is an object with its final contents.
 type segment struct {
 	object
-	data []byte
+	data   []byte
+	future bool // it needs a [noteFuture]
 }
 
 func (s segment) weight() int64 { return min(int64(len(s.data)), queueBytes) }
@@ -288,7 +289,8 @@ func (c *cutter) cut(ctx context.Context) error {
 		_, err := w.Write(c.compressor.EncodeAll(c.records, nil))
 		return err
 	})
-	s := segment{c.open, bytes.Clone(data.Bytes())} // without the buffer's spare capacity
+	future := c.open.firstTime > max(c.until, time.Now().UnixMilli())+minLeap
+	s := segment{c.open, bytes.Clone(data.Bytes()), future} // without the buffer's spare capacity
 	if err := cmp.Or(err, c.room.Acquire(ctx, s.weight())); err != nil {
 		return err
 	}
@@ -303,8 +305,7 @@ func (c *cutter) cut(ctx context.Context) error {
 
 func (r *run) upload(ctx context.Context) error {
 	for s := range r.queue {
-		err := r.put(ctx, taskSegments, r.makingRoom(ctx, !r.storeWorks), s.name(), bytes.NewReader(s.data), int64(len(s.data)))
-		if err != nil {
+		if err := r.putSegment(ctx, s); err != nil {
 			return fmt.Errorf("cannot store the entries after %d: %w", s.after, err)
 		}
 		r.storeWorks = true
@@ -322,4 +323,17 @@ func (r *run) upload(ctx context.Context) error {
 		signal(r.progress)
 	}
 	return nil
+}
+
+// putSegment stores a segment after its note, without which a leap would later look like an outage.
+func (r *run) putSegment(ctx context.Context, s segment) error {
+	put := func(name string, data []byte) error {
+		return r.put(ctx, taskSegments, r.makingRoom(ctx, !r.storeWorks), name, bytes.NewReader(data), int64(len(data)))
+	}
+	if s.future {
+		if err := put(futureNote(s.firstTime).nameIn(s.folder), nil); err != nil {
+			return err
+		}
+	}
+	return put(s.name(), s.data)
 }

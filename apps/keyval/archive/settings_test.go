@@ -80,6 +80,7 @@ func TestNoteFormat(t *testing.T) {
 		"0-settings_3600000_1000_0_1.note": settings{time.Hour, time.Second, false, true}.note(),
 		"0-stored_10.note":                 baseNote(&object{until: 10}),
 		"0-held_10_20.note":                {noteHeld, [4]int64{10, 20}},
+		"0-future_10.note":                 futureNote(10),
 		"0-released_0_20.note":             {noteReleased, [4]int64{0, 20}},
 	} {
 		if got, ok := parseNote(file); !ok || got != want || parseObject(&folder{}, file) != nil {
