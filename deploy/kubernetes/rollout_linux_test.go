@@ -94,7 +94,7 @@ func TestPage(t *testing.T) {
 	r.repair.Spec.Containers[0].Args[0] = "recover"
 	r.follow("Recover from one volume")
 	w.check()
-	if !strings.Contains(r.repaired, "keyval archive list '/bucket/prod'") {
+	if !strings.Contains(r.repaired, "keyval archive list /bucket/prod") {
 		t.Errorf("the recovery does not name the archive:\n%s", r.repaired)
 	}
 	w.keys = append(w.keys, "written/last")

@@ -25,25 +25,26 @@ const (
 // A schedule is when a task is next due. It backs off while the task fails.
 type schedule struct {
 	next  time.Time
-	pause time.Duration
+	pause backoff
 }
 
 func (s *schedule) due() bool { return !time.Now().Before(s.next) }
 
 func (s *schedule) done(err error, again time.Duration) {
 	if err == nil {
-		*s = schedule{next: time.Now().Add(again)}
-		return
+		s.pause.reset()
+	} else {
+		again = s.pause.next()
 	}
-	s.pause = min(max(time.Second, 2*s.pause), maxBasePause)
-	s.next = time.Now().Add(s.pause)
+	s.next = time.Now().Add(again)
 }
 
 // maintain surveys the archive and takes bases, until the uploads end. It works only after a segment was
 // stored, so a dead store costs the cluster no backups. A base that is stored is also recorded, unless grace ends.
 func (r *run) maintain(ctx, grace context.Context) {
 	var base fsm.Description // the last of this run
-	var surveys, bases schedule
+	pause := backoff{first: time.Second, limit: maxBasePause}
+	surveys, bases := schedule{pause: pause}, schedule{pause: pause}
 	survey := func(ctx context.Context) {
 		err := r.survey(ctx)
 		if surveys.done(err, surveyEvery); ctx.Err() == nil {

@@ -38,11 +38,13 @@ const (
 // A backoff is a pause that doubles from first up to limit.
 type backoff struct{ first, limit, last time.Duration }
 
-// wait reports false if ctx ends first.
-func (b *backoff) wait(ctx context.Context) bool {
+func (b *backoff) next() time.Duration {
 	b.last = min(max(b.first, 2*b.last), b.limit)
-	return sleep(ctx, b.last)
+	return b.last
 }
+
+// wait reports false if ctx ends first.
+func (b *backoff) wait(ctx context.Context) bool { return sleep(ctx, b.next()) }
 
 func (b *backoff) reset() { b.last = 0 }
 

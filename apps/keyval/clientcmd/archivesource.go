@@ -8,6 +8,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -122,7 +123,7 @@ func (r *restorer) noteArchives(ctx context.Context) {
 		return
 	}
 	for _, name := range r.backup.Archives {
-		r.note("the backup's cluster had an archive, which may go beyond r%d: check it with keyval archive list %s", r.backup.Revision, shellWord(name))
+		r.note("the backup's cluster had an archive, which may go beyond r%d: check it with keyval archive list %s", r.backup.Revision, shellword.Quote(name))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/childprocess"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -354,7 +355,7 @@ func (cmd *command) warnOfLostPrefix(c *cli.Context, s *session) {
 		s.note("warning: %s is taken as the prefix, not as a flag", prefix.String())
 	}
 	if given := slices.DeleteFunc(c.Lineage()[1].Args().Slice(), func(word string) bool { return cmd.flag(word) != prefix }); len(given) > 1 {
-		s.note("warning: only the last -prefix counts, which is %s", shellWord(prefix.String()))
+		s.note("warning: only the last -prefix counts, which is %s", shellword.Quote(prefix.String()))
 	}
 }
 

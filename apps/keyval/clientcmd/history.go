@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	entry "github.com/forkbikash/keyval/core/command"
@@ -160,7 +161,7 @@ func (s *session) meantFolder(ctx context.Context) bool {
 
 func prefixAdvice(key string) string {
 	folder := strings.TrimSuffix(key, "/") + "/"
-	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellWord(folder))
+	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellword.Quote(folder))
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are

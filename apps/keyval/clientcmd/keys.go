@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/recipes"
@@ -500,7 +501,7 @@ func (f *rangeFlags) keys() (r client.Range, named bool, err error) {
 func (f *rangeFlags) keysOr(s *session, of func(string) client.Range) (r client.Range, named bool, err error) {
 	for _, bound := range []*cmdline.Setting{f.byFrom, f.byTo} {
 		if bound.Given() && looksLikeMoment(bound.String()) {
-			s.note("warning: -%s %s is a key, not a time or a revision: for those, see keyval history, list -at or watch -since", bound.Name, shellWord(bound.String()))
+			s.note("warning: -%s %s is a key, not a time or a revision: for those, see keyval history, list -at or watch -since", bound.Name, shellword.Quote(bound.String()))
 		}
 	}
 	r, named, err = f.keys()

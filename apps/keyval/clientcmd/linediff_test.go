@@ -26,13 +26,3 @@ func TestUnifiedDiff(t *testing.T) {
 		}
 	}
 }
-
-func TestShellWord(t *testing.T) {
-	for text, want := range map[string]string{
-		"config/db": "config/db", "": "''", "it's $HOME": `'it'\''s $HOME'`, "~": "'~'", "a\n\x1b\xff'": `$'a\012\033\377\047'`,
-	} {
-		if got := shellWord(text); got != want {
-			t.Errorf("%q: got %s, want %s", text, got, want)
-		}
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -190,7 +191,7 @@ func (s *session) droppedLimit(ctx context.Context, prefix string, limits api.Qu
 		return ""
 	}
 	return fmt.Sprintf("this removed the earlier limit of %s; to have both limits, run keyval quota set %s %s -keys %d",
-		what, shellWord(prefix), bytesize.Exact(int64(limits.MaxBytes)), limits.MaxKeys) //nolint:gosec // sizes fit
+		what, shellword.Quote(prefix), bytesize.Exact(int64(limits.MaxBytes)), limits.MaxKeys) //nolint:gosec // sizes fit
 }
 
 func (s *session) showQuotas(all ...api.Quota) error {

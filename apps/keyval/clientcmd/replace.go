@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -214,7 +215,7 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	g.note("saved the present state, %s at revision %d; to return to it, run:\n  %s", keyCount(d.Keys), d.Revision, g.undoCommand(r, f.Name()))
 	g.note("that file holds all values, including secrets, and a purge cannot reach it: delete it when you no longer need it")
 	if r.undoLogin != nil {
-		g.note("that command uses a new login with the role root, which is valid for a day or until that user's password changes; after that, log in and omit -login; to end it sooner, run keyval logout -login %s", shellWord(fullName(f.Name()+undoLoginSuffix)))
+		g.note("that command uses a new login with the role root, which is valid for a day or until that user's password changes; after that, log in and omit -login; to end it sooner, run keyval logout -login %s", shellword.Quote(fullName(f.Name()+undoLoginSuffix)))
 	}
 	if !g.upgraded(ctx) {
 		g.note("warning: until all members are upgraded and run without -max-format, that command leaves settings and quotas that only the new state has")
@@ -234,7 +235,7 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 	if r.users {
 		words = append(words, "-access")
 	}
-	words = append(words, "-endpoints", shellWord(strings.Join(g.endpoints, ",")))
+	words = append(words, "-endpoints", shellword.Quote(strings.Join(g.endpoints, ",")))
 	repeated := []string{"o", "passphrase-file", "identity"}
 	for _, f := range new(session).connectionSettings() {
 		repeated = append(repeated, f.Name)
@@ -242,17 +243,17 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 	for _, f := range g.cmd.settings {
 		switch {
 		case f.Name == "login" && r.undoLogin != nil:
-			words = append(words, "-login", shellWord(fullName(file+undoLoginSuffix)))
+			words = append(words, "-login", shellword.Quote(fullName(file+undoLoginSuffix)))
 		case !f.Chosen() || f.Name == "endpoints" || !slices.Contains(repeated, f.Name):
 		case f.IsBoolFlag():
 			words = append(words, "-"+f.Name+"="+f.String())
 		case f.Arg == "FILE" && !f.Given():
-			words = append(words, "-"+f.Name, shellWord(fullName(f.String())))
+			words = append(words, "-"+f.Name, shellword.Quote(fullName(f.String())))
 		default:
-			words = append(words, "-"+f.Name, shellWord(f.String()))
+			words = append(words, "-"+f.Name, shellword.Quote(f.String()))
 		}
 	}
-	return strings.Join(append(words, shellWord(fullName(file))), " ")
+	return strings.Join(append(words, shellword.Quote(fullName(file))), " ")
 }
 
 func (g *gate) createSaveFile() (*os.File, error) {

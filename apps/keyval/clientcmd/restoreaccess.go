@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/accessdiff"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	logcommand "github.com/forkbikash/keyval/core/command"
@@ -133,7 +134,7 @@ func (r *restorer) prepareUndo(ctx context.Context, self api.Self, now client.Ac
 		return nil
 	}
 	r.note("warning: this restore ends your login. Afterwards, log in with a password from the backup, or use one of its logins or token files if this cluster has the same CA. "+
-		"If you have none, set a password on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key %s", shellWord(self.Name))
+		"If you have none, set a password on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key %s", shellword.Quote(self.Name))
 	switch {
 	case r.backup.ExpandedBytes > maxPreviewBytes || r.cmd.flag("-cert").Chosen(): // -cert ignores logins
 		r.note("warning: to undo this restore, you must first log in that way, as a user who is root both now and in the backup")

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -91,7 +91,7 @@ func revertCommand() *command {
 			return err
 		}
 		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
-			s.note("%s is %s", shellWord(to.String()), zonedTime(to.time))
+			s.note("%s is %s", shellword.Quote(to.String()), zonedTime(to.time))
 		}
 		done, err := s.Revert(ctx, keys, to.Moment, *o)
 		switch differing := done.Written + done.Deleted + done.Skipped; {
@@ -172,7 +172,7 @@ func (s *session) applyCommand(cmd *command, target string, done api.Reverted) s
 		if strings.HasPrefix(key, "-") {
 			words = append(words, "--")
 		}
-		words = append(words, shellWord(key))
+		words = append(words, shellword.Quote(key))
 	}
 	return strings.Join(words, " ")
 }
@@ -183,7 +183,7 @@ func (cmd *command) givenFlags(except ...string) (words []string) {
 		switch {
 		case !f.Given(), slices.Contains(except, f.Name):
 		case !f.IsBoolFlag():
-			words = append(words, "-"+f.Name, shellWord(f.String()))
+			words = append(words, "-"+f.Name, shellword.Quote(f.String()))
 		case f.String() == "true":
 			words = append(words, "-"+f.Name)
 		default:
@@ -191,27 +191,6 @@ func (cmd *command) givenFlags(except ...string) (words []string) {
 		}
 	}
 	return words
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
-
-// shellWord quotes text for a POSIX shell, without unprintable characters.
-func shellWord(text string) string {
-	switch {
-	case plainWord.MatchString(text):
-		return text
-	case isText([]byte(text)) && !strings.ContainsAny(text, "\n\t") && escapeUnprintable(text) == text:
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-	quoted := []byte("$'")
-	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			quoted = fmt.Appendf(quoted, `\%03o`, c)
-		} else {
-			quoted = append(quoted, c)
-		}
-	}
-	return string(quoted) + "'"
 }
 
 // revertFailure lists the keys that prevented a revert.

@@ -1,8 +1,7 @@
 package offline
 
 import (
-	"strings"
-
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -26,7 +25,7 @@ func (p program) printCopies(r recovery) {
 		p.PrintLine("\nThis node knows of no archive. A backup, or an archive that began while it was down, may have later writes.")
 	}
 	for _, name := range r.Archives {
-		url := "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+		url := shellword.Quote(name)
 		p.PrintLine("\nAn archive may have writes that this node lacks. Check it first, on a machine that can read it:")
 		p.PrintLine("  keyval archive list %s", url)
 		p.PrintLine("If cluster %s goes beyond r%d there, restore it after the recovery, before clients write:", r.ClusterID, r.Revision)
