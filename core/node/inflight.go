@@ -26,10 +26,10 @@ type campaigns struct {
 	last map[string]time.Time
 }
 
-// note records a request, and forgets those that are older than keep.
-func (c *campaigns) note(request any, keep time.Duration) {
+// note records a request to the node self, and forgets those that are older than keep.
+func (c *campaigns) note(request any, self string, keep time.Duration) {
 	r, ok := request.(*raft.RequestPreVoteRequest)
-	if !ok {
+	if !ok || string(r.ID) == self { // a candidate that was refused asks again under this node's id
 		return
 	}
 	c.mu.Lock()

@@ -140,6 +140,11 @@ func TestEarlyElection(t *testing.T) {
 			time.Sleep(210 * ms)
 			c.reset()
 		}, 0, 60 * ms},
+		{"the leader steps down", 3, nil, func(c *watchedCluster) {
+			c.setFault(func(from, _ string, _ uint64) (time.Duration, error) {
+				return map[string]time.Duration{"n0": time.Minute}[from], nil
+			})
+		}, 300 * ms, 750 * ms},
 		{"after leader reads", 3, nil, func(c *watchedCluster) { c.nodes[0].lease.use(); time.Sleep(3 * time.Second); c.crash() }, 0, 40 * ms},
 		{"off on the leader", 3, off("n0"), (*watchedCluster).crash, 800 * ms, time.Minute},
 		{"off on a follower", 3, off("n2"), (*watchedCluster).crash, 800 * ms, time.Minute},

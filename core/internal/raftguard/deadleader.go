@@ -18,6 +18,8 @@ import (
 // fails too. A firewall or a proxy can look the same, so a suspicion is no proof, and changes nothing by
 // itself: earlyelection.go acts on it. Any sign of life ends it.
 //
+// A leader that has stepped down or restarted answers probes, so the follower also asks whether it still leads.
+//
 // This file can be deleted when Raft accepts the verdict of a failure detector.
 
 // detector holds what a follower knows about the health of its leader.
@@ -33,9 +35,10 @@ type detector struct {
 	mu        sync.Mutex
 	lost      raft.ServerID // the last leader whose connections have ended
 	lostAt    time.Time
-	doubt     doubt // the last one, unless a probe has dispelled it
-	suspected bool  // the probe for that doubt has failed
-	cutOff    doubt // the last one during which a majority was out of reach
+	doubt     doubt  // the last one, unless a probe has dispelled it
+	suspected bool   // the probe for that doubt has failed
+	resigned  uint64 // the last term whose leader has said that it no longer leads
+	cutOff    doubt  // the last one during which a majority was out of reach
 	delay     time.Duration
 	delayAt   time.Time
 }
@@ -170,16 +173,38 @@ func (r *Raft) watchLeader() {
 		switch now := time.Now(); {
 		case about.leader == "" || about == examined:
 			d.sleep(r.ctx, d.silence, changed)
-		case now.Before(probeAt):
+		case now.Before(probeAt) && !d.hasResigned(about.term):
 			d.sleep(r.ctx, probeAt.Sub(now), changed)
 		case r.examine(about, alive):
 			answered = now
 			d.set(doubt{}, false)
+			go r.askLeader(about) // ends with the transport
 		default:
 			examined = about
 			d.set(about, false)
 		}
 	}
+}
+
+// askLeader notes if a leader says that it no longer leads. It cannot lead again in the same term.
+func (r *Raft) askLeader(about doubt) {
+	transport, ok := r.Transport.(raft.WithPreVote)
+	var resp raft.RequestPreVoteResponse
+	if !ok || !r.isElector() || transport.RequestPreVote(about.leader, about.address, &raft.RequestPreVoteRequest{RPCHeader: r.Header()}, &resp) != nil {
+		return
+	}
+	if d := &r.detector; resp.Term == about.term && string(resp.Addr) == followerMark {
+		d.mu.Lock()
+		d.resigned = max(d.resigned, about.term)
+		d.mu.Unlock()
+		d.changed.Send()
+	}
+}
+
+func (d *detector) hasResigned(term uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.resigned == term
 }
 
 var errAnswered = errors.New("the leader has answered a probe")
@@ -197,7 +222,9 @@ func (r *Raft) examine(about doubt, alive time.Time) (answered bool) {
 	refuse := sync.OnceFunc(func() { close(refused) })
 	go func() { // ends with the transport
 		for ; ctx.Err() == nil; await.Sleep(ctx, d.grace) {
-			if r.config.Probe(about.leader, about.address) == nil && !rule.Off(rule.LeaderProbe) {
+			if d.hasResigned(about.term) {
+				refuse()
+			} else if r.config.Probe(about.leader, about.address) == nil && !rule.Off(rule.LeaderProbe) {
 				cancel(errAnswered)
 			} else if at, disconnected := d.disconnection(about.leader, alive); disconnected && !time.Now().Before(at) {
 				refuse() // while old connections remain, the cause may be a firewall

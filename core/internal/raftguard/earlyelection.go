@@ -40,8 +40,11 @@ const (
 	precedes
 )
 
-// precedenceMark is the address in the header of the verdict precedes; see sendtime.go.
-const precedenceMark = "\x00precedes"
+// These replace the address in the header of an answer; see sendtime.go.
+const (
+	precedenceMark = "\x00precedes" // the verdict precedes
+	followerMark   = "\x00follows"  // a node that does not lead, to a poll with an empty log
+)
 
 type pollAnswer struct {
 	voter   raft.ServerID
@@ -83,7 +86,7 @@ func (r *Raft) seekElection(ctx context.Context, about doubt) {
 			return
 		}
 		if len(verdicts)-count(unreachable) < needed && !rule.Off(rule.OwnFault) {
-			if r.isElector() { // others ask nobody
+			if r.isElector() && !r.detector.hasResigned(about.term) { // or the polls have left out someone in reach
 				r.detector.setCutOff(about)
 			}
 			return
@@ -138,6 +141,10 @@ func (r *Raft) poll(ctx context.Context, voter raft.Server, term uint64, answers
 // candidate may have begun a new term, which deposes that leader in any case.
 func (r *Raft) answerPoll(poll *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
 	resp := &raft.RequestPreVoteResponse{RPCHeader: r.Header(), Term: r.CurrentTerm()}
+	if poll.LastLogIndex == 0 && r.State() != raft.Leader {
+		resp.Addr = []byte(followerMark)
+		return resp
+	}
 	order, ok := r.compareLog(poll)
 	if !ok || !r.isElector() {
 		return resp
