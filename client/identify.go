@@ -133,10 +133,15 @@ func isClaimed(s *api.Status) bool {
 	return s.Usage != nil && slices.ContainsFunc(s.Usage.WarningDetails, func(w api.Warning) bool { return w.Code == api.WarningClaimed })
 }
 
+// isWiped reports whether the node says that it has probably lost its data, and founded an empty cluster.
+func isWiped(s *api.Status) bool {
+	return s.Usage != nil && slices.ContainsFunc(s.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped })
+}
+
 // supersedes reports whether the cluster of s continues that of a node that is left over. A recovery or a
 // restore raises the revision, which distinguishes it from an empty cluster beside one in an election.
 func supersedes(s, leftover *api.Status) bool {
-	return s.Leader != nil && leftover.Node.ID != "" && leftover.Leader == nil && s.Revision > leftover.Revision
+	return s.Leader != nil && !isWiped(s) && leftover.Node.ID != "" && leftover.Leader == nil && s.Revision > leftover.Revision
 }
 
 // adopt sets the cluster of k, unless the answers conflict. Without any, the call goes ahead to find
@@ -152,6 +157,9 @@ func (c *Client) adopt(k *clusterState, answers []surveyed) error {
 		if s.ClusterID != "" && s.ClusterID != best.ClusterID && !supersedes(&best.Status, &s.Status) {
 			return fmt.Errorf("%w: %s to %s, and %s to %s: name the nodes of one", ErrSeveralClusters, best.at.url, best.ClusterID, s.at.url, s.ClusterID)
 		}
+	}
+	if isWiped(&best.Status) && len(answers) < len(c.endpoints) {
+		return fmt.Errorf("%w: %s has probably lost its data and founded an empty cluster, and the others do not answer: run keyval doctor", ErrSeveralClusters, best.at.url)
 	}
 	k.observe(best.ClusterID, 0)
 	k.anyCluster.Store(len(answers) > 0 && best.ClusterID == "")

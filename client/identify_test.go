@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
+
+var saysWiped = api.Warning{Code: api.WarningClaimed, Wiped: true}
 
 // wipedNode returns the only node of an empty cluster, which must serve nothing but its status and members.
 func wipedNode(t *testing.T, warnings ...api.Warning) http.HandlerFunc {
@@ -22,7 +25,11 @@ func wipedNode(t *testing.T, warnings ...api.Warning) http.HandlerFunc {
 		case "/status":
 			self := api.Node{ID: r.URL.Host, State: "leader"}
 			w.Header().Set(api.HeaderCluster, "empty")
-			says("0", api.Status{Node: self, Leader: &self, ClusterID: "empty", Usage: &api.Usage{WarningDetails: warnings}})(w, r)
+			s := api.Status{Node: self, Leader: &self, ClusterID: "empty", Usage: &api.Usage{WarningDetails: warnings}}
+			if slices.Contains(warnings, saysWiped) {
+				s.Revision = 30 // other clients have written more to it than to the old cluster
+			}
+			says("0", s)(w, r)
 		default:
 			of("empty", 0, true, func(http.ResponseWriter, *http.Request) { t.Errorf("the empty cluster served %s", r.URL) })(w, r)
 		}
@@ -43,6 +50,8 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 		"the others are distant": {"a": wipedNode(t), "b": answersAfter(400*time.Millisecond, old), "c": hangs},
 		"it knows of them":       {"a": wipedNode(t, api.Warning{Code: api.WarningClaimed}), "b": answersAfter(2*time.Second, old)},
 		"they have no leader":    {"a": wipedNode(t), "b": of("old", 7, false, anything)},
+		"it is ahead of them":    {"a": wipedNode(t, saysWiped), "b": of("old", 7, false, anything)},
+		"they are down":          {"a": wipedNode(t, saysWiped)},
 		"they refuse the status": {"a": wipedNode(t), "b": func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(api.HeaderCluster, "old")
 			refuses(api.Problem{Status: http.StatusServiceUnavailable, Code: "busy"})(w, r)
@@ -84,6 +93,7 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 func TestClientDoesNotMoveToWipedNode(t *testing.T) {
 	for name, then := range map[string][2]http.HandlerFunc{
 		"its cluster has no leader":   {wipedNode(t), of("old", 7, false, refuses(api.Problem{Status: http.StatusServiceUnavailable, Code: "no_leader"}))},
+		"the wiped node is ahead":     {wipedNode(t, saysWiped), nil},
 		"its cluster is out of reach": {wipedNode(t, api.Warning{Code: api.WarningClaimed}), nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {

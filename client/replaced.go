@@ -167,7 +167,7 @@ func (c *Client) compareClusters(ctx context.Context, k *clusterState, failure e
 			ours.Node.ID, ours.Node.HTTPAddr, ours.ClusterID, theirs.Node.ID, theirs.Node.HTTPAddr, theirs.ClusterID)
 	case ours.ClusterID != "" && !supersedes(&theirs, &ours):
 		return failure
-	case isClaimed(&theirs) && theirs.Revision <= k.seen.Load(): // ours is running, but out of reach
+	case isWiped(&theirs), isClaimed(&theirs) && theirs.Revision <= k.seen.Load(): // ours is running, but out of reach
 		return failure
 	}
 	c.resetState(k, 0)

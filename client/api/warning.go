@@ -14,6 +14,8 @@ type Warning struct {
 	Member string `json:"member,omitempty"`
 	// Snapshot reports that a member that is behind is receiving a snapshot.
 	Snapshot bool `json:"snapshot,omitempty"`
+	// Wiped reports that a claimed node has probably lost its data, and founded an empty cluster.
+	Wiped bool `json:"wiped,omitempty"`
 	// RemovedAfterMS is the silence after which a silent member is removed, or 0 if it stays.
 	RemovedAfterMS int64 `json:"removed_after_ms,omitempty"`
 

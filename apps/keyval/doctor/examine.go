@@ -173,6 +173,22 @@ type view struct {
 	err       error
 }
 
+// severalClusters returns an [ErrSeveralClusters] that names each endpoint's cluster, and what to do.
+func severalClusters(endpoints []string, views []view) error {
+	var belong []string
+	remedy := "specify nodes of one cluster"
+	for i, v := range views {
+		if v.cluster == nil {
+			continue
+		}
+		belong = append(belong, endpoints[i]+" to "+v.cluster.ClusterID)
+		if u := v.status.Usage; u != nil && slices.ContainsFunc(u.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
+			remedy = "one has probably lost its data; run keyval doctor -endpoints " + endpoints[i]
+		}
+	}
+	return fmt.Errorf("%w, %s: %s", ErrSeveralClusters, strings.Join(belong, ", "), remedy)
+}
+
 // members returns the cluster's members, and the endpoints by node ID.
 func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -201,7 +217,7 @@ func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examinati
 		}
 		// A node without a leader may be left over from a recovery, and becomes a finding.
 		if best != nil && best.ClusterID != v.cluster.ClusterID && best.Leader != "" && v.cluster.Leader != "" {
-			return nil, nil, fmt.Errorf("%w: specify nodes of one cluster", ErrSeveralClusters)
+			return nil, nil, severalClusters(endpoints, views)
 		}
 		if best == nil || best.Leader == "" && v.cluster.Leader != "" || !fromLeader(best) && fromLeader(v.cluster) {
 			best = v.cluster

@@ -217,7 +217,7 @@ func TestCredentialsAreNotSentInPlainText(t *testing.T) {
 
 func TestSeveralClusters(t *testing.T) {
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body any = api.Status{}
+		var body any = api.Status{Usage: &api.Usage{WarningDetails: []api.Warning{{Wiped: !strings.HasPrefix(r.Host, "localhost")}}}}
 		if r.URL.Path == "/cluster" {
 			body = api.Cluster{ClusterID: r.Host, Leader: "n"}
 		}
@@ -226,8 +226,9 @@ func TestSeveralClusters(t *testing.T) {
 	defer other.Close()
 	a := &Client{Transport: http.DefaultTransport}
 	_, port, _ := strings.Cut(strings.TrimPrefix(other.URL, "http://"), ":")
-	if _, err := a.Examine(t.Context(), []string{other.URL, "http://localhost:" + port}); !errors.Is(err, ErrSeveralClusters) {
-		t.Errorf("got %v", err)
+	_, err := a.Examine(t.Context(), []string{other.URL, "http://localhost:" + port})
+	if want := "run keyval doctor -endpoints " + other.URL; !errors.Is(err, ErrSeveralClusters) || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("got %v, want ErrSeveralClusters and %q", err, want)
 	}
 	locked := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)

@@ -52,7 +52,7 @@ func (s *server) claimWarning(revision uint64) []api.Warning {
 		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.clusterID, c.peer, c.cluster),
 		Remedy:  "keep this node's data; if its cluster has replaced the other one, stop the nodes of cluster " + c.cluster + ", and otherwise remove this node from their members",
 	}
-	if len(members) == 1 && s.beganEmpty(revision) {
+	if w.Wiped = len(members) == 1 && s.beganEmpty(revision); w.Wiped {
 		w.Message += "; it has probably lost its data, and founded an empty cluster"
 		w.Remedy = "save what clients have written to this node with keyval export; then stop it, run keyval rejoin -join ADDR DIR with the address of " + c.peer + ", and start it again"
 	}
