@@ -162,6 +162,10 @@ type samples struct {
 func alternate(storeDir string, appendEntry, sync func() error) (appends, syncs samples, err error) {
 	began := time.Now()
 	inStore, none := func() int64 { return dirtyBlocks(storeDir) }, func() int64 { return 0 }
+	// Raw syncs come first and last. Load that begins or ends meanwhile then cannot spare only the store.
+	if err := syncs.turn(sync, none); err != nil {
+		return appends, syncs, err
+	}
 	for turn := range maxTurns {
 		err = errors.Join(appends.turn(appendEntry, inStore), syncs.turn(sync, none))
 		if err != nil || turn+1 >= minTurns && time.Since(began) > budget {

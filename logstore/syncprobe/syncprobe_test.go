@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -46,6 +47,25 @@ func TestJudge(t *testing.T) {
 		if got := judge(c.appends, c.syncs); got.Outcome != c.want || !strings.Contains(got.String(), c.text) {
 			t.Errorf("%s: got %q, want %q with %q", c.name, got, c.want, c.text)
 		}
+	}
+}
+
+func TestSuddenLoadDoesNotCondemnStore(t *testing.T) {
+	for quiet := range 4 * turnOps {
+		synctest.Test(t, func(t *testing.T) {
+			calls := 0
+			sync := func() error {
+				if calls++; calls > quiet {
+					time.Sleep(100 * time.Millisecond)
+				}
+				time.Sleep(time.Millisecond)
+				return nil
+			}
+			appends, syncs, err := alternate(t.TempDir(), sync, sync)
+			if got := judge(appends, syncs); err != nil || got.Outcome != SeemsToSync {
+				t.Errorf("with load after %d syncs: got %q, %v; want %q", quiet, got, err, SeemsToSync)
+			}
+		})
 	}
 }
 
