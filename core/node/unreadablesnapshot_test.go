@@ -31,9 +31,10 @@ func TestLeaderWithoutSnapshotHandsOver(t *testing.T) {
 				var stores [2]unreadableSnapshots
 				cfg := net.config("n0")
 				cfg.Bootstrap, cfg.Snapshots, cfg.Timing.TrailingLogs = true, &stores[0], 1
+				cfg.Timing.CommitTimeout = time.Second // fewer idle requests
 				first := net.start(cfg)
 				cfg = net.config("n1")
-				cfg.Snapshots, cfg.Timing.TrailingLogs = &stores[1], 1
+				cfg.Snapshots, cfg.Timing = &stores[1], first.cfg.Timing
 				second, behind := net.join(cfg), net.join(net.config("n2"))
 				net.isolate(behind)
 				for _, value := range strings.Fields("1 2 3 4 5") {

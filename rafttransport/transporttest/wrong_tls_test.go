@@ -161,6 +161,7 @@ func TestRulesThatCannotBeChecked(t *testing.T) {
 		if !ok {
 			continue
 		}
+		delete(cases, r.Name)
 		got := r.within(patience, new(ports).next, func(c rafttransport.Config) (rafttransport.Transport, error) {
 			tc.change(&c)
 			return overTCP(tlsServer, tlsClient)(c)
@@ -168,5 +169,8 @@ func TestRulesThatCannotBeChecked(t *testing.T) {
 		if !errors.Is(got, tc.want) {
 			t.Errorf("%s: got %v, want %v", r.Name, got, tc.want)
 		}
+	}
+	for name := range cases {
+		t.Errorf("there is no rule %s", name)
 	}
 }

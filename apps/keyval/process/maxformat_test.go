@@ -29,7 +29,8 @@ func TestUpgradeIsUndone(t *testing.T) {
 		t.Errorf("doctor does not show the hold: %s%s", got.stdout.String(), got.stderr.String())
 	}
 	h.use()
-	h.leader().mustAsk("POST", "/archives", `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`)
+	const report = `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`
+	h.leader().awaitAnswer(http.MethodPost, "/archives", report, http.StatusOK, "") // there may be an election
 
 	archive, backup := filepath.Join(h.dir, "archive"), filepath.Join(h.dir, "held.backup")
 	archiver := h.start(binary, "archive", "run", archive)

@@ -28,6 +28,9 @@ func TestLeaseEndsDespiteElections(t *testing.T) {
 			if err := l.renew(1); err != nil {
 				t.Fatal(err)
 			}
+			l.mu.Lock()
+			l.promised[1] = time.Now().Add(ttl) // renew assumes a shorter one
+			l.mu.Unlock()
 			end := time.Now().Add(3 * ttl)
 			for l.electAfter(ttl - time.Second); time.Now().Before(end); {
 				l.electAfter(min(term, time.Until(end)))

@@ -95,6 +95,8 @@ func checkForgotten(t *testing.T, open rafttransport.Opener) {
 				t.Fatal(err)
 			}
 			defer p.Close() //nolint:errcheck // it never fails
+			// This only saves time: a standby connection that is forgotten during its handshake takes seconds to fail.
+			time.Sleep(100 * time.Millisecond)
 			relay.Forget()
 			if err := returns(t, func() error { return call(a, relay.Addr, p) }); err != nil {
 				t.Fatal(err)
