@@ -73,6 +73,7 @@ type virtualNode struct {
 func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(2 * time.Second) }) // closing raft's transport does not end its requests
 		w := &virtualCluster{t: t}
 		for i := range count {
 			w.start("n"+strconv.Itoa(i), i == 0)

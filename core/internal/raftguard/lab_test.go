@@ -26,7 +26,7 @@ func fault(t *testing.T, shows func(*lab) bool) {
 	for name, plain := range map[string]bool{"plain": true, "mended": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				if got := shows(&lab{t, plain, map[string]*raft.InmemTransport{}}); got != plain {
+				if got := shows(newLab(t, plain)); got != plain {
 					t.Errorf("the fault shows: got %t, want %t", got, plain)
 				}
 			})
@@ -37,7 +37,12 @@ func fault(t *testing.T, shows func(*lab) bool) {
 // mended runs a scenario in virtual time, with the fixes only.
 func mended(t *testing.T, scenario func(*lab)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { scenario(&lab{t, false, map[string]*raft.InmemTransport{}}) })
+	synctest.Test(t, func(t *testing.T) { scenario(newLab(t, false)) })
+}
+
+func newLab(t *testing.T, plain bool) *lab {
+	t.Cleanup(func() { time.Sleep(2 * time.Second) }) // closing raft's transport does not end its requests
+	return &lab{t, plain, map[string]*raft.InmemTransport{}}
 }
 
 // wire opens the transport of a node, and connects it to all others.
