@@ -73,7 +73,6 @@ type virtualNode struct {
 func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(2 * time.Second) }) // closing raft's transport does not end its requests
 		w := &virtualCluster{t: t}
 		for i := range count {
 			w.start("n"+strconv.Itoa(i), i == 0)
@@ -163,6 +162,9 @@ func (w *virtualCluster) start(id string, bootstrap bool) {
 func (w *virtualCluster) open(c node.Config) *virtualNode {
 	w.t.Helper()
 	n, id := &virtualNode{config: c, ports: make(chan net.Conn)}, c.ID
+	if len(w.nodes) == 0 { // so this runs after all nodes have stopped
+		w.t.Cleanup(func() { time.Sleep(2 * time.Second) }) // closing raft's transport does not end its requests
+	}
 	_, n.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), 500*time.Millisecond)
 	for _, other := range w.nodes {
 		n.trans.Connect(other.trans.LocalAddr(), other.trans)

@@ -83,7 +83,7 @@ func TestCatchUpKeepsLinkBusy(t *testing.T) {
 
 func TestCatchUpAfterLostRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if took := (&lab{t, false, map[string]*raft.InmemTransport{}}).catchUp(3); took > time.Minute {
+		if took := newLab(t, false).catchUp(3); took > time.Minute {
 			t.Errorf("it took %v", took)
 		}
 	})

@@ -151,7 +151,7 @@ func (s *countedOpens) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 // A store verifies a whole snapshot each time it is opened, so a start opens it once.
 func TestSnapshotIsOpenedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t, false, map[string]*raft.InmemTransport{}}
+		l := newLab(t, false)
 		snapshots := &countedOpens{SnapshotStore: snapshotAt(t, 4, 2, `["old"]`)}
 		if n := l.start("node", setup{snapshots: snapshots}); snapshots.n != 1 || n.AppliedIndex() != 4 {
 			t.Errorf("opened %d times and restored up to %d, want once and 4", snapshots.n, n.AppliedIndex())

@@ -76,7 +76,7 @@ func TestRequestSize(t *testing.T) {
 // A follower that falls behind on a thin link stores entries every few seconds.
 func TestPipelineRequestsStayShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t, false, map[string]*raft.InmemTransport{}}
+		l := newLab(t, false)
 		a := l.start("a", setup{
 			wire: func(w *raft.InmemTransport) raft.Transport {
 				return pipelinedWire{slowWire: slowWire{w, "b", time.Millisecond, 250_000}}

@@ -90,7 +90,7 @@ func (s claimedSize) List() ([]*raft.SnapshotMeta, error) {
 func TestRetainedLogIsBounded(t *testing.T) {
 	for snapshot, want := range map[int64]bool{60 << 10: false, 90 << 10: true} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &lab{t, false, map[string]*raft.InmemTransport{}}
+			l := newLab(t, false)
 			first := firstAfterSnapshot(l, setup{bytes: 16 << 10, snapshots: claimedSize{raft.NewInmemSnapshotStore(), snapshot}})
 			if kept := first == 10; kept != want {
 				t.Errorf("with a snapshot of %d bytes, the log begins at %d; want it kept: %t", snapshot, first, want)

@@ -63,7 +63,7 @@ func TestSplitVote(t *testing.T) {
 // timeout, however long the election timeout is.
 func TestRivalThatCannotWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{T: t, wires: map[string]*raft.InmemTransport{}}
+		l := newLab(t, false)
 		s := setup{config: func(c *raft.Config) { c.ElectionTimeout = time.Minute }}
 		ids := []string{"a", "b", "c", "d", "e"}
 		rival := l.wire("a")
