@@ -61,9 +61,11 @@ func (a *Archive) settingsOf(cluster string) (s settings) {
 	// Of two archivers that ran at once, the one that started last may have stopped first.
 	if own := filter(folders, func(f *folder) bool { return f.cluster == cluster && f.notesOf(noteSettings) != nil }); own != nil {
 		last := slices.MaxFunc(own, func(a, b *folder) int { return cmp.Compare(a.id, b.id) })
-		if last.started() > folders[0].started() {
-			n := last.notesOf(noteSettings)[0].settings()
-			s.keep, s.encrypted, s.serverEncrypted = max(s.keep, n.keep), s.encrypted || n.encrypted, s.serverEncrypted || n.serverEncrypted
+		for _, f := range own { // several may have started in that second
+			if f.started() == last.started() && f.started() >= folders[0].started() {
+				n := f.notesOf(noteSettings)[0].settings()
+				s.keep, s.encrypted, s.serverEncrypted = max(s.keep, n.keep), s.encrypted || n.encrypted, s.serverEncrypted || n.serverEncrypted
+			}
 		}
 	}
 	// The last archiver may have left no note, or the note may be lost.

@@ -95,11 +95,17 @@ func TestNoteFormat(t *testing.T) {
 }
 
 func TestEncryptionOutlastsOverlappingArchiver(t *testing.T) {
-	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
-		stop := start(t, c, s, Options{})
-		archiveWrites(t, c, s, Options{Recipients: []string{must(age.GenerateX25519Identity()).Recipient().String()}}, 3)
-		c.write(3, time.Second)
-		must(0, stop())
-		wantError(t, start(t, c, s, Options{})(), "is encrypted")
-	})
+	for _, headStart := range []time.Duration{100 * time.Millisecond, 2 * time.Second} {
+		t.Run(headStart.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				plain := make(chan func() error, 1)
+				go func() { plain <- start(t, c, s, Options{}) }()
+				time.Sleep(headStart)
+				archiveWrites(t, c, s, Options{Recipients: []string{must(age.GenerateX25519Identity()).Recipient().String()}}, 3)
+				c.write(3, time.Second)
+				must(0, (<-plain)())
+				wantError(t, start(t, c, s, Options{})(), "is encrypted")
+			})
+		})
+	}
 }

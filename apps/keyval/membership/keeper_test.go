@@ -111,9 +111,11 @@ type fakeCompared struct {
 }
 
 func (*fakeCompared) ID() string { return "n0" }
+
 func (f *fakeCompared) Cluster() node.Cluster {
 	return node.Cluster{ClusterID: "cluster", Members: f.members}
 }
+
 func (f *fakeCompared) CompareStates(others map[string]map[uint64]uint64) { maps.Copy(f.got, others) }
 
 // Each other member is asked, and only an answer from that member counts.
