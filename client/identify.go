@@ -141,7 +141,11 @@ func isWiped(s *api.Status) bool {
 // supersedes reports whether the cluster of s continues that of a node that is left over. A recovery or a
 // restore raises the revision, which distinguishes it from an empty cluster beside one in an election.
 func supersedes(s, leftover *api.Status) bool {
-	return s.Leader != nil && !isWiped(s) && leftover.Node.ID != "" && leftover.Leader == nil && s.Revision > leftover.Revision
+	const skipped = 1_000_000_000             // at least, in every release that reports claims
+	if isClaimed(s) && s.Revision < skipped { // clients may have written more to it than to the other
+		return false
+	}
+	return s.Leader != nil && leftover.Node.ID != "" && leftover.Leader == nil && s.Revision > leftover.Revision
 }
 
 // adopt sets the cluster of k, unless the answers conflict. Without any, the call goes ahead to find

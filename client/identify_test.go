@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,8 +25,10 @@ func wipedNode(t *testing.T, warnings ...api.Warning) http.HandlerFunc {
 			self := api.Node{ID: r.URL.Host, State: "leader"}
 			w.Header().Set(api.HeaderCluster, "empty")
 			s := api.Status{Node: self, Leader: &self, ClusterID: "empty", Usage: &api.Usage{WarningDetails: warnings}}
-			if slices.Contains(warnings, saysWiped) {
-				s.Revision = 30 // other clients have written more to it than to the old cluster
+			for _, warning := range warnings { // other clients have written to it meanwhile
+				if s.Revision = 7; warning.Wiped {
+					s.Revision = 30
+				}
 			}
 			says("0", s)(w, r)
 		default:
@@ -50,7 +51,7 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 		"the others are distant": {"a": wipedNode(t), "b": answersAfter(400*time.Millisecond, old), "c": hangs},
 		"it knows of them":       {"a": wipedNode(t, api.Warning{Code: api.WarningClaimed}), "b": answersAfter(2*time.Second, old)},
 		"they have no leader":    {"a": wipedNode(t), "b": of("old", 7, false, anything)},
-		"it is ahead of them":    {"a": wipedNode(t, saysWiped), "b": of("old", 7, false, anything)},
+		"it is ahead of them":    {"a": wipedNode(t, api.Warning{Code: api.WarningClaimed}), "b": of("old", 5, false, anything)},
 		"they are down":          {"a": wipedNode(t, saysWiped)},
 		"they refuse the status": {"a": wipedNode(t), "b": func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(api.HeaderCluster, "old")

@@ -98,6 +98,17 @@ func TestWipedNodeWithoutJoinBootstrapsNewCluster(t *testing.T) {
 			return cmp.Or(err, checkMembers(got, []*node{alone}))
 		})
 
+		// The others can still restart with the wiped node in -join.
+		await(t, "the wiped node to say so", func() error {
+			if u := alone.mustStatus().Usage; !slices.ContainsFunc(u.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
+				return fmt.Errorf("its warnings are %q", u.Warnings)
+			}
+			return nil
+		})
+		kill9(rest[0])
+		rest[0].start("-join", alone.haddr)
+		c.awaitKey("after-19", "old", rest...)
+
 		// To fix the mistake, delete the directory and join again.
 		if code := alone.term(); code != 0 {
 			t.Errorf("it exited with %d", code)
