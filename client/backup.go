@@ -135,7 +135,7 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions
 	if err != nil {
 		return 0, err
 	}
-	a, err := c.do(ctx, &call{method: http.MethodPost, path: path, body: body, idempotent: true, bound: true, extraTime: longestRestoration})
+	a, err := c.do(ctx, &call{method: http.MethodPost, path: path, body: body, idempotent: true, bound: true, revokes: o.Access, extraTime: longestRestoration})
 	if errors.Is(err, ErrUnknownOutcome) {
 		return 0, err
 	}

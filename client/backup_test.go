@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +93,34 @@ func TestRestoreOutlastsRateLimit(t *testing.T) {
 		defer c.Close()
 		if _, err := c.Restore(t.Context(), bytes.NewReader(make([]byte, 1<<20)), client.RestoreOptions{}); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestSlowRestoreThatEndsItsOwnLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var restored atomic.Bool
+		n := &network{nodes: map[string]http.HandlerFunc{"a": func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				if restored.Swap(true) {
+					refuses(api.Problem{Status: http.StatusUnauthorized, Code: "unauthorized"})(w, r)
+					return
+				}
+				select {
+				case <-time.After(time.Minute):
+				case <-r.Context().Done():
+					return
+				}
+			}
+			says("5", api.Cluster{Leader: "a"})(w, r)
+		}}}
+		c, err := client.New([]string{"a"}, client.Options{Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if revision, err := c.Restore(t.Context(), bytes.NewReader([]byte{0}), client.RestoreOptions{Access: true}); err != nil || revision != 5 {
+			t.Errorf("got revision %d, %v, want 5", revision, err)
 		}
 	})
 }

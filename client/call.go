@@ -33,6 +33,7 @@ type call struct {
 	body       []byte
 	dryRun     bool          // it only reads, although it is a POST
 	idempotent bool          // serving it twice has the same effect as serving it once
+	revokes    bool          // it may revoke the caller's credential, so a retry could not learn its outcome
 	secret     bool          // the body must not be sent in cleartext
 	extraTime  time.Duration // added to the client's timeout
 
@@ -136,7 +137,9 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		r.after = strconv.FormatUint(r.state.answered.Load(), 10)
 	}
 	end, within := time.Now().Add(c.timeout+r.extraTime), c.timeout
-	if r.repeatable() {
+	if r.revokes {
+		within += r.extraTime
+	} else if r.repeatable() {
 		within = c.firstAttemptTimeout(ctx, len(r.body))
 	}
 	a, err := c.try(ctx, r, within)
@@ -150,7 +153,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 	lastRetry := deadline.Add(-min(time.Until(deadline)/4, retryMargin))
 	for try := 0; ; try++ {
 		if errors.Is(err, context.DeadlineExceeded) {
-			within *= 2
+			within = min(2*within, c.timeout+r.extraTime)
 		}
 		err = c.checkReplaced(ctx, r, err)
 		switch kindOf(err) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
@@ -63,6 +64,10 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 	}}, nil
 }
 
+// accessRestoreTimeout is the least timeout of a restore that replaces the access rules. That may revoke the
+// caller's credential, so a retry could not learn the outcome.
+const accessRestoreTimeout = 10 * time.Minute
+
 // postRestore replaces the whole state with the staged backup.
 func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []byte) (proposal, error) {
 	var req api.RestoreRequest
@@ -78,8 +83,13 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 	c := command.RestoreBackup(id, req.Size, req.Access)
 	c.GetRestoreBackup().Exact = req.Exact
 	var warnings []string
+	timeout := h.opts.RequestTimeout
+	if req.Access {
+		timeout = max(timeout, accessRestoreTimeout)
+		extendWriteDeadline(w, timeout)
+	}
 	return proposal{
-		command: c,
+		command: c, timeout: timeout,
 		admit: func(ctx context.Context) (err error) {
 			warnings, err = h.admitRestore(ctx, c.GetRestoreBackup())
 			return err

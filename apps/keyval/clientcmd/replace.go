@@ -271,8 +271,12 @@ func (g *gate) createSaveFile() (*os.File, error) {
 func (g *gate) replace(ctx context.Context, r *replacement, backup io.Reader, remedy string) (revision uint64, err error) {
 	revision, err = g.Restore(ctx, backup, r.options)
 	if errors.Is(err, client.ErrUnknownOutcome) {
+		remedy = "when it is available, " + remedy
+		if r.options.Access && errors.Is(err, client.ErrUnauthorized) {
+			remedy = "it probably did, and that has ended your login: log in as one of the restored users, and check the data"
+		}
 		return 0, cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf(
-			"the cluster received all the data, but did not confirm that it replaced its state: %s; when it is available, %s", cause(err), remedy)}
+			"the cluster received all the data, but did not confirm that it replaced its state: %s; %s", cause(err), remedy)}
 	}
 	return revision, explainRefusal(err, r.backup.Bytes)
 }
