@@ -101,7 +101,7 @@ func failoverSummary(f *results) string {
 		for _, c := range stores {
 			s := selection{r.what, r.parts + " " + c.parts}
 			if gaps := f.sample(s, "gap-ms"); len(gaps) > 0 {
-				text += fmt.Sprintf(" %s ms, %.0f failed", strings.TrimSuffix(number(gaps.median()), ".0"), f.sample(s, "failed-calls").median())
+				text += fmt.Sprintf(" %s ms, %.3g failed", strings.TrimSuffix(number(gaps.median()), ".0"), f.sample(s, "failed-calls").median())
 			}
 			text += " |"
 		}
