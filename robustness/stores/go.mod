@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/dgraph-io/badger/v4 v4.9.6
-	github.com/forkbikash/keyval/logstore v0.0.0-20270102133134-2785b97db7f6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
 	github.com/hashicorp/raft v1.7.3
