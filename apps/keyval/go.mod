@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
-	github.com/forkbikash/keyval/transport v0.0.0-20270103013427-1df424ffe4d1
+	github.com/forkbikash/keyval/transport v0.0.0-20270103015833-9d3740645fb3
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

@@ -46,7 +46,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20270103013427-1df424ffe4d1 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270103013427-1df424ffe4d1 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270103015833-9d3740645fb3 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
