@@ -18,6 +18,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/client/internal/onecluster"
 )
 
 // call is one request, across all its attempts.
@@ -116,6 +117,9 @@ func (c *Client) do(ctx context.Context, r *call) (response, error) {
 	for {
 		if r.state == nil {
 			r.state = c.state.Load()
+		}
+		if !onecluster.Allows(ctx, r.state) {
+			return response{}, replacedError{ErrReplaced}
 		}
 		a, err := c.doWithRetries(ctx, r)
 		if err == nil || !errors.Is(err, ErrReplaced) || errors.Is(err, ErrUnknownOutcome) || r.bound || r.session != "" {

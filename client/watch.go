@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/client/internal/onecluster"
 )
 
 // WatchOption sets where a watch starts.
@@ -90,6 +91,9 @@ type watch struct {
 
 // run follows one node after another until the caller leaves the loop or the watch fails.
 func (w *watch) run(ctx context.Context) error {
+	if !onecluster.Allows(ctx, w.state) {
+		return replacedError{ErrReplaced}
+	}
 	c := w.client
 	trying, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -1,5 +1,8 @@
-// Package recipes implements distributed locks and leader elections on keyval's leases,
-// revisions and watches.
+// Package recipes implements common tasks on keyval's leases, revisions and watches. [Follow]
+// reloads configuration, [Update] changes a value safely, [Acquire] takes a lock, and [Campaign]
+// elects a leader.
+//
+// # Locks and elections
 //
 // Each contender creates a key attached to its own lease, and the oldest key wins. Every other
 // contender watches only the key before its own, so a release wakes one waiter and waiters are

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
-	"strings"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -88,36 +87,17 @@ type observer struct {
 // observe follows the election from its current state until it fails or the caller stops.
 func (o *observer) observe(ctx context.Context) error {
 	o.places = map[string]api.KeyValue{}
-	var revision uint64
-	for page, err := range o.client.List(ctx, o.keys, client.Linearizable()) {
-		if err != nil {
-			return err
+	return readChanges(ctx, o.client, o.keys, func(next changes) bool {
+		for key, kv := range next.keys {
+			if kv == nil {
+				delete(o.places, key)
+			} else {
+				o.places[key] = *kv
+			}
 		}
-		revision = page.Revision
-		for _, kv := range page.Items {
-			o.places[kv.Key] = kv
-		}
-	}
-	if o.report(); o.stopped {
-		return nil
-	}
-	for e, err := range o.client.Watch(ctx, o.keys, client.AfterRevision(revision)) {
-		if err != nil {
-			return err
-		}
-		if e.Type == api.EventDelete {
-			delete(o.places, e.Key)
-		} else {
-			o.places[e.Key] = e.KeyValue
-		}
-		if strings.Contains(e.ID, ".") { // the revision has more events
-			continue
-		}
-		if o.report(); o.stopped {
-			return nil
-		}
-	}
-	return nil
+		o.report()
+		return !o.stopped
+	})
 }
 
 // report yields the leader if it has changed.

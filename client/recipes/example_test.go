@@ -60,3 +60,35 @@ func ExampleCampaign() {
 	}
 	// Output: host1:8080 leads
 }
+
+func ExampleFollow() {
+	c, ctx := newClient(), context.Background()
+	if _, err := c.Put(ctx, "shop/pool-size", []byte("20")); err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	for state, err := range recipes.Follow(ctx, c, "shop/") {
+		if err != nil {
+			fmt.Println(err)
+			continue // keep the last configuration
+		}
+		fmt.Println("pool size:", state.Values["pool-size"])
+		break // a server stays in the loop
+	}
+	// Output: pool size: 20
+}
+
+func ExampleUpdate() {
+	c, ctx := newClient(), context.Background()
+
+	hosts, err := recipes.Update(ctx, c, "shop/allowed-hosts", func(old []byte, _ bool) ([]byte, error) {
+		return append(old, "web1\n"...), nil
+	})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Printf("%s", hosts.Value)
+	// Output: web1
+}

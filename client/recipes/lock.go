@@ -22,8 +22,8 @@ const DefaultTTL = 15 * time.Second
 // Options configures a lock or an election. The zero value is valid.
 type Options struct {
 	// TTL is how long others wait for a holder that crashed, in whole seconds. A holder that
-	// cannot reach the cluster for four fifths of the TTL loses the lock. Below 10 seconds,
-	// that may happen whenever the cluster elects a leader. Zero means [DefaultTTL].
+	// cannot reach the cluster for four fifths of the TTL loses the lock. Below 5 seconds,
+	// that may happen while the cluster replaces a frozen leader. Zero means [DefaultTTL].
 	TTL time.Duration
 	// Value is published by the holder: in the key of a lock, or through [Observe] for an
 	// election.
@@ -268,10 +268,7 @@ func (l *Lock) recheck(after uint64) uint64 {
 			return page.Revision
 		}
 	}
-	select { // wait for the cluster to come back or the lease to expire
-	case <-time.After(time.Second):
-	case <-l.held.Done():
-	}
+	sleep(l.held, time.Second) // wait for the cluster to come back or the lease to expire
 	return after
 }
 

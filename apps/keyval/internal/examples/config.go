@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/recipes"
 )
 
 type config struct {
@@ -16,12 +17,16 @@ type config struct {
 
 // reloadConfig keeps the newest valid configuration in current, until ctx ends.
 func reloadConfig(ctx context.Context, c *client.Client, current *atomic.Pointer[config]) {
-	follow(ctx, c, "config/shop/", func(values map[string]string) {
-		poolSize, err := strconv.Atoi(values["config/shop/pool-size"])
+	for state, err := range recipes.Follow(ctx, c, "config/shop/") {
 		if err != nil {
-			slog.Error("ignoring an invalid configuration", "error", err)
-			return
+			slog.Warn("cannot read the configuration", "error", err)
+			continue
 		}
-		current.Store(&config{database: values["config/shop/database"], poolSize: poolSize})
-	})
+		poolSize, err := strconv.Atoi(state.Values["pool-size"])
+		if err != nil {
+			slog.Error("ignoring an invalid configuration", "revision", state.Revision, "error", err)
+			continue
+		}
+		current.Store(&config{database: state.Values["database"], poolSize: poolSize})
+	}
 }

@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,12 +16,17 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// startFollowing follows app/, and returns a function that checks the next call of apply.
+// startFollowing follows app/, and returns a function that checks the next state.
 func startFollowing(t *testing.T, c *client.Client) (expect func(map[string]string)) {
 	t.Helper()
 	applied := make(chan map[string]string, 100)
 	start(t, func(ctx context.Context) {
-		follow(ctx, c, "app/", func(values map[string]string) { applied <- values })
+		for state, err := range recipes.Follow(ctx, c, "app/") {
+			if err != nil {
+				t.Error(err)
+			}
+			applied <- state.Values
+		}
 	})
 	return func(want map[string]string) {
 		t.Helper()
@@ -35,13 +41,13 @@ func TestFollowAppliesWholeTransactions(t *testing.T) {
 	_, c := newNode(t)
 	put(t, c, "app/a", "1")
 	expect := startFollowing(t, c)
-	expect(map[string]string{"app/a": "1"})
+	expect(map[string]string{"a": "1"})
 	put(t, c, "app/a", "2", "app/b", "2")
-	expect(map[string]string{"app/a": "2", "app/b": "2"})
+	expect(map[string]string{"a": "2", "b": "2"})
 	put(t, c, "app/a", "3", "other", "3") // its last change is outside the prefix
-	expect(map[string]string{"app/a": "3", "app/b": "2"})
+	expect(map[string]string{"a": "3", "b": "2"})
 	remove(t, c, "app/a")
-	expect(map[string]string{"app/b": "2"})
+	expect(map[string]string{"b": "2"})
 }
 
 func TestFollowSurvivesCutAndCompaction(t *testing.T) {
@@ -53,10 +59,8 @@ func TestFollowSurvivesCutAndCompaction(t *testing.T) {
 
 	network.cut()
 	put(t, c, "app/a", "1")
-	put(t, c, "app/a", "2")
 	network.repair()
-	expect(map[string]string{"app/a": "1"})
-	expect(map[string]string{"app/a": "2"})
+	expect(map[string]string{"a": "1"})
 
 	network.cut()
 	remove(t, c, "app/a")
@@ -65,9 +69,29 @@ func TestFollowSurvivesCutAndCompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	network.repair()
-	expect(map[string]string{"app/b": "2"})
+	expect(map[string]string{"b": "2"})
 	put(t, c, "app/b", "3")
-	expect(map[string]string{"app/b": "3"})
+	expect(map[string]string{"b": "3"})
+}
+
+func TestFollowSurvivesRestore(t *testing.T) {
+	t.Parallel()
+	_, c := newNode(t)
+	put(t, c, "app/a", "1")
+	var backup bytes.Buffer
+	if _, err := c.Backup(t.Context(), &backup); err != nil {
+		t.Fatal(err)
+	}
+	put(t, c, "app/a", "2", "app/b", "2")
+	expect := startFollowing(t, c)
+	expect(map[string]string{"a": "2", "b": "2"})
+
+	if _, err := c.Restore(t.Context(), &backup, client.RestoreOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	expect(map[string]string{"a": "1"})
+	put(t, c, "app/c", "3")
+	expect(map[string]string{"a": "1", "c": "3"})
 }
 
 func TestFollowSurvivesReplacedCluster(t *testing.T) {
@@ -77,14 +101,14 @@ func TestFollowSurvivesReplacedCluster(t *testing.T) {
 	put(t, connect(t, addr, nil), "app/old", "1")
 	var network link
 	expect := startFollowing(t, connect(t, addr, network.transport()))
-	expect(map[string]string{"app/old": "1"})
+	expect(map[string]string{"old": "1"})
 
 	network.cut()
 	stopNode()
 	startNode(t, addr)
 	put(t, connect(t, addr, nil), "app/new", "1")
 	network.repair()
-	expect(map[string]string{"app/new": "1"})
+	expect(map[string]string{"new": "1"})
 }
 
 func TestReloadConfig(t *testing.T) {
@@ -131,6 +155,62 @@ func TestRegisterDeletesKeyOnShutdown(t *testing.T) {
 	stop()
 	if got := get(t, c, instance); got != "" {
 		t.Errorf("got %q after the shutdown, want no key", got)
+	}
+}
+
+func TestRestockLosesNoDelivery(t *testing.T) {
+	t.Parallel()
+	_, c := newNode(t)
+	var deliveries sync.WaitGroup
+	for range 12 {
+		deliveries.Go(func() {
+			if err := restock(t.Context(), c, "teapot", 2); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	deliveries.Wait()
+	if got := get(t, c, "stock/teapot"); got != "24" {
+		t.Errorf("got a stock of %s, want 24", got)
+	}
+}
+
+func TestUpdateStartsOverWhenLeaseEnds(t *testing.T) {
+	t.Parallel()
+	_, c := newNode(t)
+	lease, err := c.GrantLease(t.Context(), time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Put(t.Context(), "k", []byte("old"), client.WithLease(lease.ID())); err != nil {
+		t.Fatal(err)
+	}
+	got, err := recipes.Update(t.Context(), c, "k", func(old []byte, exists bool) ([]byte, error) {
+		if exists {
+			return old, lease.Close()
+		}
+		return []byte("new"), nil
+	})
+	if err != nil || string(got.Value) != "new" {
+		t.Errorf("got %q, %v, want new", got.Value, err)
+	}
+}
+
+func TestWithLockExcludesOthers(t *testing.T) {
+	t.Parallel()
+	_, c := newNode(t)
+	try := func(ctx context.Context) error {
+		lock, err := recipes.TryAcquire(ctx, c, "report", recipes.Options{})
+		if err != nil {
+			return err
+		}
+		return lock.Release()
+	}
+	if err := withLock(t.Context(), c, try); !errors.Is(err, recipes.ErrHeld) {
+		t.Errorf("during the work: got %v, want %v", err, recipes.ErrHeld)
+	}
+	if err := try(t.Context()); err != nil {
+		t.Errorf("after the work: %v", err)
 	}
 }
 

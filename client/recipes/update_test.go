@@ -1,0 +1,124 @@
+package recipes_test
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/internal/fake"
+	"github.com/forkbikash/keyval/client/recipes"
+)
+
+// appendPlus appends a plus to the key k. It calls meanwhile after the first read.
+func appendPlus(t *testing.T, c *client.Client, meanwhile func()) (client.Value, error) {
+	t.Helper()
+	meanwhile = sync.OnceFunc(meanwhile)
+	return recipes.Update(t.Context(), c, "k", func(old []byte, exists bool) ([]byte, error) {
+		if exists != (len(old) > 0) {
+			t.Errorf("got the value %q, and exists is %v", old, exists)
+		}
+		meanwhile()
+		return append(old, '+'), nil
+	})
+}
+
+func wantValue(t *testing.T, c *client.Client, want string) {
+	t.Helper()
+	if got, err := c.Get(t.Context(), "k"); err != nil || string(got.Value) != want {
+		t.Errorf("got %q, %v, want %q", got.Value, err, want)
+	}
+}
+
+func TestUpdateLosesNoChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		var writers sync.WaitGroup
+		for range 20 {
+			c, _ := connect(t, s)
+			writers.Go(func() {
+				for range 2 {
+					v, err := appendPlus(t, c, func() { time.Sleep(time.Second) })
+					if err != nil || v.ModRevision != uint64(len(v.Value)) {
+						t.Errorf("got %+v, %v, want one plus for each revision", v, err)
+					}
+				}
+			})
+		}
+		writers.Wait()
+		c, _ := connect(t, s)
+		wantValue(t, c, strings.Repeat("+", 40))
+	})
+}
+
+func TestUpdateKeepsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		c, _ := connect(t, s)
+		lease, err := c.GrantLease(t.Context(), time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Put(t.Context(), "k", []byte("a"), client.WithLease(lease.ID())); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := appendPlus(t, c, func() {}); err != nil {
+			t.Fatal(err)
+		}
+		if err := lease.Close(); err != nil || s.Has("k") {
+			t.Errorf("the key has outlived its lease, whose revocation returned %v", err)
+		}
+	})
+}
+
+func TestUpdateReturnsErrorOfChange(t *testing.T) {
+	s := fake.New()
+	c, _ := connect(t, s)
+	_, err := recipes.Update(t.Context(), c, "k", func([]byte, bool) ([]byte, error) { return []byte("a"), client.ErrConflict })
+	if !errors.Is(err, client.ErrConflict) || s.Has("k") {
+		t.Errorf("got %v, want %v and no key", err, client.ErrConflict)
+	}
+}
+
+// The key has the same revision in the new cluster.
+func TestUpdateStartsOverInReplacedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		c, _ := connect(t, s)
+		put(t, c, "k", "old")
+		_, err := appendPlus(t, c, func() {
+			replace(t, s, c)
+			put(t, c, "k", "new")
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantValue(t, c, "new+")
+	})
+}
+
+// The store forgets idempotency keys, so a retry conflicts with the attempt that was applied.
+func TestUpdateStopsAtUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		c, _ := connect(t, s)
+		s.Intercept(func(r *http.Request) error {
+			if r.Method != http.MethodPut {
+				return nil
+			}
+			s.Intercept(nil)
+			if resp, err := s.RoundTrip(r); err == nil {
+				_ = resp.Body.Close()
+			}
+			return errors.New("connection reset")
+		})
+		if _, err := appendPlus(t, c, func() {}); !errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("got %v, want %v", err, client.ErrUnknownOutcome)
+		}
+		wantValue(t, c, "+")
+	})
+}
