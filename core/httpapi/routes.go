@@ -447,10 +447,30 @@ func checkQuery(r *http.Request, res *resource) error {
 			known = known || p == name
 		}
 		if !known {
-			return badRequest(codeUnsupportedParameter, "this version does not support the query parameter %s on this call: leave it out", quote(name))
+			return badRequest(codeUnsupportedParameter, "this version does not support the query parameter %s on this call: %s", quote(name), parameterAdvice(name))
 		}
 	}
 	return nil
+}
+
+// parameterAdvice says what to do about an unsupported query parameter. It knows those of Consul and of
+// etcd's first API, without which a call would mean something else.
+func parameterAdvice(name string) string {
+	switch name {
+	case "ttl":
+		return `to let a key expire, send {"ttl": SECONDS} to POST /leases, and write the key with ?lease=ID`
+	case "raw":
+		return "for a key's raw value, send the header Accept: " + api.TypeBytes
+	case "recurse", "recursive":
+		return "for all keys with a prefix, use /keys?prefix=PREFIX or /watch?prefix=PREFIX"
+	case "cas", "prevIndex", "prevExist", "prevValue":
+		return "for a conditional write, send the header If-Match or If-None-Match, or use POST /txn"
+	case "acquire", "release":
+		return "for a lock, write the key with ?lease=ID and the header If-None-Match: *, and revoke the lease to release it"
+	case "consistent", "quorum":
+		return "for a read that sees all acknowledged writes, use ?consistency=linearizable"
+	}
+	return "leave it out"
 }
 
 // Headers that would change the meaning of a write, and that only some calls support. Reads may

@@ -291,6 +291,49 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 	})
 }
 
+// Leaving these parameters out would make a key permanent, or a write unconditional.
+func TestParametersOfOtherStoresGetAdvice(t *testing.T) {
+	for query, want := range map[string]string{"ttl=30": "POST /leases", "cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out"} {
+		err := checkQuery(httptest.NewRequest(http.MethodPut, "/key/k?"+query, nil), &resource{})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("?%s: got %v, want advice with %q", query, err, want)
+		}
+	}
+}
+
+// Generated clients group calls by their tags, and accept anything for a body without a schema.
+func TestOpenAPIHasTagsAndSchemas(t *testing.T) {
+	type tag struct{ Name string }
+	type body struct {
+		Content map[string]struct{ Schema map[string]any }
+	}
+	var document struct {
+		Tags  []tag
+		Paths map[string]map[string]struct {
+			Tags        []string
+			RequestBody body
+			Responses   map[string]body
+		}
+	}
+	if err := json.Unmarshal(openAPI, &document); err != nil {
+		t.Fatal(err)
+	}
+	for path, calls := range document.Paths {
+		for method, c := range calls {
+			if len(c.Tags) != 1 || !slices.Contains(document.Tags, tag{c.Tags[0]}) {
+				t.Errorf("%s %s has the tags %q, want one of %v", method, path, c.Tags, document.Tags)
+			}
+			for _, b := range append(slices.Collect(maps.Values(c.Responses)), c.RequestBody) {
+				for name, content := range b.Content {
+					if len(content.Schema) == 0 {
+						t.Errorf("%s %s has no schema for %s", method, path, name)
+					}
+				}
+			}
+		}
+	}
+}
+
 // Tools reject the whole document if one reference is dangling.
 func TestOpenAPIReferencesResolve(t *testing.T) {
 	var document any

@@ -271,7 +271,7 @@ func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, norm
 		revision, ok := api.ParseETag(tag)
 		if !ok {
 			return nil, nil, badRequest(codeInvalidCondition,
-				`%s: %s is neither * nor one ETag, such as "12": give the key's mod revision in double quotes`, c.header, quote(tag))
+				`the header %s is neither * nor one ETag: give the key's mod revision in double quotes, as in %[1]s: "12"`, c.header)
 		}
 		compare = append(compare, command.CompareModRevision(key, c.same, revision))
 		if strings.Trim(tag, `"0123456789`) != "" { // a proxy has changed it
