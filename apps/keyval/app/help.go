@@ -21,13 +21,15 @@ Nodes:
   keyval etcd [flags]        run a node with etcd's flags
   keyval etcd check [flags]  check whether keyval can replace a member of etcd
   keyval ready               check or wait until a node is ready
+`
+
+const helpTail = `
+Maintenance:
   keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
   keyval recover DIR         recover from one node after losing the quorum
   keyval rejoin DIR          set a node's data aside, and join as a new member
   keyval cert COMMAND DIR    create TLS certificates
-`
 
-const helpTail = `
 Other:
   keyval demo                run an interactive Raft demo in a browser
   keyval completion SHELL    print a completion script for bash, zsh or fish
@@ -47,7 +49,24 @@ Examples:
 
 Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login, otherwise on
 localhost:11000; keyval whoami shows which. Flags take one dash or two, and go before or after the command and its
-arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms.
+arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms or 90d.
+`
+
+// shortHelp is for keyval without arguments.
+const shortHelp = `keyval is a key-value store that is replicated across machines with Raft.
+
+Start a node, with its data in ~/node0:
+  keyval -id node0 ~/node0
+
+Then, in another terminal:
+  keyval put KEY VALUE       store a value
+  keyval get KEY             print it
+  keyval list [PREFIX]       list keys and values
+  keyval del KEY             delete a key
+  keyval history [KEY]       list changes
+  keyval revert KEY -to 10m  undo the changes of the last ten minutes
+
+keyval help lists all commands.
 `
 
 // help returns the output of keyval -h.

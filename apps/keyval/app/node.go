@@ -41,7 +41,7 @@ func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) e
 	}
 	if cfg.Dir == "" && !cfg.InMemory() {
 		if c.Command.Name != "serve" && c.NumFlags() == 0 { // plain "keyval": the user probably wants help
-			_, _ = fmt.Fprintln(p.Stderr, help())
+			_, _ = io.WriteString(p.Stderr, shortHelp+"\n")
 		}
 		return cmdline.Usagef("no data directory: use keyval [flags] DIR, or -inmem for an in-memory node; see keyval serve -h")
 	}
@@ -133,6 +133,9 @@ func unknownCommand(app *cli.App, word string, mayBeDir bool) error {
 	}
 	if info, err := os.Stat(word); err == nil && info.IsDir() {
 		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
+	}
+	if slices.Contains([]string{"stop", "shutdown", "quit", "kill", "restart"}, word) {
+		return cmdline.Usagef("unknown command %q; to stop a node, press Ctrl-C in its terminal, send it SIGTERM, or stop its service", word)
 	}
 	if mayBeDir {
 		return cmdline.Usagef("unknown command %q%s; see keyval -h, or use ./%s to start a node in a new data directory", word, meant, word)

@@ -22,6 +22,8 @@ func TestRejectsInvalidFlags(t *testing.T) {
 		{line: "stauts -h", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
 		{line: "help stauts", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
 		{line: "-id node0 stauts", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "stop", want: `unknown command "stop"; to stop a node, press Ctrl-C`},
+		{line: "restart node0", want: `unknown command "restart"; to stop a node, press Ctrl-C`},
 		{line: "frobnicate", want: `unknown command "frobnicate"; see keyval -h`},
 		{line: "retrieve -consistency stale user1", want: `unknown command "retrieve"; see keyval -h`},
 		{line: "sevre", want: `unknown command "sevre" (did you mean serve?)`},
@@ -178,14 +180,14 @@ func TestRefusesOddArguments(t *testing.T) {
 	}
 }
 
-// Plain "keyval" prints the help, and still fails because no node was started.
+// Plain "keyval" prints a short help, and still fails because no node was started.
 func TestNoArgumentsPrintsHelp(t *testing.T) {
 	for _, env := range []string{"", "KEYVAL_ID=node0 KEYVAL_LOG_STORE=wal KEYVAL_ENDPOINTS=:11000"} {
 		got := invoke(environment(env))
 		if got.code != cmdline.ExitUsage || got.cfg != nil || got.stdout != "" {
 			t.Errorf("with %q: got %+v", env, got)
 		}
-		if reason, ok := strings.CutPrefix(got.stderr, help()+"\n"); !ok || !strings.HasPrefix(reason, "keyval: no data directory: ") || strings.Count(reason, "\n") != 1 {
+		if reason, ok := strings.CutPrefix(got.stderr, shortHelp+"\n"); !ok || !strings.HasPrefix(reason, "keyval: no data directory: ") || strings.Count(reason, "\n") != 1 {
 			t.Errorf("with %q it prints no help and then one line:\n%s", env, got.stderr)
 		}
 	}

@@ -370,6 +370,9 @@ func roleCommands() []*command {
 				if err != nil {
 					return err
 				}
+				if len(s.args) == 3 && strings.HasSuffix(s.args[2], "*") { // as a prefix is printed
+					s.noteWildcard(s.args[2], "-prefix ")
+				}
 				return s.done(s.GrantPermission(ctx, s.args[0], g), "role", s.args[0], "may", describeGrant(g, true))
 			},
 		},
@@ -381,7 +384,11 @@ func roleCommands() []*command {
 				if err != nil {
 					return err
 				}
-				return s.done(s.RevokePermission(ctx, s.args[0], g), "role", s.args[0], "no longer has the permission for", describeGrant(g, false))
+				err = s.RevokePermission(ctx, s.args[0], g)
+				if err != nil && len(s.args) == 2 && strings.HasSuffix(s.args[1], "*") {
+					s.noteWildcard(s.args[1], "-prefix ")
+				}
+				return s.done(err, "role", s.args[0], "no longer has the permission for", describeGrant(g, false))
 			},
 		},
 	}

@@ -201,7 +201,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	s.stdin = interruptible(ctx, p.Stdin)
 	s.questions = p.Ask(s.stdin)
 	if !cmd.allowMixedClusters && (cmd.offline == nil || !cmd.offline()) {
-		err = s.checkEndpoints(ctx)
+		if err = s.checkEndpoints(ctx); err == nil {
+			s.warnOfWildcard(ctx, cmd)
+		}
 	}
 	if err == nil {
 		err = cmd.run(ctx, s)

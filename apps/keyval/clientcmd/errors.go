@@ -132,6 +132,7 @@ func cause(err error) string {
 var commandAdvice = [][2]string{
 	{"PATCH /settings", "keyval settings"},
 	{"GET /settings", "keyval settings"},
+	{"too few members are up or reachable", "too few members are up or reachable: keyval doctor names the missing ones"},
 	{"GET /cluster", "keyval members"},
 	{"(POST /users)", "(keyval user add)"},
 	{"from POST /login. To revoke other tokens, use DELETE /tokens/ID", "from keyval login; to revoke other tokens, use keyval token revoke"},

@@ -263,7 +263,7 @@ var examples = map[string]string{
 `,
 	"token add": `
   # Create a token for the user shop, labeled frontend, for 30 days.
-  keyval token add frontend -user shop -ttl 720h > frontend.token
+  keyval token add frontend -user shop -ttl 30d > frontend.token
   keyval login -token-file frontend.token https://node0:11000
 `,
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,9 +69,16 @@ func Words[S ~string](constants []S) []string {
 	return texts
 }
 
-// Time parses a duration with a unit, or a whole number of seconds.
+// leadingDays matches the days in a duration such as 90d or 1d12h.
+var leadingDays = regexp.MustCompile(`^\d+(\.\d+)?d`)
+
+// Time parses a duration with units up to days, or a whole number of seconds.
 func Time(s string) (time.Duration, error) {
-	if d, err := time.ParseDuration(s); err == nil {
+	inHours := leadingDays.ReplaceAllStringFunc(s, func(days string) string {
+		n, _ := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64) // infinite after an error, which is refused below
+		return strconv.FormatFloat(24*n, 'f', 9, 64) + "h"
+	})
+	if d, err := time.ParseDuration(inHours); err == nil {
 		return d, nil
 	}
 	const most = uint64(math.MaxInt64 / time.Second)

@@ -22,6 +22,11 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
+const (
+	defaultHTTPAddr = "localhost:11000"
+	defaultRaftAddr = "localhost:12000"
+)
+
 // Flags holds a node's flags and builds a [Config] from them.
 type Flags struct {
 	groups []group
@@ -81,12 +86,12 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 		},
 		{
 			Name: "haddr", Arg: "HOST:PORT",
-			Usage: "HTTP listen address", Default: "localhost:11000",
+			Usage: "HTTP listen address", Default: defaultHTTPAddr,
 			Parse: cmdline.Text(&f.cfg.HTTPAddr, address.Check),
 		},
 		{
 			Name: "raddr", Arg: "ADDR",
-			Usage: "Raft listen address", Default: "localhost:12000",
+			Usage: "Raft listen address", Default: defaultRaftAddr,
 			Parse: cmdline.Text(&f.cfg.RaftAddr, address.CheckRaft),
 		},
 		{

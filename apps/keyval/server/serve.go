@@ -116,6 +116,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer,
 		s.logReady(stdout)
 		s.security.PrintLoginHints(stdout)
 		close(s.served)
+		s.reportMissingLeader(ctx, stdout)
 		select {
 		case <-ctx.Done():
 		case <-s.node.Removed():
@@ -264,6 +265,7 @@ func (s *server) open(ctx context.Context) error {
 	s.started = time.Now()
 	loaded := extendStart()
 	err := inOrder(ctx,
+		s.warnOfForgottenAddrs,
 		s.listen,
 		s.openAudit,
 		s.prepareRejoin,

@@ -100,14 +100,20 @@ func (f *files) openHTTPS() (*certs.HTTPS, error) {
 // warnOfOpenPorts logs what strangers could do, at a node that does not use the cluster's CA.
 func (m *member) warnOfOpenPorts() {
 	c := m.cfg
+	remedy := func(flags string) string {
+		if !m.followsCluster() {
+			return "restrict it to a trusted network, or give certificates with " + flags
+		}
+		return "run keyval secure (or start a new cluster with -secure), or restrict it to a trusted network"
+	}
 	if !c.Files.forRaft() && address.IsRemote(c.RaftAddr) {
-		m.log.Warn("Raft's connections are not encrypted, and anyone who can reach this address can pose as a node: restrict it to a trusted network, or give certificates with -raft-ca, -raft-cert and -raft-key",
+		m.log.Warn("Raft's connections are not encrypted, and anyone who can reach this address can pose as a node: "+remedy("-raft-ca, -raft-cert and -raft-key"),
 			"raft_addr", c.RaftAddr)
 	}
 	switch {
 	case !address.IsRemote(c.HTTPAddr):
 	case !c.Files.forHTTP():
-		m.log.Warn("HTTP is not encrypted, and anyone who can reach this address can read and write everything: restrict it to a trusted network, or give certificates with -http-cert, -http-key and -http-ca",
+		m.log.Warn("HTTP is not encrypted, and anyone who can reach this address can read and write everything: "+remedy("-http-cert, -http-key and -http-ca"),
 			"http_addr", c.HTTPAddr)
 	case !c.Files.verifiesClients():
 		m.log.Warn("anyone who can reach this address can read and write everything: restrict it to a trusted network, or require client certificates with -http-ca",

@@ -75,3 +75,15 @@ func TestOpenWarnsOfUnprotectedHTTPPort(t *testing.T) {
 		}
 	}
 }
+
+// Only a node without certificates of its own can use the cluster's CA.
+func TestOpenPortsRecommendSecure(t *testing.T) {
+	for files, want := range map[Files]int{{}: 2, {AutoHTTP: true}: 0} {
+		var log bytes.Buffer
+		m := &member{cfg: Config{HTTPAddr: "192.0.2.1:11000", RaftAddr: "192.0.2.1:12000", Files: files}, log: slog.New(slog.NewTextHandler(&log, nil))}
+		m.warnOfOpenPorts()
+		if got := strings.Count(log.String(), "run keyval secure"); got != want {
+			t.Errorf("with %+v, %d warnings recommend keyval secure, want %d:\n%s", files, got, want, &log)
+		}
+	}
+}

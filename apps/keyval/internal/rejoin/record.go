@@ -17,6 +17,10 @@ type Record struct {
 	RaftAddrs []string `json:"raft_addrs"` // of the other members
 	Link      Link     `json:"link"`
 
+	// ListenHTTP and ListenRaft are the node's own -haddr and -raddr.
+	ListenHTTP string `json:"listen_http,omitempty"`
+	ListenRaft string `json:"listen_raft,omitempty"`
+
 	// Rejoining means that the node's data was set aside, and that it may only join ClusterID.
 	Rejoining bool `json:"rejoining,omitempty"`
 	// Token is the join token that the cluster accepted then, if one was needed.
