@@ -94,7 +94,7 @@ func failoverSummary(f *results) string {
 	text := "| time without writes, and failed calls | etcd | keyval |\n|---|---:|---:|\n"
 	for _, r := range []row{
 		{label: "the leader crashes", selection: failover("crash", 3, 0)},
-		{label: "the leader freezes", selection: failover("freeze", 3, 0)},
+		{label: "the leader freezes, or its machine dies", selection: failover("freeze", 3, 0)},
 		{label: "rolling restart", selection: failover("rolling-restart", 3, 0)},
 	} {
 		text += "| " + r.label + " |"

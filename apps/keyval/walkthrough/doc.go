@@ -20,7 +20,8 @@
 //   - systemctl starts and stops the packaged units as systemd would, without their
 //     sandbox. Each machine has its own /etc/keyval* and /var/lib/keyval*, and sudo and chown are ignored;
 //   - "# Ctrl-C" interrupts the node that was started last, and "# Ctrl-C in
-//     node1's terminal" that one, which must then end without an error;
+//     node1's terminal" that one, which must then end without an error. "# Ctrl-C in each
+//     node's terminal" interrupts all;
 //   - "# node1 crashes" kills that node, and "# node1 exits" waits until it has
 //     exited without an error.
 //

@@ -240,6 +240,9 @@ var whoseTerminal = regexp.MustCompile(`^# Ctrl-C in (\S+)'s terminal`)
 
 // interrupt sends Ctrl-C, and checks that the node exits without an error.
 func (s *session) interrupt(c command) error {
+	if c.text == interruptAll {
+		return s.interruptEach()
+	}
 	id := ""
 	if m := whoseTerminal.FindStringSubmatch(c.text); m != nil {
 		id = m[1]
@@ -251,6 +254,17 @@ func (s *session) interrupt(c command) error {
 		}
 	}
 	return errors.New("no such node runs")
+}
+
+const interruptAll = "# Ctrl-C in each node's terminal"
+
+func (s *session) interruptEach() error {
+	for slices.ContainsFunc(s.nodes, (*process).running) {
+		if err := s.interrupt(command{text: interrupt}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *session) ended(n *process, want error) error {
