@@ -69,6 +69,7 @@ func TestDemo(t *testing.T) {
 	p.click("Write")
 	p.sees("write " + hostile + " = Lima")
 	p.until("a majority has it", "document.querySelector('#requests .good')")
+	p.until("the setup takes one column", "document.querySelector('#logs .what')?.innerText === 'cluster setup'")
 	p.enter("[name=value]", "")
 	p.click("Write")
 	p.sees("write " + hostile + " = an empty value")
@@ -115,6 +116,7 @@ func checkScene(p *tab) {
 	p.click("Guided scenes")
 	p.eval("document.querySelector('.offer').click()")
 	p.sees("Here are three nodes, all stopped.")
+	p.until("the previous cluster's events are gone", "!document.querySelector('#story').textContent.includes('A client asks')")
 	p.checkAccess("a guided scene")
 
 	// Pause the page right away, and watch the election on a separate event stream.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,8 +101,9 @@ func TestPicturesOfPage(t *testing.T) {
 	ask(t, "PUT", node+"/quotas?prefix=jobs/", `{"max_bytes":2097152,"max_keys":1000}`)
 	usage := open(t, page(c, 0, "keys"))
 	usage.emulate(1100, "light")
-	usage.size(1100, 560)
+	usage.size(1100, 880)
 	usage.sees("19 of 1,000")
+	usage.sees("Welcome!")
 	save(t, do(usage, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "usage.png"))
 
 	c.Kill(2)
@@ -113,7 +115,8 @@ func TestPicturesOfPage(t *testing.T) {
 	save(t, do(cluster, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "cluster.png"))
 }
 
-// The charts need minutes of data, so this test waits.
+// The charts need minutes of data, so this test waits. The picture shows a change that has multiplied
+// the writes. The crash comes before it, so that the change cannot be mistaken for its cause.
 func TestPicturesOfTimeline(t *testing.T) {
 	docs := needDocs(t)
 	c := start(t, 3)
@@ -121,44 +124,44 @@ func TestPicturesOfTimeline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	survivor, other := (leader+1)%3, (leader+2)%3
+	survivor := (leader + 1) % 3
 	node := c.Endpoints()[survivor]
-	ask(t, "PUT", node+"/key/config/db.json", `{"pool":40,"timeout":"5s"}`)
+	ask(t, "PUT", node+"/key/config/workers.json", `{"report_every":"2s","timeout":"5s"}`)
+	var interval atomic.Int64
+	interval.Store(int64(2 * time.Second))
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer stop()
 	for i := range 30 {
-		clients.Go(func() { reportStatus(ctx, fmt.Sprintf("%s/key/status/worker-%d", node, i)) })
+		clients.Go(func() { reportStatus(ctx, fmt.Sprintf("%s/key/status/worker-%d", node, i), &interval) })
 	}
-	time.Sleep(100 * time.Second)
-	ask(t, "PUT", node+"/key/config/db.json", `{"pool":400,"timeout":"5s"}`, "Keyval-Message", "raise the pool size for the sale")
-	time.Sleep(15 * time.Second)
+	time.Sleep(50 * time.Second)
 	c.Kill(leader)
-	c.Kill(other)
-	time.Sleep(19 * time.Second)
-	for _, i := range []int{leader, other} {
-		if err := c.Restart(t.Context(), i); err != nil {
-			t.Fatal(err)
-		}
+	time.Sleep(8 * time.Second)
+	if err := c.Restart(t.Context(), leader); err != nil {
+		t.Fatal(err)
 	}
+	time.Sleep(70 * time.Second)
+	ask(t, "PUT", node+"/key/config/workers.json", `{"report_every":"0.4s","timeout":"5s"}`, "Keyval-Message", "fresher status for the dashboard")
+	interval.Store(int64(400 * time.Millisecond))
 	time.Sleep(65 * time.Second)
 
 	p := open(t, page(c, survivor, "timeline?range=3m"))
 	p.emulate(1200, "light")
 	p.size(1200, 1110)
-	p.sees("Writes were unavailable")
-	p.drag(0.38, 0.68)
+	p.sees("What changed?")
+	p.drag(0.55, 0.85)
 	p.sees("Clear selection")
-	p.sees(`"pool": 400`)
+	p.sees(`"report_every": "0.4s"`)
 	p.sees("All 3 members are healthy")
 	p.until("the change is marked, and all are counted", "document.querySelector('.marker.key') && !document.body.innerText.includes('Reading the changes')")
 	save(t, do(p, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "timeline.png"))
 }
 
-// reportStatus writes a key twice a second until ctx ends. It ignores failures, which the timeline is to show.
-func reportStatus(ctx context.Context, address string) {
-	for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
+// reportStatus writes a key at an interval until ctx ends. It ignores failures, which the timeline is to show.
+func reportStatus(ctx context.Context, address string, interval *atomic.Int64) {
+	for ; ctx.Err() == nil; time.Sleep(time.Duration(interval.Load())) {
 		r, _ := http.NewRequestWithContext(ctx, http.MethodPut, address, strings.NewReader(time.Now().Format(time.RFC3339Nano))) // the address is valid
 		if resp, err := http.DefaultClient.Do(r); err == nil {
 			_ = resp.Body.Close()

@@ -40,6 +40,27 @@ func TestUsage(t *testing.T) {
 	p.until("it follows a write", "document.querySelector('.usage tbody td:last-child')?.innerText === '2'")
 }
 
+func TestFolderShowsValues(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "POST", node+"/key", `{"shop/db/host":"db1","shop/empty":"","shop/logo":"\u0000","shop/pool":"20","shop/text":"`+strings.Repeat("x", 2048)+`"}`, "Keyval-Message", "first")
+	p := open(t, page(c, 0, "keys/shop%2F"))
+	lists := func(pattern string) {
+		t.Helper()
+		p.until("the list matches "+pattern, "/"+pattern+"/.test(document.querySelector('.entries')?.innerText)")
+	}
+	lists(`empty\s+empty[^]*logo\s+binary, 1 B[^]*pool\s+20\s+[-\d :]+ “first”\s+text\s+x{100}… 2 KiB`)
+	ask(t, "PUT", node+"/key/shop/pool", "<b>40", "Keyval-Message", "larger pool")
+	lists(`pool\s+<b>40\s+[-\d :]+ “larger pool”`)
+	p.checkAccess("a folder")
+	for _, width := range []int64{360, 1440} {
+		p.emulate(width, "light")
+		p.picture(fmt.Sprint("folder ", width))
+	}
+	p.enter(".find", "host")
+	lists(`db.host\s+db1`)
+}
+
 // A refresh keeps the keyboard's focus, whatever happens to the elements around it.
 func TestRefreshKeepsFocus(t *testing.T) {
 	p := open(t, page(start(t, 1), 0, "leases"))

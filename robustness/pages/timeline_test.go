@@ -131,6 +131,7 @@ func TestFirstVisit(t *testing.T) {
 	ask(t, "PUT", c.Endpoints()[0]+"/key/greeting", "hello")
 	p.sees("Latency")
 	p.lacks("keyval put")
+	p.lacks("Lag")
 	box := p.eval("document.querySelector('.brush').getBoundingClientRect().toJSON()").(map[string]any)
 	eventually(t, "the values are next to the pointer", func() bool { // at first, it may point at a time before the first step
 		for _, left := range []float64{21, 20} {
@@ -296,6 +297,50 @@ func TestOutageGrades(t *testing.T) {
 	})`)
 	if want := "4 writes were rejected: a rejected 2 writes. b rejected 2 writes."; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A requested stop of all members comes after crashes, although it is longer and newer.
+func TestIncidentOrder(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for last, want := range map[string]string{
+		"110, 'node_stopped', 'b', 'note'": "a was down, a was paused, The cluster was stopped on request",
+		"150, 'node_stopped', 'b', 'note'": "Writes were unavailable, a was down, a was paused",
+		"110, 'node_crashed', 'b'":         "Writes were unavailable, a was down, a was paused",
+	} {
+		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ incidentList, recentIncidents }) => {
+			const at = (seconds) => new Date(1e12 + 1000 * seconds).toISOString()
+			const events = [[0, 'node_crashed', 'a'], [9, 'node_started', 'a'], [50, 'node_paused', 'a'], [59, 'member_back', 'a'],
+				[109, 'node_stopped', 'a', 'note'], [%s], [190, 'node_started', 'a'], [190, 'node_started', 'b'],
+			].map(([s, kind, node, severity]) => ({ at: at(s), kind, node, severity, message: '' }))
+			const outages = [{ since: at(109), until: at(191), nodes: ['a', 'b'], message: '' }]
+			const all = recentIncidents(undefined, { at: at(200), outages, events, members: [{ id: 'a' }, { id: 'b' }] }, { now: [], events: [] })
+			return [...incidentList(all, () => '', () => {}).querySelectorAll('strong')].map((e) => e.textContent.split(' for ')[0]).join(', ')
+		})`, last))
+		if got != want {
+			t.Errorf("with %s: got %q, want %q", last, got, want)
+		}
+	}
+}
+
+// A setting stays visible among the other keys of an import, unless it changes at a program's rate.
+func TestEditedKeyIsNotBusy(t *testing.T) {
+	p := open(t, page(start(t, 1), 0, "timeline"))
+	for _, tt := range []struct {
+		changes, secondsApart int
+		message               string
+		busy                  bool
+	}{
+		{8, 1, "", false}, {40, 1, "", true}, {40, 3600, "", false}, {40, 1, "why", false}, {400, 1, "why", true},
+	} {
+		got := p.eval(fmt.Sprintf(`import('./history.js').then(({ groupChanges }) => {
+			const changes = (length) => Array.from({ length }, (_, i) => ({ revision: length - i, at: 1e12 - 1000 * %d * i, message: %q, after: {} }))
+			const byKey = new Map(Array.from({ length: 30 }, (_, i) => ['shop/' + i, changes(1)])).set('shop/pool', changes(%d))
+			return groupChanges({ byKey, cut: new Set(), unread: [] }, '').find((g) => g.name === 'shop/pool')?.busy
+		})`, tt.secondsApart, tt.message, tt.changes))
+		if got != tt.busy {
+			t.Errorf("%+v: got busy %v", tt, got)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,11 +89,11 @@ func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) e
 		return r.conflict()
 	}
 	batches, err := r.plan(differences, limits.settings)
-	if err != nil {
-		return err
+	if err == nil {
+		err = r.checkGrowth(ctx, batches, limits.settings)
 	}
-	if err := r.checkQuotas(ctx, batches, int64(limits.settings["reserve_percent"])); err != nil {
-		return err
+	if err != nil {
+		return fmt.Errorf("nothing was reverted, because %w", err)
 	}
 	if len(differences) == 0 && s.meantFolder(ctx) {
 		return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
@@ -250,16 +251,28 @@ func (r *archiveReverter) readDeleted(ctx context.Context, scope fsm.Range) (map
 	return deleted, nil
 }
 
-func revertOperation(d api.Difference) api.Operation {
-	if d.Before == nil {
-		return client.OpDelete(d.Key)
+// plan divides the differences into transactions. Deletions come first, because they free quota. The other
+// keys follow in the order of their creation, so that an owner returns before what depends on it.
+func (r *archiveReverter) plan(differences []api.Difference, limits map[string]uint64) ([][]rewrite, error) {
+	var writes []rewrite
+	for _, d := range differences {
+		if !isLeased(d) {
+			writes = append(writes, rewrite{key: d.Key, now: d.After, want: d.Before})
+		}
 	}
-	return client.OpPut(d.Key, d.Before.Value)
+	r.done.Skipped = uint64(len(differences) - len(writes))
+	created := func(w rewrite) uint64 { return cmp.Or(w.want, &api.KeyValue{}).CreateRevision }
+	slices.SortStableFunc(writes, func(a, b rewrite) int { return cmp.Compare(created(a), created(b)) })
+	batches, why, err := divide(writes, limits)
+	if len(batches) > 1 {
+		r.note("warning: this revert is not atomic: %s", why)
+	}
+	return batches, err
 }
 
-func (r *archiveReverter) count(batch []api.Difference) {
-	for _, d := range batch {
-		if d.Before == nil {
+func (r *archiveReverter) count(batch []rewrite) {
+	for _, w := range batch {
+		if w.want == nil {
 			r.done.Deleted++
 		} else {
 			r.done.Written++
@@ -267,7 +280,7 @@ func (r *archiveReverter) count(batch []api.Difference) {
 	}
 }
 
-func (r *archiveReverter) preview(differences []api.Difference, batches [][]api.Difference, timeline string) error {
+func (r *archiveReverter) preview(differences []api.Difference, batches [][]rewrite, timeline string) error {
 	for _, d := range differences {
 		var err error
 		if r.format == formatJSON {
@@ -290,7 +303,7 @@ func (r *archiveReverter) preview(differences []api.Difference, batches [][]api.
 	return r.finish()
 }
 
-func (r *archiveReverter) apply(ctx context.Context, batches [][]api.Difference) error {
+func (r *archiveReverter) apply(ctx context.Context, batches [][]rewrite) error {
 	for _, batch := range batches {
 		for len(batch) > 0 {
 			var err error
@@ -311,52 +324,30 @@ func (r *archiveReverter) apply(ctx context.Context, batches [][]api.Difference)
 func (r *archiveReverter) written() uint64 { return r.done.Written + r.done.Deleted }
 
 // commit writes a batch, unless one of its keys has changed. It then returns the other keys.
-func (r *archiveReverter) commit(ctx context.Context, batch []api.Difference) (rest []api.Difference, err error) {
-	revision, err := r.write(ctx, batch)
+func (r *archiveReverter) commit(ctx context.Context, batch []rewrite) (rest []rewrite, err error) {
+	revision, err := r.commitRewrites(ctx, batch)
 	if err == nil {
 		r.done.Revision = revision
 		r.count(batch)
 	}
-	if !errors.Is(err, client.ErrConflict) || errors.Is(err, client.ErrUnknownOutcome) {
+	if !isConflict(err) {
 		return nil, err
 	}
-	for _, d := range batch {
-		switch now, err := r.Get(ctx, d.Key, client.Linearizable()); {
+	for _, w := range batch {
+		switch now, err := r.Get(ctx, w.key, client.Linearizable()); {
 		case err != nil && !errors.Is(err, client.ErrNotFound):
 			return nil, err
-		case now.ModRevision == modRevision(d.After):
-			rest = append(rest, d)
+		case now.ModRevision == modRevision(w.now):
+			rest = append(rest, w)
 		default:
-			r.changed = append(r.changed, d.Key)
+			r.changed = append(r.changed, w.key)
 		}
 	}
 	return rest, nil
 }
 
-// write returns [client.ErrConflict] if a key has changed.
-func (r *archiveReverter) write(ctx context.Context, batch []api.Difference) (revision uint64, err error) {
-	if d := batch[0]; len(batch) == 1 && d.Before != nil { // it may be too large for a JSON request
-		unchanged := client.IfAbsent()
-		if d.After != nil {
-			unchanged = client.IfUnchanged(d.After.ModRevision)
-		}
-		done, err := r.Put(ctx, d.Key, d.Before.Value, unchanged)
-		return done.Revision, err
-	}
-	txn := r.Txn()
-	for _, d := range batch {
-		txn.If(client.Unchanged(d.Key, modRevision(d.After))).Then(revertOperation(d))
-	}
-	done, err := txn.Commit(ctx)
-	if err == nil && !done.Succeeded {
-		err = client.ErrConflict
-	}
-	return done.Revision, err
-}
-
 func (r *archiveReverter) describeChanged() string {
-	const named = 10
-	return fmt.Sprintf("%s changed in the meantime: %s", keyCount(uint64(len(r.changed))), keyNames(r.changed[:min(named, len(r.changed))], len(r.changed)))
+	return fmt.Sprintf("%s changed in the meantime: %s", keyCount(uint64(len(r.changed))), firstKeyNames(r.changed))
 }
 
 func (r *archiveReverter) conflict() error {

@@ -34,7 +34,6 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 		Parse: cmdline.Text(&f.from, cmdline.AnyText),
 	}
 	f.others = []*cmdline.Setting{
-		{Name: "prefix", Arg: "PREFIX", NoEnv: true, Usage: "with -from-etcd, import only keys with this prefix", Parse: cmdline.Text(&f.prefix, cmdline.AnyText)},
 		{Name: "replace", NoEnv: true, Usage: "with -from-etcd, replace all of the cluster's keys, leases and history, also outside -prefix", Parse: cmdline.Bool(&f.replace)},
 		{Name: "merge", NoEnv: true, Usage: "with -from-etcd, add to the existing keys, at new revisions and without leases", Parse: cmdline.Bool(&f.merge)},
 		{Name: "access", NoEnv: true, Usage: "with -merge or -prefix, add etcd's users, roles and passwords even if the cluster requires authentication", Parse: cmdline.Bool(&f.access)},

@@ -55,10 +55,17 @@ var examples = map[string]string{
 	"export": `
   keyval export config/ -file config.jsonl
 
+  # Print a program's settings as variables.
+  keyval export shop/ -format env
+
   # Write a table for a spreadsheet.
   keyval export prices/ -format csv -file prices.csv
 `,
 	"import": `
+  # See what a configuration file would change, and then apply it.
+  keyval import shop.yaml -prefix shop/ -dry-run
+  keyval import shop.yaml -prefix shop/ -m 'larger pool'
+
   # See how a file would be read, and then import it.
   keyval import prices.csv -dry-run
   keyval import prices.csv

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/interchange"
@@ -18,6 +21,9 @@ const exportAbout = `All keys are read at a single revision. keyval import reads
   env       NAME='VALUE', for keys that are valid variable names
   consul    the input format of consul kv import
 
+-strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
+default if PREFIX ends in a slash, and further slashes become underscores: shop/db/pool is written as db_pool.
+
 Only the keyval format includes keys with a lease, since the other formats would make them permanent.
 FILE appears only when it is complete; output to a pipe or a device is streamed.
 `
@@ -25,6 +31,7 @@ FILE appears only when it is complete; output to a pipe or a device is streamed.
 // exportCommand is keyval export.
 func exportCommand() *command {
 	var file string
+	var strip bool
 	var as interchange.Format
 	var keys rangeFlags
 	var read readFlags
@@ -44,6 +51,7 @@ func exportCommand() *command {
 				Usage: "file format", Default: string(writable[0]), Words: cmdline.Words(writable),
 				Parse: cmdline.OneOf(&as, writable...),
 			},
+			{Name: "strip-prefix", NoEnv: true, Usage: "remove the prefix from each key", Parse: cmdline.Bool(&strip)},
 		}, keys.settings()...), read.settings()...),
 		run: func(ctx context.Context, s *session) error {
 			if cmd.flag("-o").Given() && as != interchange.FormatKeyval && as != interchange.FormatJSON {
@@ -57,7 +65,22 @@ func exportCommand() *command {
 			if err != nil {
 				return err
 			}
-			export := func(to io.Writer) error { return s.export(ctx, to, as, r, options) }
+			prefix := keys.prefix
+			if len(s.args) > 0 {
+				prefix = s.args[0]
+			}
+			if !cmd.flag("-strip-prefix").Given() {
+				strip = as == interchange.FormatEnv && strings.HasSuffix(prefix, "/")
+			}
+			nameOf := func(key string) (string, error) { return key, nil }
+			if strip {
+				if prefix == "" {
+					return cmdline.Usagef("-strip-prefix needs a PREFIX")
+				}
+				nameOf = prefixStripper(prefix, as)
+			}
+			s.warnOfExtension(file, as)
+			export := func(to io.Writer) error { return s.export(ctx, to, as, nameOf, r, options) }
 			if file == "" {
 				return export(s.stdout)
 			}
@@ -67,9 +90,64 @@ func exportCommand() *command {
 	return cmd
 }
 
+// prefixStripper returns a function that gives each key of an export its name without the prefix.
+func prefixStripper(prefix string, format interchange.Format) func(key string) (string, error) {
+	variables := map[string]string{} // the key of each
+	return func(key string) (string, error) {
+		name := strings.TrimPrefix(key, prefix)
+		if name == "" {
+			return "", cmdline.Usagef("the key %q has no name without the prefix: delete it, or export a shorter prefix", key)
+		}
+		if format != interchange.FormatEnv {
+			return name, nil
+		}
+		name = strings.ReplaceAll(name, "/", "_")
+		if other, taken := variables[name]; taken {
+			return "", cmdline.Usagef("the keys %q and %q would both be the variable %s: rename one, or choose another -format", other, key, name)
+		}
+		variables[name] = key
+		return name, nil
+	}
+}
+
+// extensionFormats lists the formats that suit a file's extension, the usual one first.
+var extensionFormats = map[string][]interchange.Format{
+	".jsonl":  {interchange.FormatKeyval},
+	".ndjson": {interchange.FormatKeyval},
+	".json":   {interchange.FormatJSON, interchange.FormatConsul},
+	".yaml":   {interchange.FormatJSON}, // JSON is valid YAML
+	".yml":    {interchange.FormatJSON},
+	".csv":    {interchange.FormatCSV},
+	".tsv":    {interchange.FormatTSV},
+	".env":    {interchange.FormatEnv},
+
+	".properties": nil, ".toml": nil, ".ini": nil, ".xml": nil, ".xlsx": nil, ".gz": nil, ".zst": nil,
+}
+
+// warnOfExtension warns if a file's name suggests another format. The name does not select the
+// format, because scripts rely on the default.
+func (s *session) warnOfExtension(file string, format interchange.Format) {
+	name := strings.ToLower(filepath.Base(file))
+	suitable, known := extensionFormats[filepath.Ext(name)]
+	if !known && strings.HasPrefix(name, ".env.") {
+		suitable, known = extensionFormats[".env"]
+	}
+	if !known || slices.Contains(suitable, format) {
+		return
+	}
+	what, remedy := string(format), "export cannot write the format that its name suggests"
+	if format == interchange.FormatKeyval {
+		what = "JSON lines"
+	}
+	if len(suitable) > 0 {
+		remedy = "to match its name, use -format " + string(suitable[0])
+	}
+	s.note("warning: writing %s as %s: %s", file, what, remedy)
+}
+
 // export writes a range at a single revision, that of the first page: nodes keep a listing's
 // revision for its later pages.
-func (s *session) export(ctx context.Context, to io.Writer, format interchange.Format, r client.Range, options []client.ReadOption) error {
+func (s *session) export(ctx context.Context, to io.Writer, format interchange.Format, nameOf func(key string) (string, error), r client.Range, options []client.ReadOption) error {
 	total, _, err := s.Count(ctx, r, options...) // for the progress bar
 	if err != nil {
 		return err
@@ -89,6 +167,9 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 			if kv.Lease != "" && format != interchange.FormatKeyval {
 				leased++
 				continue
+			}
+			if kv.Key, err = nameOf(kv.Key); err != nil {
+				return err
 			}
 			if err := w.Write(kv); err != nil {
 				return exportError(err)

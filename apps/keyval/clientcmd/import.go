@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,8 @@ import (
 const importAbout = `Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
 fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
   keyval      objects with "key" and "value", as from keyval export, list -o json and GET /keys
-  json        an object of keys and values: {"user/ann": "admin"}
+  json, yaml  an object of keys and values; nested names are joined, so {"db": {"pool": 20}} sets db/pool.
+              Numbers and booleans keep their text, and an array is one value, in JSON
   csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
               options can follow, as in csv:no-header,semicolon,trim
   env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it
@@ -26,10 +28,17 @@ fit, import asks for -format. The input may be compressed with gzip or zstd, and
   redis       the output of redis-cli --csv HGETALL
   properties  a Java properties file; it is detected only by its extension
 
-Existing keys are overwritten. Keys with a lease are skipped, since they would become permanent. A
-file's syntax is checked in full before anything is stored; standard input is stored as it arrives.
-The cluster's size limits and quotas can stop an import midway, and -dry-run does not check them. If an
-import fails or is interrupted, run the same command again to finish it.
+Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
+they would become permanent. If an import fails or is interrupted, run the same command again to finish it.
+
+With -prefix, import compares the file with the keys under the prefix, and writes only the differences.
+It writes up to max_operations keys and 4MiB at one revision, and warns if there are more. It lists the
+keys that it added or changed and those that the file lacks, and prints the command that undoes it. Only
+-dry-run shows values. See docs/config-files.md.
+
+Without -prefix, import writes every key, in batches, and warns of values that it overwrites. A file's
+syntax is checked in full before anything is stored; standard input is stored as it arrives. The cluster's
+size limits and quotas can stop it midway. -dry-run does not check those, and works without a cluster.
 
 With -from-etcd, an empty cluster receives all of etcd's data in one step: keys with their revisions
 and leases, users and roles. The result is then compared with etcd. See docs/etcd.md for how to migrate.
@@ -50,7 +59,7 @@ func importCommand() *command {
 	var etcd etcdFlags
 	size := &cmdline.Setting{
 		Name: "batch", Arg: "N", NoEnv: true,
-		Usage: "number of keys to store per transaction", Default: fmt.Sprint(batchKeys),
+		Usage: "number of keys to store per transaction", Default: fmt.Sprint(batchKeys), Shown: fmt.Sprint(batchKeys, ", or with -prefix all that fit"),
 		Parse: cmdline.Count(&limit, 1, 1<<20),
 	}
 	format := &cmdline.Setting{
@@ -67,10 +76,14 @@ func importCommand() *command {
 		name: "import", args: "[FILE]", summary: "import keys from a file or from etcd",
 		about: importAbout,
 		settings: append([]*cmdline.Setting{
+			{
+				Name: "prefix", Arg: "PREFIX", NoEnv: true,
+				Usage: "store the file's keys under this prefix; with -from-etcd, import only the keys that have it", Parse: cmdline.Text(&etcd.prefix, cmdline.AnyText),
+			},
 			format, encoding,
 			{
 				Name: "dry-run", NoEnv: true,
-				Usage: "store nothing; show the first keys and the total, or with -from-etcd how many keys would change", Parse: cmdline.Bool(&dry),
+				Usage: "store nothing; show the first keys and the total, or with -prefix or -from-etcd what would change", Parse: cmdline.Bool(&dry),
 			},
 			size,
 		}, etcd.settings()...),
@@ -86,6 +99,9 @@ func importCommand() *command {
 				name, from.Name = s.args[0], s.args[0]
 			}
 			i := &importer{session: s, name: name, from: from, batch: batch{to: s.Client, limit: int(limit), fixed: size.Given()}}
+			if cmd.flag("-prefix").Given() {
+				return (&prefixImporter{importer: i, cmd: cmd, prefix: etcd.prefix, dryRun: dry}).run(ctx)
+			}
 			if dry {
 				return i.preview(ctx)
 			}
@@ -112,6 +128,7 @@ type importer struct {
 	name   string
 	from   interchange.Options
 	batch  batch
+	hashes valueHashes
 	leased uint64 // keys skipped because they have a lease
 }
 
@@ -121,6 +138,7 @@ func (i *importer) run(ctx context.Context) error {
 		return err
 	}
 	_, err = i.read(ctx, "importing", checked, func(item interchange.Item) error {
+		i.hashes.add(item)
 		return i.batch.add(ctx, client.OpPut(item.Key, item.Value))
 	})
 	if err == nil {
@@ -129,12 +147,12 @@ func (i *importer) run(ctx context.Context) error {
 	if err != nil {
 		return i.batch.incomplete(ctx, err)
 	}
+	i.noteOverwrites(ctx)
 	return i.imported(i.batch.stored, i.leased, false, fields{})
 }
 
-// check validates the whole input if it can be read twice, so that nothing is stored from an
-// invalid file.
-func (i *importer) check(ctx context.Context) (checked bool, err error) {
+// isRegular reports whether the input is a regular file. It rejects what cannot be read at all.
+func (i *importer) isRegular() (bool, error) {
 	if i.name == stdinName {
 		return false, nil
 	}
@@ -145,8 +163,14 @@ func (i *importer) check(ctx context.Context) (checked bool, err error) {
 	if info.IsDir() {
 		return false, cmdline.Usagef("%s is a directory: specify a file", i.name)
 	}
-	if !info.Mode().IsRegular() {
-		return false, nil
+	return info.Mode().IsRegular(), nil
+}
+
+// check validates the whole input if it can be read twice, so that nothing is stored from an
+// invalid file.
+func (i *importer) check(ctx context.Context) (checked bool, err error) {
+	if regular, err := i.isRegular(); !regular {
+		return false, err
 	}
 	_, err = i.read(ctx, "checking", false, func(interchange.Item) error { return nil })
 	if err != nil {
@@ -161,6 +185,7 @@ const previewKeys = 5
 func (i *importer) preview(ctx context.Context) error {
 	var rows [][]string
 	count, err := i.read(ctx, "reading", false, func(item interchange.Item) error {
+		i.hashes.add(item)
 		if len(rows) < previewKeys {
 			rows = append(rows, []string{cell(item.Key, len(item.Key)), cell(string(item.Value), cmdline.MaxShown)})
 		}
@@ -169,6 +194,7 @@ func (i *importer) preview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	i.noteOverwrites(ctx)
 	if len(rows) > 0 && i.format == formatTable {
 		if err := i.table(append([][]string{{"KEY", "VALUE"}}, rows...)...); err != nil {
 			return err
@@ -285,9 +311,17 @@ type batch struct {
 	limit int  // operations
 	fixed bool // never split a batch into smaller transactions
 
-	puts   []api.Operation
-	bytes  int
-	stored uint64 // keys stored so far, over all batches
+	puts    []api.Operation
+	bytes   int
+	stored  uint64 // keys stored so far, over all batches
+	written revisionSpan
+}
+
+// revisionSpan describes the revisions of a command's transactions. Those of other clients may lie between them.
+type revisionSpan struct{ first, last, count uint64 }
+
+func (s *revisionSpan) add(revision uint64) {
+	*s = revisionSpan{first: cmp.Or(s.first, revision), last: revision, count: s.count + 1}
 }
 
 // add appends put to the batch, first storing the batch if it is full.
@@ -307,7 +341,7 @@ func (b *batch) add(ctx context.Context, put api.Operation) error {
 func (b *batch) store(ctx context.Context) error {
 	for len(b.puts) > 0 {
 		n := min(len(b.puts), b.limit)
-		err := b.commit(ctx, b.puts[:n])
+		revision, err := b.commit(ctx, b.puts[:n])
 		var refused *client.Error
 		if errors.As(err, &refused) && refused.Code == "too_many_operations" && n > 1 && !b.fixed {
 			b.limit = n / 2
@@ -316,6 +350,7 @@ func (b *batch) store(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		b.written.add(revision)
 		b.stored += uint64(n)
 		b.puts = b.puts[n:]
 	}
@@ -339,11 +374,11 @@ func partlyDone(ctx context.Context, err error, done string) error {
 	return fmt.Errorf("%w; %s so far: once that is solved, run the command again to finish", err, done)
 }
 
-func (b *batch) commit(ctx context.Context, puts []api.Operation) (err error) {
+func (b *batch) commit(ctx context.Context, puts []api.Operation) (revision uint64, _ error) {
 	if len(puts) == 1 { // it may be too large for a JSON request
-		_, err = b.to.Put(ctx, puts[0].Key, puts[0].Value)
-	} else {
-		_, err = b.to.Txn().Then(puts...).Commit(ctx)
+		done, err := b.to.Put(ctx, puts[0].Key, puts[0].Value)
+		return done.Revision, err
 	}
-	return err
+	done, err := b.to.Txn().Then(puts...).Commit(ctx)
+	return done.Revision, err
 }

@@ -21,6 +21,7 @@ const maxDiffBytes = 1 << 20
 type side struct {
 	kv      *api.KeyValue // nil if the key does not exist
 	unknown bool
+	source  string // the file of a version that has no revision yet
 }
 
 func (s side) value() []byte {
@@ -32,6 +33,8 @@ func (s side) value() []byte {
 
 func (s side) label() string {
 	switch {
+	case s.source != "":
+		return s.source
 	case s.unknown:
 		return "no longer known"
 	case s.kv == nil:

@@ -122,6 +122,9 @@ func keyCount(n uint64) string {
 	return fmt.Sprintf("%d keys", n)
 }
 
+// firstKeyNames names as many keys as suit a message, and counts the rest.
+func firstKeyNames(keys []string) string { return keyNames(keys[:min(10, len(keys))], len(keys)) }
+
 // distinct returns list without duplicates.
 func distinct(list []string) (once []string) {
 	for _, s := range list {

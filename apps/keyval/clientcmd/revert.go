@@ -180,17 +180,33 @@ func (s *session) applyCommand(cmd *command, target string, done api.Reverted) s
 // givenFlags returns the flags that were given, apart from some, as words for a shell.
 func (cmd *command) givenFlags(except ...string) (words []string) {
 	for _, f := range cmd.settings {
-		switch {
-		case !f.Given(), slices.Contains(except, f.Name):
-		case !f.IsBoolFlag():
-			words = append(words, "-"+f.Name, shellword.Quote(f.String()))
-		case f.String() == "true":
-			words = append(words, "-"+f.Name)
-		default:
-			words = append(words, "-"+f.Name+"="+f.String())
+		if f.Given() && !slices.Contains(except, f.Name) {
+			words = append(words, flagText(f))
 		}
 	}
 	return words
+}
+
+// connectionFlags returns the flags that make another command reach the same cluster. They include
+// those from the environment, which may have been set for this command alone.
+func (cmd *command) connectionFlags() (words []string) {
+	for _, setting := range new(session).connectionSettings() {
+		if f := cmd.flag("-" + setting.Name); f.Chosen() {
+			words = append(words, flagText(f))
+		}
+	}
+	return words
+}
+
+// flagText returns a flag and its value, for a shell.
+func flagText(f *cmdline.Setting) string {
+	switch {
+	case !f.IsBoolFlag():
+		return "-" + f.Name + " " + shellword.Quote(f.String())
+	case f.String() == "true":
+		return "-" + f.Name
+	}
+	return "-" + f.Name + "=" + f.String()
 }
 
 // revertFailure lists the keys that prevented a revert.

@@ -445,8 +445,11 @@ func (w *tableWriter) header() error {
 func (w *tableWriter) Close() error { return w.header() }
 
 // plain reports whether text survives unchanged in every program that reads tables.
-func plain(text string) bool {
-	return utf8.ValidString(text) && !isFormula(text) && !strings.ContainsFunc(text, func(r rune) bool {
+func plain(text string) bool { return printable(text) && !isFormula(text) }
+
+// printable reports whether text is UTF-8 without control characters, other than newlines and tabs.
+func printable(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
 		return r == '\ufeff' || r == '\r' || unicode.IsControl(r) && r != '\n' && r != '\t'
 	})
 }

@@ -15,11 +15,9 @@ import (
 type reading struct {
 	format     string        // the value of -format that selects it
 	what       func() string // description for the user
-	uniqueKeys func() bool   // whether a duplicate key is an error
+	uniqueKeys bool          // whether the Reader rejects duplicate keys
 	read       func(in *input, n *notes, item func(Item, int) error) error
 }
-
-func always() bool { return true }
 
 func named(what string) func() string { return func() string { return what } }
 
@@ -50,28 +48,41 @@ func recognise(in *input, o Options) (reading, error) {
 	switch {
 	case name == FormatProperties, name == FormatAuto && strings.HasSuffix(plainName(o.Name), ".properties"):
 		return reading{
-			format: string(FormatProperties), what: named("Java properties"), uniqueKeys: always,
+			format: string(FormatProperties), what: named("Java properties"), uniqueKeys: true,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readProperties(in, item) },
 		}, nil
 	case len(begin) == 0 && len(sample) < sampleSize:
-		return reading{what: named("an empty file"), uniqueKeys: always, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
+		return reading{what: named("an empty file"), uniqueKeys: true, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
 		return reading{}, refusef(1, "the text is wrapped in ``` lines: remove them")
 	case bytes.HasPrefix(begin, []byte("//")), bytes.HasPrefix(begin, []byte("/*")):
-		return reading{}, refusef(1, "the text begins with a comment, which JSON does not allow: remove it")
+		return reading{}, jsonComment(1)
 	case name == FormatAuto && section.Match(begin):
-		return reading{}, refusef(1, "INI and TOML sections are not supported: use NAME=VALUE lines without sections")
+		return reading{}, unsupportedSection(1)
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
 		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", redisCommand)
 	case name == FormatAuto && redisError.Match(begin):
 		return reading{}, refusef(1, "this is a Redis error, not data")
+	case name == FormatYAML, name == FormatAuto && hasYAMLName(o.Name) && yamlFlow.Match(begin):
+		return yamlReading(), nil
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
 		name == FormatAuto && len(begin) > 0 && (begin[0] == '{' || begin[0] == '['):
 		return jsonReading(name), nil
 	case name == FormatAuto && isYAML(o.Name, sample):
-		return reading{}, refusef(0, "YAML is not supported: convert it to a JSON object of keys and values, for example with yq -o json; if it is not YAML, use -format")
+		if ext := filepath.Ext(plainName(o.Name)); ext == ".csv" || ext == ".tsv" {
+			return reading{}, refusef(0, "the format is ambiguous: use -format %s or -format yaml", ext[1:])
+		}
+		return yamlReading(), nil
 	}
 	return choose(attempts(name, known, sample), name, o.Name)
+}
+
+func unsupportedSection(line int) error {
+	return refusef(line, "INI and TOML sections are not supported: convert the file to JSON or YAML, or %s", storeWhole)
+}
+
+func yamlReading() reading {
+	return reading{format: string(FormatYAML), what: named("YAML"), uniqueKeys: true, read: readYAML}
 }
 
 func jsonReading(f Format) reading {
@@ -79,8 +90,6 @@ func jsonReading(f Format) reading {
 	return reading{
 		format: string(f),
 		what:   d.String,
-		// Records can repeat a key, as in concatenated files. The last one wins.
-		uniqueKeys: func() bool { return d.format == FormatJSON },
 		read: func(in *input, n *notes, item func(Item, int) error) error {
 			d.in, d.notes, d.item = jsonInput{in}, n, item
 			return d.read()
@@ -99,7 +108,7 @@ func attempts(name Format, known hints, sample []byte) (all []attempt) {
 	}
 	if name == FormatAuto || name == FormatEnv {
 		r := reading{
-			format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: always,
+			format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: true,
 			read: func(in *input, n *notes, item func(Item, int) error) error {
 				return (&envReader{in: in, notes: n, literal: known.literal}).read(item)
 			},
@@ -113,7 +122,7 @@ func attempts(name Format, known hints, sample []byte) (all []attempt) {
 	}
 	if name == FormatAuto || name == FormatRedis {
 		r := reading{
-			format: string(FormatRedis), what: named("redis-cli --csv output, alternating names and values"), uniqueKeys: always,
+			format: string(FormatRedis), what: named("redis-cli --csv output, alternating names and values"), uniqueKeys: true,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readRedis(in, item) },
 		}
 		all = append(all, try(r, sample, name == FormatRedis || bytes.HasPrefix(bytes.TrimSpace(sample), []byte{'"'})))
@@ -170,7 +179,7 @@ func unrecognised(all []attempt, name Format, file string) error {
 			return refusef(0, "as %s: %v", a.what(), a.err)
 		}
 	}
-	return refusef(0, "unrecognized format: expected keyval's JSON lines, JSON, CSV, TSV, .env, an etcd or Consul export, or the output of %s", redisCommand)
+	return refusef(0, "unrecognized format: expected keyval's JSON lines, JSON, YAML, CSV, TSV, .env, an etcd or Consul export, or the output of %s; you can also %s", redisCommand, storeWhole)
 }
 
 // An attempt is the result of trying a format on a sample from the start of a file.
@@ -218,7 +227,7 @@ func try(r reading, sample []byte, fits bool) attempt {
 
 func tryTable(separator byte, known hints, sample []byte) attempt {
 	t := &table{separator: separator}
-	r := reading{format: map[byte]string{',': "csv:comma", ';': "csv:semicolon", '\t': "tsv"}[separator], what: t.String, uniqueKeys: always, read: t.read}
+	r := reading{format: map[byte]string{',': "csv:comma", ';': "csv:semicolon", '\t': "tsv"}[separator], what: t.String, uniqueKeys: true, read: t.read}
 	rows, wrong := sampleRows(separator, sample)
 	question, err := t.layout(rows, known)
 	if err != nil {

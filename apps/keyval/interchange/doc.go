@@ -1,12 +1,15 @@
 // Package interchange reads and writes keys and values in common file formats: keyval's JSON lines,
-// JSON, CSV, .env, Java properties, and the exports of etcd, Consul and Redis.
+// JSON, YAML, CSV, .env, Java properties, and the exports of etcd, Consul and Redis.
 //
 // [NewReader] detects the format, and requires a [Format] if the input is ambiguous: it never
 // guesses, and never silently drops what it does not understand. [NewWriter] writes files that the
-// reader can read back. Both stream one key at a time, regardless of the file's size. The package
-// does not depend on a cluster.
+// reader can read back. Both stream one key at a time, regardless of the file's size, except that YAML
+// is parsed in memory. The package does not depend on a cluster.
 //
 // Detection parses the beginning of the input with every format, and picks one only if all that
-// succeed yield the same keys. The first field identifies the kind of JSON. An import needs memory
+// succeed yield the same keys. The field names identify the kind of JSON. An import needs memory
 // only for the largest value and for detecting duplicate keys.
+//
+// Nested JSON and YAML yield a key for each scalar, array and empty object. The key is the names that
+// lead to it, joined with slashes. A scalar keeps its text, and the others become compact JSON.
 package interchange

@@ -53,6 +53,9 @@ func (r *envReader) read(item func(Item, int) error) error {
 		if words := strings.Fields(name); len(words) == 2 && words[0] == "export" {
 			name, r.exported = words[1], true
 		}
+		if last != '=' && section.MatchString(name+"\n") {
+			return unsupportedSection(r.line)
+		}
 		if last != '=' || !envName.MatchString(name) {
 			return refusef(r.line, "expected NAME=VALUE, not %s", shortened(name))
 		}
@@ -295,7 +298,7 @@ func (w envWriter) Write(kv api.KeyValue) error {
 		return refusef(0, "the key %s is not a valid variable name: choose other keys, or another -format", shortened(kv.Key))
 	}
 	value := string(kv.Value)
-	if !plain(strings.ReplaceAll(value, "\r", "")) {
+	if !printable(strings.ReplaceAll(value, "\r", "")) {
 		return notText(kv.Key, "the value of", "a variable")
 	}
 	quoted := "'" + value + "'"

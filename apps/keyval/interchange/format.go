@@ -15,6 +15,7 @@ const (
 	FormatAuto   Format = "auto"   // detected when reading
 	FormatKeyval Format = "keyval" // JSON objects with "key" and "value": keyval's lines, an array, or answers of GET /keys
 	FormatJSON   Format = "json"   // a JSON object of keys and values
+	FormatYAML   Format = "yaml"   // a YAML mapping of keys and values
 	FormatCSV    Format = "csv"
 	FormatTSV    Format = "tsv"
 	FormatEnv    Format = "env"    // NAME=VALUE
@@ -28,7 +29,7 @@ const (
 
 // Readable returns the formats that [NewReader] accepts.
 func Readable() []Format {
-	return []Format{FormatAuto, FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatEtcd, FormatConsul, FormatRedis, FormatProperties}
+	return []Format{FormatAuto, FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatEtcd, FormatConsul, FormatRedis, FormatProperties, FormatYAML}
 }
 
 // Writable returns the formats that [NewWriter] accepts.

@@ -178,7 +178,6 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"an unknown field":        {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
 		"fields of another tool":  {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
 		"a key twice":             {"{\"a\":\"1\",\n\"a\":\"2\"}", "", 2, "duplicate key"},
-		"a number for a value":    {"{\"a\":\"1\",\n\"b\":\n2}", "", 3, "is a number"},
 		"no value":                {`{"key":"a"}`, "", 1, `missing "value"`},
 		"no key":                  {`{"value":"a"}`, "", 1, `missing "key"`},
 		"key or key":              {"{\"a\":\"1\",\"key\":\"b\",\n\"value\":\"2\"}", "", 2, "-format json or -format keyval"},
@@ -260,21 +259,7 @@ func TestRejectsInvalidInput(t *testing.T) {
 	}
 }
 
-func TestYAMLIsRefused(t *testing.T) {
-	for _, c := range []struct{ name, text string }{
-		{"", "hosts: a, b\nports: 1, 2\n"},
-		{"", "# settings\r\n---\r\ndb:\r\n  hosts: [a, b]\r\n"},
-		{"", "- a,b\n- c,d\n"},
-		{"", "\"a,b\": 1\n"},
-		{"", "text: |\n  a,b\n"},
-		{"", strings.Repeat("a: b, c\n", sampleSize/7)},
-		{"values.YAML", "a,b\n"},
-		{"values.yml.gz", "A=1\n"},
-	} {
-		if got, _, err := read([]byte(c.text), Options{Name: c.name}); err == nil || !strings.Contains(err.Error(), "YAML is not supported") {
-			t.Errorf("%s with %.40q: got %.40q, %v, want YAML to be refused", c.name, c.text, shown(got), err)
-		}
-	}
+func TestYAMLDetection(t *testing.T) {
 	for _, c := range []struct {
 		Options
 		text, want string
@@ -282,6 +267,11 @@ func TestYAMLIsRefused(t *testing.T) {
 		{Options{}, "Exported: today\nkey,value\na,b: c\n", "a=b: c|"},
 		{Options{}, "user:1,ann\nuser:2,bob\n", "user:1=ann|user:2=bob|"},
 		{Options{}, "A='b: c'\n", "A=b: c|"},
+		{Options{}, "hosts: a, b\nports: 1, 2\n", "hosts=a, b|ports=1, 2|"},
+		{Options{}, "# settings\r\n---\r\ndb:\r\n  hosts: [a, b]\r\n", `db/hosts=["a","b"]|`},
+		{Options{}, "\"a,b\": 1\n", "a,b=1|"},
+		{Options{}, strings.Repeat("# b, c\n", sampleSize/8) + "a:\n" + strings.Repeat(" \n", sampleSize), "a=|"},
+		{Options{Name: "a.YML"}, "{a: b}", "a=b|"},
 		{Options{Name: "a.yaml"}, `{"a":"b"}`, "a=b|"},
 		{Options{Format: "csv"}, "a: b,c\n", "a: b=c|"},
 	} {
@@ -351,6 +341,7 @@ func TestVariablesAreQuoted(t *testing.T) {
 		`\\host\dir`: `A="\\\\host\\dir"`,
 		`a|id\`:      `A="a|id\\"`,
 		"a\n`id`":    "A='a\n`id`'",
+		"-Xmx1g":     "A='-Xmx1g'",
 		"a\nb":       "A='a\nb'",
 		"it's\nb":    "A=\"it's\nb\"",
 		"it's `id`":  "", // refused
@@ -373,6 +364,7 @@ func TestNotesListSkippedItems(t *testing.T) {
 		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "skipped Consul's flags",
 		`{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}`: "partial listing",
 		`{"revision":1,"items":[],"cursor":"x"}`:                        "partial listing",
+		`{"count":5}`:                                                   "-format json",
 		"A=1\nB=2 C=3\n":                                                "warning: line 2",
 		"A=1\nB=2; export C=3\n":                                        "warning: line 2",
 		"export A=two words\n":                                          "warning: line 1",
@@ -404,6 +396,7 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(b, uint8(i))
 	}
+	f.Add([]byte("a: &a {b: [1, {c: ~}]}\nd:\n  <<: *a\n"), uint8(slices.Index(Readable(), FormatYAML)))
 	formats := append(Readable(), "csv:header,semicolon", "tsv:no-header,trim", "env:literal")
 	f.Fuzz(func(t *testing.T, file []byte, n uint8) {
 		items, _, err := read(file, Options{Format: formats[int(n)%len(formats)]})

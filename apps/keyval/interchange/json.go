@@ -1,7 +1,9 @@
 package interchange
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"regexp"
 	"slices"
@@ -19,6 +21,10 @@ type document struct {
 	item   func(Item, int) error
 	listed bool // the records are elements of an array
 	empty  emptyKeys
+	// paths holds the keys and the nested objects of FormatJSON. Records can repeat a key, as in
+	// concatenated files: the last one wins.
+	paths   seenKeys
+	records int // how many were valid
 }
 
 // String describes the format detected so far.
@@ -47,9 +53,9 @@ func (d *document) read() error {
 		}
 		switch c {
 		case '[':
-			err = d.in.list(']', d.element)
+			err = d.advise(d.in.list(']', d.element), "; if the array does not list keys and values, "+storeWhole)
 		case '{':
-			err = d.object()
+			err = d.advise(d.object(), useJSON)
 		case ',':
 			err = refusef(d.in.lines.now(), "unexpected comma between two objects: remove it, or put all objects in brackets")
 		default:
@@ -63,6 +69,19 @@ func (d *document) read() error {
 			return err
 		}
 	}
+}
+
+// hasRemedy matches an error that names a flag to use.
+var hasRemedy = regexp.MustCompile(` -(format|encoding|file)\b`)
+
+// advise adds a remedy to an error before the first record, when the detected format may be wrong.
+func (d *document) advise(err error, remedy string) error {
+	wrong, ok := errors.AsType[*Error](err)
+	guessed := d.asked == FormatAuto && d.format != FormatJSON && d.records == 0
+	if ok && guessed && !hasRemedy.MatchString(wrong.Reason) {
+		return refusef(wrong.Line, "%s%s", wrong.Reason, remedy)
+	}
+	return err
 }
 
 // element reads an object in a top-level array.
@@ -96,6 +115,7 @@ func (d *document) take(text []byte, line int) error {
 	if err != nil {
 		return jsonError(text, line, err)
 	}
+	d.records++
 	if d.format == FormatEtcd && d.asked != FormatEtcd {
 		return d.empty.pass(item, line, d.item)
 	}
@@ -125,18 +145,23 @@ func (d *document) itemOf(text []byte) (Item, error) {
 }
 
 // object reads a top-level object: a single record, a map of keys to values, or a response from
-// etcd or a node. Its first field determines which.
+// etcd or a node. The names of its fields determine which.
 func (d *document) object() error {
 	start, err := d.in.Peek(512)
 	if ignoreEOF(err) != nil {
 		return err
+	}
+	if d.format == FormatAuto {
+		if buffered, _ := d.in.Peek(d.in.Buffered()); isMap(buffered) { // it reads nothing, so it cannot fail
+			d.format = FormatJSON
+		}
 	}
 	if d.format != FormatJSON && beginsRecord(start) {
 		return d.record()
 	}
 	var seen []string
 	first, wrapped := true, false
-	return d.in.list('}', func() error {
+	err = d.in.list('}', func() error {
 		name, line, err := d.in.name()
 		if err != nil {
 			return err
@@ -157,6 +182,31 @@ func (d *document) object() error {
 		seen = append(seen, name)
 		return d.envelope(name, c, line)
 	})
+	if wrapped && d.format == FormatAuto {
+		d.notes.add("skipped an object that looks like a listing without keys" + useJSON)
+	}
+	return err
+}
+
+// envelopeFields lists the fields of a response from etcd or GET /keys.
+var envelopeFields = []string{"header", "count", "more", "revision", "cursor", "kvs", "items"}
+
+// isMap reports whether the object that text begins with can be neither a record nor a response, even
+// if it begins like one, as with "version": 3. The text may end before the object does.
+func isMap(text []byte) (is bool) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	for _, err := decoder.Token(); err == nil && decoder.More(); err = decoder.Decode(new(json.RawMessage)) {
+		token, _ := decoder.Token() // the parser reports errors
+		name, ok := token.(string)
+		if !ok {
+			return is
+		}
+		if slices.Contains([]string{"key", "value", "kvs", "items"}, strings.ToLower(name)) {
+			return false
+		}
+		is = is || !slices.Contains(envelopeFields, name)
+	}
+	return is
 }
 
 // pair reads the value of key in a map of keys to values.
@@ -170,19 +220,39 @@ func (d *document) pair(key string, line int, recordFields *[]string) error {
 			return refusef(line, `"key" and "value" could be two keys or one record: use -format json or -format keyval`)
 		}
 	}
-	text, at, err := d.in.value()
+	return d.field(path{}, key, line)
+}
+
+// field reads the value of a name in an object. A nested object yields a key for each of its fields.
+func (d *document) field(parent path, name string, line int) error {
+	at, err := parent.child(name, line)
+	if err := cmp.Or(err, d.paths.add(at.key, line)); err != nil {
+		return err
+	}
+	c, err := d.in.space()
 	if err != nil {
 		return err
 	}
-	p := strictjson.NewParser(text)
-	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
-		return refusef(at, "the value of %s is %s: values are strings, in double quotes", shortened(key), kind)
+	if c != '{' {
+		value, err := d.in.leaf()
+		if err != nil {
+			return err
+		}
+		return d.item(Item{Key: at.key, Value: value}, line)
 	}
-	value, err := p.String("expected a value in double quotes")
-	if err != nil {
-		return jsonError(text, at, err)
+	empty := true
+	err = d.in.list('}', func() error {
+		name, line, err := d.in.name()
+		if err != nil {
+			return err
+		}
+		empty = false
+		return d.field(at, name, line)
+	})
+	if err != nil || !empty {
+		return err
 	}
-	return d.item(Item{Key: key, Value: value}, line)
+	return d.item(Item{Key: at.key, Value: []byte("{}")}, line)
 }
 
 // retypedListing matches the start of a GET /keys response whose revision another program has
@@ -221,7 +291,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 		d.format = format
 		return d.in.list(']', d.record)
 	}
-	if !slices.Contains([]string{"header", "count", "more", "revision", "cursor", "kvs", "items"}, name) {
+	if !slices.Contains(envelopeFields, name) {
 		return refusef(line, "unknown field %q", name)
 	}
 	text, line, err := d.in.value()
@@ -244,6 +314,9 @@ type jsonInput struct{ *input }
 func (in jsonInput) space() (byte, error) {
 	for {
 		c, err := in.peek()
+		if c == '/' {
+			return 0, jsonComment(in.lines.now())
+		}
 		if err != nil || c != ' ' && c != '\t' && c != '\r' && c != '\n' {
 			return c, err
 		}
@@ -279,6 +352,29 @@ func (in jsonInput) value() (text []byte, line int, err error) {
 		}
 	}
 	return text, line, nil
+}
+
+// leaf reads a value, and returns the contents of a string, or else its text without white space.
+func (in jsonInput) leaf() ([]byte, error) {
+	text, line, err := in.value()
+	if err != nil {
+		return nil, err
+	}
+	if p := strictjson.NewParser(text); p.Peek() == '"' {
+		value, err := p.String("")
+		return value, jsonError(text, line, err)
+	}
+	// strictjson's limits suit requests, not arbitrary arrays. Compact reports no offset.
+	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+		return nil, refusef(line+strictjson.Line(text, max(0, int(wrong.Offset)-1))-1, "invalid JSON: %v: correct it, or %s", wrong, storeWhole)
+	}
+	var b bytes.Buffer
+	err = json.Compact(&b, text)
+	return b.Bytes(), err
+}
+
+func jsonComment(line int) error {
+	return refusef(line, "JSON does not allow comments: remove them, or %s", storeWhole)
 }
 
 // valueEnd finds where a JSON value ends.

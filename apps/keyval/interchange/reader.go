@@ -26,7 +26,7 @@ type Reader struct {
 	in          *input
 	compression string
 	notes       notes
-	seen        map[uint64]struct{} // hashes of the keys, for formats that forbid duplicates
+	seen        seenKeys
 }
 
 // NewReader detects the format of r and returns a Reader. Problems with the contents are reported
@@ -50,25 +50,40 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 
 // Each calls take for each key in file order, and stops at the first error.
 func (r *Reader) Each(take func(Item) error) error {
-	seed := maphash.MakeSeed()
 	return r.reading.read(r.in, &r.notes, func(item Item, line int) error {
 		if item.Key == "" {
 			return refusef(line, "missing or empty key")
 		}
-		if r.reading.uniqueKeys() {
-			// Keep only a hash of each key. A collision occurs about once in a million files of ten
-			// million keys.
-			if r.seen == nil {
-				r.seen = make(map[uint64]struct{})
+		if r.reading.uniqueKeys {
+			if err := r.seen.add(item.Key, line); err != nil {
+				return err
 			}
-			hash := maphash.String(seed, item.Key)
-			if _, again := r.seen[hash]; again {
-				return refusef(line, "duplicate key %s: keep only one", shortened(item.Key))
-			}
-			r.seen[hash] = struct{}{}
 		}
 		return take(item)
 	})
+}
+
+// seenKeys detects duplicate keys. It keeps only their hashes: a collision occurs about once in a
+// million files of ten million keys.
+type seenKeys struct {
+	seed   maphash.Seed
+	hashes map[uint64]struct{}
+}
+
+func (s *seenKeys) add(key string, line int) error {
+	if s.hashes == nil {
+		s.seed, s.hashes = maphash.MakeSeed(), map[uint64]struct{}{}
+	}
+	hash := maphash.String(s.seed, key)
+	if _, again := s.hashes[hash]; again {
+		return duplicateKey(key, line)
+	}
+	s.hashes[hash] = struct{}{}
+	return nil
+}
+
+func duplicateKey(key string, line int) error {
+	return refusef(line, "duplicate key %s: keep only one", shortened(key))
 }
 
 // String describes the detected format. For JSON it is known only after the first key has been

@@ -15,6 +15,9 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
+// useJSON is the remedy for an object that was mistaken for a record or a listing.
+const useJSON = "; if this is an object of keys and values, use -format json"
+
 // recordFields lists the lowercase field names of a record in each JSON format.
 var recordFields = map[Format][]string{
 	FormatKeyval: {"key", "value", "create_revision", "mod_revision", "version", "lease", "encoding"},
@@ -66,7 +69,7 @@ func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	if has["key"] == nil || has["value"] == nil {
 		for _, f := range fields {
 			if !slices.Contains(recordFields[FormatKeyval], strings.ToLower(f.Name)) {
-				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + `; if this is an object of keys and values, use -format json`}
+				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + useJSON}
 			}
 		}
 	}
@@ -111,12 +114,11 @@ func keyvalItem(fields []strictjson.Field) (Item, error) {
 		}
 		texts[name] = text
 	}
-	const other = "; if this is an object of keys and values, use -format json"
 	switch {
 	case texts["key"] == nil || *texts["key"] == "":
-		return Item{}, errors.New(`missing "key"` + other)
+		return Item{}, errors.New(`missing "key"` + useJSON)
 	case texts["value"] == nil:
-		return Item{}, errors.New(`missing "value"` + other)
+		return Item{}, errors.New(`missing "value"` + useJSON)
 	}
 	encoding, lease := texts["encoding"], texts["lease"]
 	if encoding == nil {

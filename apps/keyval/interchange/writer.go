@@ -81,14 +81,21 @@ func (w *objectWriter) Write(kv api.KeyValue) error {
 		return notText(kv.Key, "the value of", "a JSON object")
 	}
 	b := bytes.NewBufferString("  ")
-	if err := encodeJSON(b, kv.Key); err != nil {
+	if err := writeString(b, kv.Key); err != nil {
 		return err
 	}
-	b.Truncate(b.Len() - 1)
 	b.WriteString(": ")
-	if err := encodeJSON(b, string(kv.Value)); err != nil {
+	if err := writeString(b, string(kv.Value)); err != nil {
 		return err
 	}
-	b.Truncate(b.Len() - 1)
 	return w.add(b.Bytes())
+}
+
+// writeString writes text as a JSON string.
+func writeString(b *bytes.Buffer, text string) error {
+	if err := encodeJSON(b, text); err != nil {
+		return err
+	}
+	b.Truncate(b.Len() - 1) // the line end
+	return nil
 }

@@ -4,6 +4,7 @@
 import { html } from './svg.js'
 
 /** @import {Picture, Node, Entry, Log} from './recording.js' */
+/** @typedef {{from: number, to: number}} Column the indexes of its entries; only the setup has several */
 
 const termColors = 6
 
@@ -22,8 +23,17 @@ function cell(p, node, e) {
   return td
 }
 
-/** @param {Picture} p @param {Node} node @param {number} first @param {number} last */
-function row(p, node, first, last) {
+/** Returns the last of the entries with which the first leader sets up the cluster, or 0.
+ * @param {Entry[]} entries of all logs */
+function setupEnd(entries) {
+  const term = Math.min(...entries.filter((e) => e.index === 2).map((e) => e.term))
+  if (term === Infinity) return 0
+  const others = entries.filter((e) => e.kind === 'write' || e.kind === 'delete' || e.term > term)
+  return Math.min(Math.max(...entries.map((e) => e.index)), ...others.map((e) => e.index - 1))
+}
+
+/** @param {Picture} p @param {Node} node @param {Column[]} columns */
+function row(p, node, columns) {
   const tr = html('tr', node.up ? '' : 'stopped')
   const head = html('th', '')
   head.setAttribute('scope', 'row')
@@ -32,11 +42,10 @@ function row(p, node, first, last) {
   head.title = node.up && keys ? `Applied on ${node.id}: ${keys}` : ''
   tr.append(head)
   const log = p.logs.find((l) => l.node === node.id)
-  const entries = new Map((log?.entries ?? []).map((e) => [e.index, e]))
-  for (let i = first; i <= last; i++) {
-    const e = entries.get(i)
-    if (e) tr.append(cell(p, node, e))
-    else tr.append(html('td', i <= node.snapshot ? 'covered' : 'none', i <= node.snapshot ? 'in the snapshot' : ''))
+  for (const { from, to } of columns) {
+    const e = log?.entries?.findLast((each) => from <= each.index && each.index <= to)
+    if (e) tr.append(cell(p, node, from === to ? e : { ...e, text: e.index === to ? 'cluster setup' : `setup, up to ${e.index}` }))
+    else tr.append(html('td', to <= node.snapshot ? 'covered' : 'none', to <= node.snapshot ? 'in the snapshot' : ''))
   }
   return tr
 }
@@ -58,10 +67,13 @@ export class Logs {
     const entries = p.logs.flatMap((l) => l.entries ?? [])
     const last = Math.max(0, ...entries.map((e) => e.index))
     const first = Math.max(1, Math.min(...entries.map((e) => e.index)), last - 40)
+    const setup = setupEnd(entries)
+    const columns = first <= setup ? [{ from: first, to: setup }] : []
+    for (let i = Math.max(first, setup + 1); i <= last; i++) columns.push({ from: i, to: i })
     const head = html('tr')
     head.append(html('th', '', 'entry'))
-    for (let i = first; i <= last; i++) {
-      const th = html('th', '', String(i))
+    for (const { from, to } of columns) {
+      const th = html('th', '', from === to ? String(to) : `${from}–${to}`)
       th.setAttribute('scope', 'col')
       head.append(th)
     }
@@ -70,7 +82,7 @@ export class Logs {
     const thead = html('thead')
     thead.append(head)
     const tbody = html('tbody')
-    tbody.append(...p.nodes.map((n) => row(p, n, first, last)))
+    tbody.append(...p.nodes.map((n) => row(p, n, columns)))
     this.table.replaceChildren(thead, tbody)
     if (scroll && atEnd) scroll.scrollLeft = scroll.scrollWidth
   }

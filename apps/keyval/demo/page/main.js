@@ -31,6 +31,7 @@ let lastListed = 0 // the sequence number of the last moment in the list of even
 function extendStory() {
   for (const moment of recording.between(lastListed, playback.furthest)) {
     lastListed = moment.seq
+    if (moment.kind === 'setup') story.replaceChildren() // the earlier events are another cluster's
     for (const line of linesOf(moment)) {
       const li = html('li', line.tone)
       const button = html('button', 'plain', line.text)

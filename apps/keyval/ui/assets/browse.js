@@ -6,6 +6,7 @@ import { el, show } from './dom.js'
 import { edit } from './edit.js'
 import { historyFailure, scanChanges } from './history.js'
 import { canReadAll, permissionList, readableIn, writableIn } from './permissions.js'
+import { loadPreviews, previewCells } from './previews.js'
 import { query } from './ranges.js'
 import { countKeys, listFolder, listFolderIn, maxPage, search, waitForChange } from './store.js'
 import { count, number, time } from './text.js'
@@ -14,6 +15,7 @@ import { count, number, time } from './text.js'
 /**
  * @typedef {{prefix: Bytes, find: Bytes, pages: number}} Query pages grows with each "Show more"
  * @typedef {{entries: import('./store.js').Entry[], more: boolean, total: number, scanned: number, revision: number}} Listing
+ * @typedef {Map<Bytes, import('./previews.js').Preview>} Previews
  * @typedef {{changes: import('./history.js').Change[], note: string}} Deleted the deletions of keys that no longer exist
  */
 
@@ -62,6 +64,8 @@ export function keyList(panel) {
   let failure
   /** @type {Deleted | undefined} undefined unless the user has asked for them */
   let deleted
+  /** @type {Previews} */
+  let previews = new Map()
 
   const prefixInput = searchField('grow', 'Key prefix', (text) => addressOf(text, selected, q.find))
   const findInput = searchField('find', 'Search within names', (text) => addressOf(q.prefix, selected, text))
@@ -74,7 +78,7 @@ export function keyList(panel) {
     permissionList((prefix) => addressOf(prefix)),
     breadcrumbs(q.prefix),
     !!failure && el('p.notice.bad', null, `${listing ? 'This list may be out of date' : 'Cannot list the keys'}: ${messageOf(failure)}.`),
-    listing ? listView(q, listing, selected, () => restart({ ...q, pages: q.pages + 1 })) : !failure && el('p.empty', null, q.find ? 'Searching…' : 'Loading…'),
+    listing ? listView(q, listing, previews, selected, () => restart({ ...q, pages: q.pages + 1 })) : !failure && el('p.empty', null, q.find ? 'Searching…' : 'Loading…'),
     listing && selected !== null && el('p.to-usage', null, el('a', { href: addressOf(q.prefix, null, q.find) }, 'Usage and quotas')),
     listing && readableIn(q.prefix).length > 0 && el('div.deleted', { 'data-key': 'deleted' },
       el('button.plain.toggle', { type: 'button', 'aria-expanded': String(Boolean(deleted)), onclick: toggleDeleted }, 'Deleted keys'),
@@ -99,6 +103,13 @@ export function keyList(panel) {
         listing = loaded
         failure = undefined
         draw()
+        if (selected === null) {
+          const folder = !next.find && canReadAll(next.prefix) ? next.prefix : null
+          const found = await loadPreviews(loaded.entries, folder, previews, signal)
+          if (signal.aborted) return
+          previews = found
+          draw()
+        }
         if (deleted) {
           const began = performance.now()
           const found = await findDeleted(next, signal)
@@ -124,6 +135,7 @@ export function keyList(panel) {
      * @param {Bytes} find
      */
     go(prefix, key, find) {
+      const deselected = selected !== null && key === null
       selected = key
       if (q.pages === 0 || prefix !== q.prefix || find !== q.find) {
         listing = failure = undefined
@@ -132,6 +144,8 @@ export function keyList(panel) {
         if (document.activeElement !== findInput) findInput.value = toText(find) ?? name(find)
         newKey.hidden = writableIn(prefix).length === 0
         void restart({ prefix, find, pages: 1 })
+      } else if (deselected) {
+        void restart(q) // for the previews
       }
       draw()
     },
@@ -220,16 +234,21 @@ async function waitUntilStale(q, listing, signal) {
 /**
  * @param {Query} q
  * @param {Listing} listing
+ * @param {Previews} previews
  * @param {Bytes | null} selected
  * @param {() => void} showMore
  */
-function listView(q, { entries, more, total, scanned }, selected, showMore) {
+function listView(q, { entries, more, total, scanned }, previews, selected, showMore) {
   if (entries.length === 0 && !more) return el('p.empty', null, emptyText(q))
   const summary = q.find ? `${count(entries.length, 'match', 'matches')} in ${more ? `the first ${number(scanned)} of ` : ''}${count(total, 'key')}` : `${count(total, 'key')} in total`
+  const detailed = selected === null && entries.some((e) => !e.folder)
+  const link = (/** @type {import('./store.js').Entry} */ { folder, key }) =>
+    el('a', { href: folder ? addressOf(key, selected) : addressOf(q.prefix, key, q.find), class: folder && 'folder', 'aria-current': key === selected && 'true' },
+      shortName(key.slice(folderOf(q.prefix).length) || key))
   return [
-    el('ul.entries', null, entries.map(({ folder, key }) => el('li', { 'data-key': escape(key) },
-      el('a', { href: folder ? addressOf(key, selected) : addressOf(q.prefix, key, q.find), class: folder && 'folder', 'aria-current': key === selected && 'true' },
-        shortName(key.slice(folderOf(q.prefix).length) || key))))),
+    detailed && el('p.key-columns.muted', { 'data-key': 'columns' }, ['Key', 'Value', 'Last change'].map((title) => el('span', null, title))),
+    el('ul.entries', null, entries.map((e) => el('li', { 'data-key': escape(e.key), class: detailed && !e.folder && 'key-columns' },
+      link(e), detailed && !e.folder && previewCells(e, previews.get(e.key))))),
     el('p.body.row', { 'data-key': 'summary' },
       el('span.muted.grow', null, summary),
       more && (q.pages < maxPages ? el('button', { type: 'button', onclick: showMore }, q.find ? 'Search further' : 'Show more') : 'Enter a longer prefix to see the rest.')),

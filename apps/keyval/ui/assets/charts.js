@@ -268,7 +268,7 @@ export function tracks(scene) {
   return [
     ...clusterLanes(scene),
     ...members.map((m) => memberLane(scene, m, absent.filter((a) => a.node === m.id))),
-    ...timeline.hidden?.includes('figures') ? [] : scene.unused ? resources : [writes(scene, combined), latencies(scene, combined), lag, ...resources],
+    ...timeline.hidden?.includes('figures') ? [] : scene.unused ? resources : [writes(scene, combined), latencies(scene, combined), ...members.length > 1 ? [lag] : [], ...resources],
     track('axis', '', labels, ''),
   ]
 }

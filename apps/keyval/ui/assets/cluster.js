@@ -212,16 +212,18 @@ function leaderships(o, timeline) {
   // A leader that was only paused has kept its term.
   const gaps = outages.filter((each) => !timeline?.events.some((e) => e.kind === 'node_paused' && e.until && e.until === each.until))
   const rows = all.flatMap((l, i) => {
-    if (!l.leader) return []
-    const regained = all.slice(i + 1).some((earlier) => earlier.leader && earlier.term === l.term) // only this member had lost the leader
-    const election = !regained && electionOf(timeline, l.term)
+    // A member that loses the leader and finds it again records its term twice.
+    const sameTerm = (/** @type {typeof l} */ other) => other.leader && other.term === l.term
+    if (all.findLastIndex(sameTerm) !== i) return []
+    const newest = all.findIndex(sameTerm)
+    const election = electionOf(timeline, l.term)
     const gap = election && outages.find((each) => each.until === election.at)
     const waited = gap ? (gap.at_most ? 'at most ' : '') + duration((gap.to - gap.from) / 1000) : ''
-    const lost = gaps.find((each) => each.from > Date.parse(l.since))?.from ?? Infinity
-    const until = i > 0 ? Math.min(lost, Date.parse(all[i - 1].since)) : Date.parse(o.at)
+    const lost = gaps.find((each) => each.from > Date.parse(all[newest].since))?.from ?? Infinity
+    const until = newest > 0 ? Math.min(lost, Date.parse(all[newest - 1].since)) : Date.parse(o.at)
     return [el('tr', { 'data-key': `${l.term} ${l.leader}` },
       el('th', { scope: 'row' }, l.leader), el('td.number', null, number(l.term)), el('td', null, time(l.since)),
-      el('td', null, duration((until - Date.parse(l.since)) / 1000), i === 0 && ' so far'),
+      el('td', null, duration((until - Date.parse(l.since)) / 1000), newest === 0 && ' so far'),
       el('td', null, waited),
     )]
   })

@@ -2,6 +2,7 @@
 // Reads the history of keys: what changed, when, and by which user.
 import { call, messageOf, Problem } from './api.js'
 import { escape, fromWire } from './bytes.js'
+import { hour } from './period.js'
 import { contains, intersect, query, union, withPrefix } from './ranges.js'
 import { itemOf } from './store.js'
 
@@ -109,6 +110,15 @@ export async function withValues({ key, revision }, signal) {
   return page.changes[0]
 }
 
+/**
+ * Reads the newest changes in a range up to a revision, without values.
+ * @param {Range} range
+ * @param {number} revision
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ */
+export const changesUntil = async (range, revision, limit, signal) => (await readPage(`${query(range)}&until_revision=${revision}&limit=${limit}&keys_only=true`, signal)).changes
+
 /** @param {unknown} failure */
 export function historyFailure(failure) {
   const outdated = failure instanceof Problem && failure.code === 'too_stale'
@@ -198,8 +208,29 @@ function split({ range, folder }, changes, cut) {
   return around
 }
 
-/** A key with more changes than this is busy. */
-const quietChanges = 5
+/** A person may edit a key this often in a burst, and then quietPerHour times per hour. */
+const quietChanges = 15
+const quietPerHour = 6
+/** A message suggests a person, so such a change counts for less. */
+const messageWeight = 0.1
+
+/** @param {Change[]} changes newest first */
+const isLeased = ([last]) => Boolean((last.after ?? last.before)?.lease)
+
+/**
+ * Reports whether a program, rather than a person, seems to write a key.
+ * @param {Change[]} changes newest first
+ * @param {boolean} more whether there may be others
+ */
+function isBusy(changes, more) {
+  const explained = changes.filter((c) => c.message).length
+  if (isLeased(changes) || (more && explained === 0)) return true
+  const hours = ((changes[0].at ?? 0) - (changes.findLast((c) => c.at)?.at ?? 0)) / hour
+  return changes.length - explained + messageWeight * explained > quietChanges + quietPerHour * hours
+}
+
+/** How many of a crowded folder's most edited keys are listed beside it. */
+const standouts = 5
 /** A folder with more changed keys than this is listed instead of its keys. */
 const quietKeys = 20
 
@@ -210,7 +241,7 @@ const quietKeys = 20
 
 /**
  * Groups changes by key, and crowded folders as a whole. The group with the newest change comes first, except that
- * busy groups are sorted by name: they would otherwise swap places all the time.
+ * busy groups are sorted by name, with leased keys last: they would otherwise swap places all the time.
  * @param {Scan} scan
  * @param {Bytes} prefix
  * @returns {Group[]}
@@ -219,11 +250,12 @@ export function groupChanges({ byKey, cut, unread }, prefix) {
   /** @type {Group[]} */
   const keys = [...byKey].map(([name, changes]) => {
     const more = cut.has(name) || unread.some((range) => contains(range, name))
-    return { name, changes, cut: more, busy: more || changes.length > quietChanges || Boolean((changes[0].after ?? changes[0].before)?.lease) }
+    return { name, changes, cut: more, busy: isBusy(changes, more) }
   })
   // A setting must not vanish into a folder of busy keys, so the two kinds are folded separately.
   const [quiet, busy] = [false, true].map((kind) => fold(keys.filter((g) => g.busy === kind), prefix, unread, true))
-  return [...quiet.sort((a, b) => b.changes[0].revision - a.changes[0].revision), ...busy.sort((a, b) => (a.name < b.name ? -1 : 1))]
+  busy.sort((a, b) => Number(isLeased(a.changes)) - Number(isLeased(b.changes)) || (a.name < b.name ? -1 : 1))
+  return [...quiet.sort((a, b) => b.changes[0].revision - a.changes[0].revision), ...busy]
 }
 
 /**
@@ -240,7 +272,10 @@ function fold(groups, folder, unread, top) {
   const all = [...inner].flatMap(([name, members]) => (name ? fold(members, name, unread) : members))
   const keys = all.filter((g) => !g.keys)
   if (top || keys.length <= quietKeys) return all
+  // After an import, all keys of a folder have changed. Those that were also edited stay visible.
+  keys.sort((a, b) => b.changes.length - a.changes.length)
+  const edited = keys.splice(0, keys.filter((g) => !g.busy && g.changes.length > keys[standouts].changes.length).length)
   const changes = keys.flatMap((g) => g.changes).sort((a, b) => b.revision - a.revision)
   const cut = keys.some((g) => g.cut) || intersect(unread, withPrefix(folder)).length > 0
-  return [...all.filter((g) => g.keys), { name: folder, keys: keys.length, changes, cut, busy: keys[0].busy }]
+  return [...all.filter((g) => g.keys), ...edited, { name: folder, keys: keys.length, changes, cut, busy: keys[0].busy }]
 }

@@ -22,7 +22,7 @@ import { count, duration, sentence, time } from './text.js'
  * @typedef {Span & {open: boolean, node: string, cause: Event, planned?: boolean}} Absence a time in which a member was down; open if it
  *   has not ended, and planned if the member was stopped on request
  * @typedef {{now: string[], events: Event[]}} Drains the members that are drained now, and the events that tell when that changed
- * @typedef {Span & {open: boolean, subject: string, grade: 'bad' | 'warn', title: string, text: string}} Incident
+ * @typedef {Span & {open: boolean, subject: string, grade: 'bad' | 'warn' | 'note', crash?: boolean, title: string, text: string}} Incident
  */
 
 /** @param {Event} event @returns {Span} */
@@ -118,13 +118,20 @@ function incidents(timeline, drained) {
   const during = (/** @type {Span} */ span) => losses.filter((e) => overlaps(spanOf(e), widened(span, 2 * second)))
   // The members that do not answer may have a leader of their own.
   const where = 2 * timeline.members.filter((m) => m.error).length > timeline.members.length ? ` on ${timeline.node_id}` : ''
+  const absent = absences(timeline, drained)
+  const crashed = (/** @type {Absence} */ a) => a.cause.kind === 'node_crashed' || a.cause.kind === 'sync_failed'
   /** @type {Incident[]} */
   const all = outages.map((o) => {
+    const away = absent.filter((a) => overlaps(a, o))
+    const incident = { from: o.from, to: o.to, open: o.open, subject: 'outage', crash: away.some(crashed), text: o.message }
+    // An outage that began well before the stops has another cause.
+    const stopped = timeline.members.every((m) => away.some((a) => a.node === m.id && a.planned && a.from <= o.from + explainedBy))
+    if (stopped && !o.open && !incident.crash) return { ...incident, grade: 'note', title: `The cluster was stopped on request for ${lengthOf(o)}` }
     const brief = !o.open && o.to - o.from <= failover
     const title = o.open ? `Writes have been unavailable${where} for` : brief && timeline.members.length > 1 && (o.nodes?.length ?? 0) <= 1 ? 'A failover took' : 'Writes were unavailable for'
-    return { from: o.from, to: o.to, open: o.open, subject: 'outage', grade: brief ? 'warn' : 'bad', title: `${title} ${o.at_most ? 'at most ' : ''}${lengthOf(o)}`, text: o.message }
+    return { ...incident, grade: brief ? 'warn' : 'bad', title: `${title} ${o.at_most ? 'at most ' : ''}${lengthOf(o)}` }
   })
-  for (const a of absences(timeline, drained).filter((each) => !each.planned)) {
+  for (const a of absent.filter((each) => !each.planned)) {
     if (outages.some((o) => o.nodes?.includes(a.node) && o.from - explainedBy <= a.from && a.to <= o.to + explainedBy)) continue
     const state = a.cause.kind === 'member_silent' ? 'unreachable' : a.cause.kind === 'node_paused' ? 'paused' : 'down'
     const lost = lostWrites(during(a))
@@ -133,7 +140,7 @@ function incidents(timeline, drained) {
       : known ? `The cluster kept a leader. ${lost || 'The other members rejected no writes'}.`
         : `Not all members answer${lost ? `. At least ${lost}` : ', so the effect is unknown'}.`
     const title = `${a.node} ${a.open ? 'has been' : 'was'} ${state} for ${lengthOf(a)}`
-    all.push({ from: a.from, to: a.to, open: a.open, subject: `member ${a.node}`, grade: 'warn', title, text: `${statement(a.cause.message)} ${effect}` })
+    all.push({ from: a.from, to: a.to, open: a.open, subject: `member ${a.node}`, grade: 'warn', crash: crashed(a), title, text: `${statement(a.cause.message)} ${effect}` })
   }
   const explained = new Set(all.flatMap(during))
   for (const burst of bursts(losses.filter((e) => !explained.has(e)))) {
@@ -181,18 +188,18 @@ function bursts(events) {
  */
 const surroundings = ({ from, to }) => between(from - 5 * minute, to + 10 * second)
 
-const shownIncidents = 2
+const shownIncidents = 3
 const maxIncidents = 50
 
 /**
- * Lists incidents: those that go on, then outages, then the others, each newest first.
+ * Lists incidents: those that go on, then long outages, crashes, the others, and requested stops, each newest first.
  * @param {Incident[]} all
  * @param {(span: Span) => string} address of the timeline with a span selected
  * @param {() => void} followed is called when the user follows such a link
  */
 export function incidentList(all, address, followed) {
   if (all.length === 0) return null
-  const rank = (/** @type {Incident} */ i) => Number(i.open) * 2 + Number(i.grade === 'bad')
+  const rank = (/** @type {Incident} */ i) => Number(i.open) * 4 + { bad: 3, warn: i.crash ? 2 : 1, note: 0 }[i.grade]
   const items = all.toSorted((a, b) => rank(b) - rank(a) || b.from - a.from).slice(0, maxIncidents).map((i) => el('li', { class: `notice incident ${i.grade}`, 'data-key': `${i.subject} ${i.from}` },
     el('div.grow', null,
       el('p.row', null, el('strong', null, i.title), el('span.number', null, i.open ? `since ${time(i.from)}` : spanText(i))),

@@ -8,7 +8,7 @@ import { prefixEnd, query } from './ranges.js'
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /**
  * @typedef {{key: Bytes, value: Bytes, created: number, revision: number, version: number, lease: string}} Item
- * @typedef {{folder: boolean, key: Bytes}} Entry
+ * @typedef {{folder: boolean, key: Bytes, revision: number}} Entry
  * @typedef {import('./ranges.js').Range} Range
  */
 
@@ -30,19 +30,30 @@ export const itemOf = (wire) => ({
  */
 export async function listFolder(prefix, limit, signal) {
   const page = await call(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}&keys_only=true`, { signal })
-  const entries = page.items.map((/** @type {any} */ item) => ({ folder: item.version === 0, key: fromWire(item.key, item.encoding) }))
-  return { entries, more: Boolean(page.cursor) }
+  return { entries: page.items.map(entryOf), more: Boolean(page.cursor) }
 }
+
+/** @param {any} wire @returns {Entry} */
+const entryOf = (wire) => ({ folder: wire.version === 0, key: fromWire(wire.key, wire.encoding), revision: wire.mod_revision })
+
+/**
+ * Like listFolder, with values. Large values end the list early.
+ * @param {Bytes} prefix
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ * @returns {Promise<Item[]>}
+ */
+export const listValues = async (prefix, limit, signal) => (await call(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}`, { signal })).items.map(itemOf)
 
 /**
  * @param {Range} range
  * @param {number} limit
  * @param {AbortSignal} signal
- * @returns {Promise<{keys: Bytes[], more: boolean}>}
+ * @returns {Promise<{keys: Entry[], more: boolean}>}
  */
 async function listNames(range, limit, signal) {
   const page = await call(`/keys?${query(range)}&limit=${limit}&keys_only=true`, { signal })
-  return { keys: page.items.map((/** @type {any} */ item) => fromWire(item.key, item.encoding)), more: Boolean(page.cursor) }
+  return { keys: page.items.map(entryOf), more: Boolean(page.cursor) }
 }
 
 /**
@@ -59,9 +70,9 @@ export async function listFolderIn(prefix, ranges, limit, signal) {
   for (const range of ranges) {
     for (let from = range.from; entries.length <= limit && (!range.to || from < range.to);) {
       const { keys, more } = await listNames({ from, to: range.to }, limit + 1, signal)
-      for (const key of keys) {
+      for (const { key, revision } of keys) {
         const slash = key.indexOf('/', prefix.length)
-        const entry = { folder: slash >= 0, key: slash >= 0 ? key.slice(0, slash + 1) : key }
+        const entry = { folder: slash >= 0, key: slash >= 0 ? key.slice(0, slash + 1) : key, revision }
         if (entry.key !== entries.at(-1)?.key) entries.push(entry)
         from = entry.folder ? prefixEnd(entry.key) : `${key}\0`
       }
@@ -89,10 +100,10 @@ export async function search(ranges, matches, limits, signal) {
     for (let from = range.from, more = true; more;) {
       if (scanned >= limits.scanned) return { entries, scanned, more }
       const page = await listNames({ from, to: range.to }, maxPage, signal)
-      for (const key of page.keys) {
+      for (const { key, revision } of page.keys) {
         if (matches(key)) {
           if (entries.length === limits.matches) return { entries, scanned, more }
-          entries.push({ folder: false, key })
+          entries.push({ folder: false, key, revision })
         }
         scanned++
         from = `${key}\0`

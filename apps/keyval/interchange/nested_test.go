@@ -1,0 +1,81 @@
+package interchange
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestNestedFiles(t *testing.T) {
+	for name, tt := range map[string]struct{ file, want string }{
+		"scalars.json":  {`{"a":1.10,"b":true,"c":null,"d":12345678901234567890,"e":"\u00fc"}`, "a=1.10|b=true|c=null|d=12345678901234567890|e=ü|"},
+		"objects.json":  {`{"db":{"key":"k","value":{"":1},"Key":{}}}`, "db/key=k|db/value/=1|db/Key={}|"},
+		"arrays.json":   {"{\"a\": [1.10, \"<x y>\",\n {\"b\": 1, \"B\": []}]}", `a=[1.10,"<x y>",{"b":1,"B":[]}]|`},
+		"version.json":  {`{"version":3,"db":{"key":1}}`, "version=3|db/key=1|"},
+		"header.json":   {`{"header":{"title":"a"},"footer":"b"}`, "header/title=a|footer=b|"},
+		"scalars.yaml":  {"a: 1.10\nb: 010\nno: no\nd:\ne: ~\nf: 'it''s' # x\n1.0: 2026-01-02\n", "a=1.10|b=010|no=no|d=|e=~|f=it's|1.0=2026-01-02|"},
+		"blocks.yaml":   {"a: |\r\n  x\r\n  y\r\nb: >-\r\n  x\r\n  y\r\n", "a=x\ny\n|b=x y|"},
+		"objects.yaml":  {"a:\n  b: {c: 1}\n  d: {}\n", "a/b/c=1|a/d={}|"},
+		"arrays.yaml":   {"a: [1.10, 010, no, true, '1', !!str 2, ~, <b>, {z: 1, y: []}]", `a=[1.10,"010","no",true,"1","2",null,"<b>",{"z":1,"y":[]}]|`},
+		"aliases.yaml":  {"a: &a {b: &n 1}\nc: *a\nd: [*n, {<<: *a}]\n", `a/b=1|c/b=1|d=[1,{"b":1}]|`},
+		"merges.yaml":   {"a:\n  <<: [{b: {x: 1}, c: 1}, {c: 2, d: 2}]\n  b: {y: 3}\n", "a/b/y=3|a/c=1|a/d=2|"},
+		"markers.yaml":  {"%YAML 1.2\n---\na: 1\n---\n# the end\n", "a=1|"},
+		"comments.yaml": {"# a: 1\n", ""},
+	} {
+		if got, _, err := read([]byte(tt.file), Options{Name: name}); err != nil || shown(got) != tt.want {
+			t.Errorf("%s: got %q, %v, want %q", name, shown(got), err, tt.want)
+		}
+	}
+}
+
+func TestRejectsNestedFiles(t *testing.T) {
+	// Each line refers to the previous one ten times.
+	expanding := func(format string) string {
+		text := "a0: &a0 {x: y}\n"
+		for i := range 30 {
+			text += fmt.Sprintf("a%d: &a%[1]d "+format+"\n", i+1, strings.Repeat(fmt.Sprintf("*a%d,", i), 10))
+		}
+		return text
+	}
+	nested := func(open, end string) string {
+		return strings.Repeat(open, maxDepth+1) + "1" + strings.Repeat(end, maxDepth+1)
+	}
+	for name, tt := range map[string]struct {
+		file string
+		line int
+		says string
+	}{
+		"two paths.json":   {"{\"a/b\":1,\"a\":{\n\"b\":2}}", 2, `duplicate key "a/b"`},
+		"two objects.json": {"{\"a\":{\"b\":1},\n\"a\":{\"c\":2}}", 2, `duplicate key "a"`},
+		"deep.json":        {nested(`{"a":`, "}"), 1, "levels of nesting"},
+		"long.json":        {`{"` + strings.Repeat("a", maxPath) + `":{"b":1}}`, 1, "longer than"},
+		"comment.json":     {"{\n// a\n\"a\":1}", 2, "comments"},
+		"bad array.json":   {"{\"a\":[1,\n2,\n]}", 3, "invalid JSON"},
+		"bad number.json":  {"{\"a\":\n010}", 2, "invalid JSON"},
+		"cut short.json":   {`{"a":{"b":`, 1, "invalid JSON"},
+		"items.json":       {`{"items":[1],"a":2}`, 1, "-format json"},
+		"array.json":       {`[1]`, 1, storeWhole},
+		"two paths.yaml":   {"a/b: 1\na:\n  b: 2\n", 3, `duplicate key "a/b"`},
+		"two objects.yaml": {"a: {b: 1}\na: {c: 2}\n", 2, `duplicate key "a"`},
+		"in an array.yaml": {"a:\n- b: 1\n  b: 2\n", 3, `duplicate key "b"`},
+		"documents.yaml":   {"a: 1\n---\nb: 2\n", 2, "second YAML document"},
+		"array.yaml":       {"- a,b\n", 1, storeWhole},
+		"tag.yaml":         {"a: 1\nb: !secret db\n", 2, "!secret"},
+		"template.yaml":    {"a: 1\nb: {{ x }}\n", 2, "template"},
+		"tab.yaml":         {"a:\n\tb: 1\n", 2, "indentation"},
+		"cycle.yaml":       {"a: &a\n  <<: *a\n", 2, "*a"},
+		"merged text.yaml": {"a: 1\n<<: b\n", 2, "only mappings"},
+		"deep.yaml":        {nested("{a: ", "}"), 1, "levels of nesting"},
+		"deep array.yaml":  {"a: " + nested("[", "]"), 1, "levels of nesting"},
+		"aliases.yaml":     {expanding("[%s]"), 6, "aliases expand"},
+		"merges.yaml":      {expanding("{<<: [%s]}"), 6, "aliases expand"},
+		"like YAML.csv":    {"a: b,c\n", 0, "-format csv or -format yaml"},
+		"sections.toml":    {"a = 1\n[b]\nc = 2\n", 2, storeWhole},
+	} {
+		_, _, err := read([]byte(tt.file), Options{Name: name})
+		if wrong, ok := errors.AsType[*Error](err); !ok || wrong.Line != tt.line || !strings.Contains(wrong.Reason, tt.says) {
+			t.Errorf("%s: got %v, want an error in line %d with %q", name, err, tt.line, tt.says)
+		}
+	}
+}
