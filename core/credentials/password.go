@@ -134,19 +134,20 @@ const maxArgonDecoys = 4
 // decoys caches a decoy for each set of hash parameters in the rules.
 type decoys struct {
 	mu    sync.Mutex
-	rules *access.Rules
+	users []*access.User
 	all   []string
 }
 
 func (d *decoys) of(rules *access.Rules) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.rules == rules {
+	users := rules.Users() // each login changes the rules, but not these
+	if d.all != nil && slices.Equal(d.users, users) {
 		return d.all
 	}
-	d.rules, d.all = rules, []string{argon{memory: memoryKiB, passes: passes, lanes: lanes}.decoy()}
+	d.users, d.all = users, []string{argon{memory: memoryKiB, passes: passes, lanes: lanes}.decoy()}
 	argons := 1
-	for _, u := range rules.Users() {
+	for _, u := range users {
 		decoy := decoyOf(u.Password())
 		if decoy == "" || slices.Contains(d.all, decoy) {
 			continue

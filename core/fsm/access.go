@@ -103,11 +103,11 @@ func (s *State) checkLease(u *access.User, id uint64, checked map[uint64]bool) e
 	if checked[id] {
 		return nil
 	}
-	switch at, found := s.leases.find(id); {
-	case !found:
-	case !sameOwner(s.leases.all[at].owner, u.ID()):
+	switch l := s.leases.find(id); {
+	case l == nil:
+	case !sameOwner(l.owner, u.ID()):
 		return ErrNotOwner
-	case s.leases.all[at].owner == 0 && s.since(version10):
+	case l.owner == 0 && s.since(version10):
 		checked[id] = true
 		return s.checkLeased(u, id)
 	}
@@ -116,7 +116,7 @@ func (s *State) checkLease(u *access.User, id uint64, checked map[uint64]bool) e
 
 // checkLeased checks that the user may delete all keys of a lease, since revoking it deletes them.
 func (s *State) checkLeased(u *access.User, id uint64) error {
-	for at := range s.leases.keys[id] {
+	for _, at := range s.leases.keys[id] {
 		if err := s.checkDeleted(u, at); err != nil {
 			return err
 		}

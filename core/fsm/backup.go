@@ -324,15 +324,14 @@ func counterAbove(known uint64, nowMs int64) uint64 {
 func (s *State) reassignLeases(then *access.Rules, before *State) {
 	if s.since(version11) { // the restore ends all earlier leases
 		s.leases.leaseMarks = before.leases.leaseMarks
-		for _, l := range before.leases.all {
+		for l := range before.leases.from(0) {
 			s.leases.endedGeneration = max(s.leases.endedGeneration, l.generation)
 		}
 	}
-	for i := range s.leases.all {
-		l := &s.leases.all[i]
+	for l := range s.leases.from(0) {
 		s.otherSum -= l.hash()
-		if at, found := before.leases.find(l.id); found {
-			l.generation = max(l.generation, before.leases.all[at].generation) + 1
+		if old := before.leases.find(l.id); old != nil {
+			l.generation = max(l.generation, old.generation) + 1
 		}
 		l.generation = max(l.generation, s.leases.endedGeneration+1)
 		if l.owner != 0 {

@@ -334,6 +334,11 @@ func (t *indexTree) count(r Range) int {
 	return max(0, end-t.below(r.From))
 }
 
+// overlaps reports whether a range lies neither before nor after all keys. That needs no search.
+func (t *indexTree) overlaps(r Range) bool {
+	return t.root.keys > 0 && (r.To == "" || t.entries.key(t.root.first()) < r.To) && t.entries.key(t.root.last()) >= r.From
+}
+
 // usageBelow returns the usage of the keys less than key.
 func (t *indexTree) usageBelow(key string) (u Usage) {
 	b := t.root
@@ -418,7 +423,15 @@ func (t *indexTree) nth(n int) slot {
 
 // take returns up to n slots in key order, starting at from, and the key that follows them.
 func (t *indexTree) take(from string, n int) (taken []slot, next string) {
-	t.ascend(from, func(s slot) bool {
+	return t.takeIn(Range{From: from}, n)
+}
+
+// takeIn is like take, but ends with a range.
+func (t *indexTree) takeIn(r Range, n int) (taken []slot, next string) {
+	t.ascend(r.From, func(s slot) bool {
+		if r.To != "" && t.entries.key(s) >= r.To {
+			return false
+		}
 		if len(taken) == n {
 			next = t.entries.key(s)
 			return false
@@ -563,10 +576,22 @@ func (b *branch) shift() (l *leaf) {
 // forest is a set of trees with disjoint slots, read as one list in key order.
 type forest []*indexTree
 
+// overlapping returns the trees that may have keys in a range.
+func (f forest) overlapping(r Range) (some forest) {
+	for _, o := range f {
+		if o.overlaps(r) {
+			some = append(some, o)
+		}
+	}
+	return some
+}
+
 // count returns the number of keys in a range.
 func (f forest) count(r Range) (keys int) {
 	for _, o := range f {
-		keys += o.count(r)
+		if o.overlaps(r) {
+			keys += o.count(r)
+		}
 	}
 	return keys
 }
@@ -574,7 +599,9 @@ func (f forest) count(r Range) (keys int) {
 // usage returns the usage of a range that is not reversed.
 func (f forest) usage(r Range) (u Usage) {
 	for _, o := range f {
-		u = u.plus(o.usage(r))
+		if o.overlaps(r) {
+			u = u.plus(o.usage(r))
+		}
 	}
 	return u
 }
@@ -611,7 +638,7 @@ func (f forest) nth(n int) string {
 // cut removes the keys of a range, as [indexTree.cut] does.
 func (f forest) cut(r Range) (middle forest) {
 	for _, o := range f {
-		if o.count(r) > 0 {
+		if o.overlaps(r) && o.count(r) > 0 {
 			middle = append(middle, o.cut(r))
 		}
 	}
@@ -622,13 +649,21 @@ func (f forest) cut(r Range) (middle forest) {
 // end. A key that was deleted several times has a slot for each deletion; these are always returned
 // together.
 func (f forest) take(from string, n int) (found []slot, next string) {
+	return f.takeIn(Range{From: from}, n)
+}
+
+// takeIn is like take, but ends with a range.
+func (f forest) takeIn(keys Range, n int) (found []slot, next string) {
+	if len(f) > 1 {
+		f = f.overlapping(keys)
+	}
 	if len(f) == 1 {
-		return f[0].take(from, n)
+		return f[0].takeIn(keys, n)
 	}
 	m := merge{}
 	for _, o := range f {
-		if r := (&run{tree: o, next: from, size: mergeFirst}); r.read() {
-			m = append(m, r)
+		if r := (run{tree: o, next: keys.From, to: keys.To, size: mergeFirst}); r.read() {
+			m = append(m, new(r))
 		}
 	}
 	heap.Init(&m)
@@ -654,14 +689,14 @@ const mergeFirst = 8
 
 // run reads the slots of one tree in batches of growing size.
 type run struct {
-	tree  *indexTree
-	slots []slot
-	next  string
-	size  int
+	tree     *indexTree
+	slots    []slot
+	next, to string // the range that is left
+	size     int
 }
 
 func (r *run) read() bool {
-	r.slots, r.next = r.tree.take(r.next, r.size)
+	r.slots, r.next = r.tree.takeIn(Range{r.next, r.to}, r.size)
 	r.size *= 2
 	return len(r.slots) > 0
 }

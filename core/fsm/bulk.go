@@ -54,7 +54,7 @@ func (s *State) deleteRange(r Range, revision uint64) (deleted uint64) {
 	if n >= s.bulkFrom || s.singleDeletes >= maxSingleDeletes && n >= lateBulkKeys {
 		s.deleteBulk(&bulk{Range: r, revision: revision, trees: s.space.live.cut(r)})
 	} else {
-		found, _ := s.space.live.take(r.From, n)
+		found, _ := s.space.live.takeIn(r, n)
 		for _, at := range found {
 			s.deleteSlot(at, revision)
 		}

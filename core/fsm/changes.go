@@ -86,6 +86,9 @@ type changeReader struct {
 	journal journal
 	current record // of a single key
 	hidden  uint64 // the changes up to this revision are omitted
+
+	own   []uint64 // numbers of the range's changes, if byKey is set
+	byKey bool
 }
 
 // Changes returns changes from the history and, beyond it, from the journal. Writes proceed while it
@@ -112,12 +115,13 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	r := &changeReader{ChangeQuery: q, state: s, log: s.history.from(s.history.floor), clock: s.clock.view(), journal: s.journal.view()}
-	if q.Range == Single(q.From) {
+	if q.single() {
 		r.current, _ = s.newest(bytesOf(q.From))
 	}
 	if q.HideCompacted {
 		r.hidden = s.hiddenBefore()
 	}
+	r.own, r.byKey = s.changesIn(q.Range, r.first())
 	r.Revision = s.revision
 	complete, _ := r.clock.stampOf(max(r.log.earliest(), r.hidden))
 	r.Complete = Moment{complete.revision, r.clock.timeOf(complete.time)}
@@ -129,29 +133,41 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	return r
 }
 
+// first returns the number of the oldest change in the history that the query covers.
+func (r *changeReader) first() uint64 { return r.log.after(max(r.After, r.log.oldest, r.hidden)) }
+
+// lastBefore returns the number of the newest change in [first, end) that may concern the range, or 0.
+func (r *changeReader) lastBefore(first, end uint64) uint64 {
+	if r.byKey {
+		if i, _ := slices.BinarySearch(r.own, end); i > 0 {
+			return r.own[i-1]
+		}
+		return 0
+	}
+	for n := end - 1; n >= first; n-- {
+		if rec := r.log.change(n).rec; rec == "" || r.Contains(rec.key()) {
+			return n
+		}
+	}
+	return 0
+}
+
 // readHistory reads the revisions in the history. done means that the page is full, and known is
 // false if a bulk deletion was dropped in the meantime.
 func (r *changeReader) readHistory() (done, known bool) {
-	log := &r.log
-	first := log.after(max(r.After, log.oldest, r.hidden))
-	for end := log.after(max(r.Start.Revision, log.oldest)); end > first; {
-		revision := log.change(end - 1).revision
-		start, matches := end, false
-		for ; start > first && log.change(start-1).revision == revision; start-- {
-			rec := log.change(start - 1).rec
-			matches = matches || rec == "" || r.Contains(rec.key())
+	log, first := &r.log, r.first()
+	for n := r.lastBefore(first, log.after(max(r.Start.Revision, log.oldest))); n > 0; {
+		revision := log.change(n).revision
+		start := log.after(revision - 1)
+		if done, known = r.readRevision(revision, start, n+1); done || !known {
+			return done, known
 		}
-		if matches {
-			if done, known = r.readRevision(revision, start, end); done || !known {
-				return done, known
-			}
-		}
-		end = start
+		n = r.lastBefore(first, start)
 	}
 	return false, true
 }
 
-// readRevision reads the changes [start, end), which make up a revision.
+// readRevision reads the changes [start, end), with which a revision begins.
 func (r *changeReader) readRevision(revision, start, end uint64) (done, known bool) {
 	f, skip := eventReader{Range: r.Range, limit: r.Limit - len(r.Changes), at: Position{Revision: revision}}, 0
 	if revision == r.Start.Revision && r.Start.N > 0 {
@@ -213,7 +229,7 @@ func (r *changeReader) readJournal() {
 		key := e.key()
 		return r.Contains(key) && (e.revision < r.Start.Revision || key > r.Start.Key)
 	}
-	edits := r.journal.edits(max(r.After, r.hidden), upTo, r.Limit+1, wanted)
+	edits := r.journal.edits(r.Range, max(r.After, r.hidden), upTo, r.Limit+1, wanted)
 	orphan := r.orphan(edits, upTo)
 	if orphan != nil && wanted(orphan) {
 		edits = append(edits, orphan)

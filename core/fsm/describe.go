@@ -77,13 +77,13 @@ func (d *Description) read(r io.Reader) (err error) {
 
 // leaseMemory is what a lease takes with the set of its keys, and with the leader's timer. The quota
 // counts only leaseBytes of that.
-const leaseMemory = 384
+const leaseMemory = 256
 
 // Footprint estimates the memory that the state takes with its history, but without its [Upload].
 func (s *State) Footprint() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	leases := uint64(len(s.leases.all)) * (leaseMemory - leaseBytes)
+	leases := uint64(s.leases.count) * (leaseMemory - leaseBytes)
 	return s.size + leases + s.history.bytes() + s.journal.bytes + s.dedup.keyedBytes + s.dedup.sessionBytes
 }
 

@@ -154,6 +154,9 @@
 //     reader at an older revision walks it backward from a key's newest change (MVCC). Skip
 //     pointers make that walk logarithmic in the number of the key's changes.
 //
+// A call pays for its own range. The changes of a small range are found through its keys, not by
+// scanning the log; see rangechanges.go.
+//
 // Nothing is copied per batch, and a reader never blocks a writer for longer than it takes to
 // collect one chunk of records.
 //

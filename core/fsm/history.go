@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
 // change is a key's transition from one version to the next, or stands for a bulk deletion.
@@ -65,6 +66,7 @@ func newHistory() history { return history{first: 1, floor: 1, next: 1} }
 func (h *history) earliest() uint64 { return max(h.oldest, h.resumed) }
 
 func (h *history) change(n uint64) *change {
+	invariants.Step()
 	return &h.blocks[n/blockChanges-h.first/blockChanges][n%blockChanges]
 }
 

@@ -238,7 +238,7 @@ func groupOf(key string) uint64 { return xxhash.Sum64String(directory(key)) % ke
 
 // groupsOf returns the part of lost that covers a range.
 func (j *journal) groupsOf(r Range) []uint64 {
-	if dir := directory(r.From); r == Single(r.From) || dir != "" && r.To != "" && r.To <= Prefix(dir).To {
+	if dir := directory(r.From); r.single() || dir != "" && r.To != "" && r.To <= Prefix(dir).To {
 		g := groupOf(r.From)
 		return j.lost[g : g+1]
 	}
@@ -266,13 +266,13 @@ func (j *journal) narrow(p pause, t int64) pause {
 }
 
 // edits returns the selected edits with revisions in (after, upTo], in no particular order. They
-// include at least the newest n, and all others of the same revisions.
-func (j *journal) edits(after, upTo uint64, n int, selected func(*edit) bool) (found []*edit) {
+// include at least the newest n, and all others of the same revisions. Only edits in r may be selected.
+func (j *journal) edits(r Range, after, upTo uint64, n int, selected func(*edit) bool) (found []*edit) {
 	for c := range classes {
 		q, before := &j.classes[c], len(found)
-		for i := q.after(upTo) - 1; i >= 0; i-- {
+		for i := range q.index.search(q, r, q.after(after), q.after(upTo), true) {
 			e := q.at(i)
-			if e.revision <= after || len(found)-before >= n && e.revision < found[len(found)-1].revision {
+			if len(found)-before >= n && e.revision < found[len(found)-1].revision {
 				break
 			}
 			if selected(e) {

@@ -3,9 +3,11 @@ package fsm
 import (
 	"cmp"
 	"container/heap"
+	"iter"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 )
 
 // editRun is some edits of one class, in the order of their keys and then of their revisions.
@@ -17,20 +19,33 @@ type editRun struct {
 
 func (r *editRun) at(i int) *edit { return r.queue.at(r.base + int(r.order[i])) }
 
-// sortEdits returns the run of the selected edits in [from, to).
-func sortEdits(q *queue[edit], from, to int, selected func(*edit) bool) editRun {
+// below returns the number of edits whose keys are less than key.
+func (r *editRun) below(key string) int {
+	return sort.Search(len(r.order), func(i int) bool { return r.at(i).key() >= key })
+}
+
+// descending yields the positions in [from, to), from the last to the first.
+func descending(from, to int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := to - 1; i >= from && yield(i); i-- {
+		}
+	}
+}
+
+// sortEdits returns the run of the selected edits at some positions, none of which is below base.
+func sortEdits(q *queue[edit], base int, positions iter.Seq[int], selected func(*edit) bool) editRun {
 	type keyed struct {
 		key string
 		at  uint32
 	}
 	var all []keyed
-	for i := from; i < to; i++ {
+	for i := range positions {
 		if e := q.at(i); selected(e) {
-			all = append(all, keyed{e.key(), uint32(i - from)}) //nolint:gosec // the budget allows far fewer edits
+			all = append(all, keyed{e.key(), uint32(i - base)}) //nolint:gosec // the budget allows far fewer edits
 		}
 	}
 	slices.SortFunc(all, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.at, b.at)) })
-	r := editRun{q, from, make([]uint32, len(all))}
+	r := editRun{q, base, make([]uint32, len(all))}
 	for i, k := range all {
 		r.order[i] = k.at
 	}
@@ -44,38 +59,111 @@ func sortEdits(q *queue[edit], from, to int, selected func(*edit) bool) editRun 
 // runFanout and whose first numbers are multiples of their sizes. There are thus few parts, and
 // only the small ones at both ends change often.
 type editIndex struct {
-	mu     sync.Mutex
-	orders map[editPart][]uint32
+	mu    sync.Mutex
+	parts []*editPart // of the last view; the slice is never modified
 }
 
 // editPart is the edits with the numbers [first, first+size).
-type editPart struct{ first, size int }
+type editPart struct {
+	first, size int
 
-const runFanout = 8
+	scanned atomic.Int64 // edits that searches have passed
+	sorting sync.Once
+	order   atomic.Pointer[[]uint32] // nil until it is sorted
+}
+
+const (
+	runFanout = 8
+	// scansPerSort is how often a part is scanned before it is sorted, which costs about as much.
+	scansPerSort = 8
+)
+
+// split returns the parts of a view, from the oldest to the newest.
+func (x *editIndex) split(q *editQueue) (parts []*editPart) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for at := 0; at < q.len; {
+		first, size := q.evicted+at, queueBlock
+		for first%(size*runFanout) == 0 && at+size*runFanout <= q.len {
+			size *= runFanout
+		}
+		size = min(size-first%queueBlock, q.len-at)
+		if i := slices.IndexFunc(x.parts, func(p *editPart) bool { return p.first == first && p.size == size }); i >= 0 {
+			parts = append(parts, x.parts[i])
+		} else {
+			parts = append(parts, &editPart{first: first, size: size})
+		}
+		at += size
+	}
+	x.parts = parts
+	return parts
+}
+
+// run returns the part as a run of a view, and sorts it if necessary.
+func (p *editPart) run(q *editQueue) editRun {
+	at := p.first - q.evicted
+	p.sorting.Do(func() {
+		p.order.Store(new(sortEdits(&q.queue, at, descending(at, at+p.size), func(*edit) bool { return true }).order))
+	})
+	return editRun{&q.queue, at, *p.order.Load()}
+}
 
 // runs returns sorted runs that hold all edits of a view after a revision.
 func (x *editIndex) runs(q *editQueue, after uint64) (runs []editRun) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	orders := map[editPart][]uint32{}
-	for at := 0; at < q.len; {
-		p := editPart{q.evicted + at, queueBlock}
-		for p.first%(p.size*runFanout) == 0 && at+p.size*runFanout <= q.len {
-			p.size *= runFanout
+	for _, p := range x.split(q) {
+		if q.at(p.first-q.evicted+p.size-1).revision > after {
+			runs = append(runs, p.run(q))
 		}
-		p.size = min(p.size-p.first%queueBlock, q.len-at)
-		order := x.orders[p]
-		if q.at(at+p.size-1).revision > after {
-			if order == nil {
-				order = sortEdits(&q.queue, at, at+p.size, func(*edit) bool { return true }).order
-			}
-			runs = append(runs, editRun{&q.queue, at, order})
-		}
-		orders[p] = order
-		at += p.size
 	}
-	x.orders = orders
 	return runs
+}
+
+// search yields descending positions in [from, to) of a view, among which are all those of a range's
+// edits. If maySort is set, it sorts the parts that are read often, so that it can skip the others.
+func (x *editIndex) search(q *editQueue, r Range, from, to int, maySort bool) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		if from >= to {
+			return
+		}
+		for _, p := range slices.Backward(x.split(q)) {
+			at := p.first - q.evicted
+			low, high := max(from, at), min(to, at+p.size)
+			if low >= high {
+				continue
+			}
+			for i := range p.search(q, r, low, high) {
+				if !yield(i) {
+					return
+				}
+			}
+			if p.scanned.Add(int64(high-low)) >= int64(p.size)*scansPerSort && maySort {
+				p.run(q)
+			}
+		}
+	}
+}
+
+// search is [editIndex.search] within the part.
+func (p *editPart) search(q *editQueue, r Range, from, to int) iter.Seq[int] {
+	if p.order.Load() == nil {
+		return descending(from, to)
+	}
+	run := p.run(q)
+	if run.order = run.order[run.below(r.From):]; r.To != "" {
+		run.order = run.order[:run.below(r.To)]
+	}
+	if len(run.order)*scanPerStep > to-from {
+		return descending(from, to)
+	}
+	var found []int
+	for _, offset := range run.order {
+		if i := run.base + int(offset); from <= i && i < to {
+			found = append(found, i)
+		}
+	}
+	slices.Sort(found)
+	slices.Reverse(found)
+	return slices.Values(found)
 }
 
 // editMerge reads runs in key order. For each key, it yields each run's first edit after a revision.
@@ -86,7 +174,7 @@ type editMerge struct {
 
 // add adds the part of a run from a key on.
 func (m *editMerge) add(r editRun, from string) {
-	r.order = r.order[sort.Search(len(r.order), func(i int) bool { return r.at(i).key() >= from }):]
+	r.order = r.order[r.below(from):]
 	if len(r.order) > 0 {
 		heap.Push(&m.runs, r)
 	}

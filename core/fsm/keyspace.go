@@ -1,6 +1,10 @@
 package fsm
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+
+	"github.com/forkbikash/keyval/core/internal/invariants"
+)
 
 // keyspace is the set of entries, indexed by hash and in key order. Live keys and deleted keys that
 // only the history remembers have separate indexes, so reads of the newest revision need not skip
@@ -61,6 +65,7 @@ type entries struct {
 }
 
 func (e *entries) at(s slot) *entry {
+	invariants.Step()
 	return &e.chunks[s/chunkSlots][s%chunkSlots]
 }
 

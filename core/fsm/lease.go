@@ -52,46 +52,15 @@ const (
 
 // leases holds all leases, ordered by id, and their attached keys.
 type leases struct {
-	all   []lease // generation 0 marks an ended lease
-	ended int     // number of ended leases in all
-	keys  map[uint64]map[slot]struct{}
+	leaseTable
+	keys  map[uint64][]slot     // ascending by slot number
 	trees map[uint64]*indexTree // replaces keys for a lease with many keys
 	leaseMarks
 }
 
-func (l *leases) find(id uint64) (at int, found bool) {
-	at, found = slices.BinarySearchFunc(l.all, id, func(l lease, id uint64) int { return cmp.Compare(l.id, id) })
-	return at, found && l.all[at].generation != 0
-}
-
-// end marks a lease as ended. It compacts the slice only when half the leases have ended, because
-// compacting every time would block all requests while many leases expire.
-func (l *leases) end(at int) {
-	l.all[at].generation = 0
-	if l.ended++; l.ended > len(l.all)/2 {
-		l.all, l.ended = slices.DeleteFunc(l.all, func(l lease) bool { return l.generation == 0 }), 0
-	}
-}
-
-// list returns a copy of the leases that have not ended.
-func (l *leases) list() []lease {
-	all := make([]lease, 0, len(l.all)-l.ended)
-	for _, one := range l.all {
-		if one.generation != 0 {
-			all = append(all, one)
-		}
-	}
-	return all
-}
-
 func (l *leases) usage() LeaseUsage {
-	count := int64(len(l.all) - l.ended)
+	count := int64(l.count)
 	return LeaseUsage{count, count * leaseBytes}
-}
-
-func (l *leases) exists(id uint64) bool {
-	_, found := l.find(id)
-	return found
 }
 
 // attach attaches a key to a lease; 0 means no lease.
@@ -99,10 +68,8 @@ func (l *leases) attach(at slot, lease uint64) {
 	if lease == 0 {
 		return
 	}
-	if l.keys[lease] == nil {
-		l.keys[lease] = map[slot]struct{}{}
-	}
-	l.keys[lease][at] = struct{}{}
+	i, _ := slices.BinarySearch(l.keys[lease], at)
+	l.keys[lease] = slices.Insert(l.keys[lease], i, at)
 }
 
 // detach undoes attach, if that was done.
@@ -110,19 +77,21 @@ func (l *leases) detach(at slot, lease uint64) {
 	if lease == 0 {
 		return
 	}
-	if delete(l.keys[lease], at); len(l.keys[lease]) == 0 {
+	keys := l.keys[lease]
+	switch i, found := slices.BinarySearch(keys, at); {
+	case !found:
+	case len(keys) == 1:
 		delete(l.keys, lease)
+	case len(keys) <= cap(keys)/4: // free the unused capacity
+		l.keys[lease] = slices.Concat(keys[:i], keys[i+1:])
+	default:
+		l.keys[lease] = slices.Delete(keys, i, i+1)
 	}
 }
 
 // leased returns the keys of a lease that has no tree of its own, in key order.
 func (s *State) leased(id uint64) []slot {
-	slots := make([]slot, 0, len(s.leases.keys[id]))
-	for at := range s.leases.keys[id] {
-		if !s.bulkDeleted(at) {
-			slots = append(slots, at)
-		}
-	}
+	slots := slices.DeleteFunc(slices.Clone(s.leases.keys[id]), s.bulkDeleted)
 	slices.SortFunc(slots, func(a, b slot) int { return cmp.Compare(s.space.entries.key(a), s.space.entries.key(b)) })
 	return slots
 }
@@ -155,7 +124,7 @@ func (s *State) nextLease() uint64 {
 	return s.lastID
 }
 
-// addLease adds a lease, whose id is usually above all others.
+// addLease adds a lease with an unused id.
 func (s *State) addLease(l lease) {
 	s.leases.insert(l)
 	s.size += leaseBytes
@@ -163,23 +132,11 @@ func (s *State) addLease(l lease) {
 	s.otherSum += l.hash()
 }
 
-// insert adds a lease in id order, replacing an ended lease with the same id.
-func (l *leases) insert(new lease) {
-	at, taken := slices.BinarySearchFunc(l.all, new.id, func(l lease, id uint64) int { return cmp.Compare(l.id, id) })
-	if taken {
-		l.all[at] = new
-		l.ended--
-		return
-	}
-	l.all = slices.Insert(l.all, at, new)
-}
-
 func (s *State) keepLease(id uint64) error {
-	at, found := s.leases.find(id)
-	if !found {
+	l := s.leases.find(id)
+	if l == nil {
 		return ErrNoLease
 	}
-	l := &s.leases.all[at]
 	s.otherSum -= l.hash()
 	l.generation++
 	if !rule.Off(rule.AgeReset) {
@@ -191,11 +148,10 @@ func (s *State) keepLease(id uint64) error {
 
 // revokeLease ends a lease and deletes its keys, in their order.
 func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
-	at, found := s.leases.find(id)
-	if !found {
+	l := s.leases.find(id)
+	if l == nil {
 		return 0, ErrNoLease
 	}
-	l := s.leases.all[at]
 	if generation != 0 && generation != l.generation {
 		return 0, fmt.Errorf("%w: its generation is %d, not %d", ErrRenewed, l.generation, generation)
 	}
@@ -216,10 +172,10 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 	if s.since(version11) && !rule.Off(rule.LeaseGeneration) {
 		s.leases.endedGeneration = max(s.leases.endedGeneration, l.generation)
 	}
-	s.leases.end(at)
+	s.otherSum -= l.hash()
+	s.leases.remove(id)
 	s.size -= leaseBytes
 	s.accountLeases(-1)
-	s.otherSum -= l.hash()
 	return deleted, nil
 }
 
@@ -232,13 +188,13 @@ func (s *State) revokeTree(id uint64, tree *indexTree) (deleted uint64) {
 	return uint64(tree.root.keys)
 }
 
-func (s *State) lease(l lease) Lease {
+func (s *State) lease(l *lease) Lease {
 	keys := len(s.leases.keys[l.id])
 	if tree := s.leases.trees[l.id]; tree != nil {
 		keys = tree.root.keys
 	}
 	if len(s.unsettled) > 0 {
-		for at := range s.leases.keys[l.id] {
+		for _, at := range s.leases.keys[l.id] {
 			if s.bulkDeleted(at) {
 				keys--
 			}
@@ -254,10 +210,9 @@ func (s *State) lease(l lease) Lease {
 func (s *State) Leases() []Lease {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	live := s.leases.list()
-	all := make([]Lease, len(live))
-	for i, l := range live {
-		all[i] = s.lease(l)
+	all := make([]Lease, 0, s.leases.count)
+	for l := range s.leases.from(0) {
+		all = append(all, s.lease(l))
 	}
 	return all
 }
@@ -282,14 +237,11 @@ func (s *State) AllLeases() iter.Seq[Lease] {
 func (s *State) leasesFrom(id uint64, chunk []Lease) (_ []Lease, next uint64, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	at, _ := s.leases.find(id)
-	for i, l := range s.leases.all[at:] {
-		if i == s.chunkKeys {
+	for l := range s.leases.from(id) {
+		if len(chunk) == s.chunkKeys {
 			return chunk, l.id, true
 		}
-		if l.generation != 0 {
-			chunk = append(chunk, s.lease(l))
-		}
+		chunk = append(chunk, s.lease(l))
 	}
 	return chunk, 0, false
 }
@@ -298,11 +250,11 @@ func (s *State) leasesFrom(id uint64, chunk []Lease) (_ []Lease, next uint64, mo
 func (s *State) FindLease(id uint64) (l Lease, found bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	at, found := s.leases.find(id)
-	if !found {
+	stored := s.leases.find(id)
+	if stored == nil {
 		return Lease{}, false
 	}
-	return s.lease(s.leases.all[at]), true
+	return s.lease(stored), true
 }
 
 // Lease returns a lease and its keys, in key order, or [ErrNoLease]. If there are many keys, writes
@@ -321,8 +273,8 @@ func (s *State) Lease(id uint64) (l Lease, keys []string, err error) {
 func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, keys []string, next string, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	at, found := s.leases.find(id)
-	if !found {
+	stored := s.leases.find(id)
+	if stored == nil {
 		return Lease{}, nil, "", ErrNoLease
 	}
 	var slots []slot
@@ -336,7 +288,7 @@ func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, key
 			before = append(before, key)
 		}
 	}
-	return s.lease(s.leases.all[at]), before, next, nil
+	return s.lease(stored), before, next, nil
 }
 
 // Live keys are indexed in one main tree, except that a lease with many keys has a tree of its own,
@@ -384,7 +336,7 @@ func (s *State) dropLeaseTree(lease uint64, tree *indexTree) {
 // buildLeaseTree gives a lease a tree of its own, for as long as it has keys.
 func (s *State) buildLeaseTree(lease uint64) {
 	tree := newIndexTree(&s.space.entries)
-	for at := range s.leases.keys[lease] {
+	for _, at := range s.leases.keys[lease] {
 		if !s.bulkDeleted(at) {
 			s.space.live[0].remove(at)
 			tree.insert(at)

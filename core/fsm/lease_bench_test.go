@@ -30,3 +30,17 @@ func BenchmarkLeases(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkFirstEntryOfTerm marks leases as inherited, all of which were renewed in the last term.
+func BenchmarkFirstEntryOfTerm(b *testing.B) {
+	s := New()
+	for range 100_000 {
+		applyNewest(s, command.GrantLease(time.Hour))
+	}
+	for b.Loop() {
+		b.StopTimer()
+		s.restartLeases()
+		b.StartTimer()
+		s.Apply(s.index+1, s.term+1, []*pb.Command{command.Noop()})
+	}
+}

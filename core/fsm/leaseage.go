@@ -36,15 +36,10 @@ type leaseMarks struct {
 	endedGeneration uint64
 }
 
-// changeAges replaces the age of each lease.
-func (s *State) changeAges(change func(lease) leaseAge) {
-	for i, l := range s.leases.all {
-		if l.generation != 0 {
-			age := change(l)
-			s.otherSum += age.hash(l.id) - l.age.hash(l.id)
-			s.leases.all[i].age = age
-		}
-	}
+// setAge replaces the age of a lease in the table.
+func (s *State) setAge(l *lease, age leaseAge) {
+	s.otherSum += age.hash(l.id) - l.age.hash(l.id)
+	l.age = age
 }
 
 // inheritLeases marks all leases as inherited if the current entry begins a term.
@@ -53,12 +48,11 @@ func (s *State) inheritLeases() {
 		return
 	}
 	s.leases.term = s.term
-	s.changeAges(func(l lease) leaseAge {
+	for l := range s.leases.from(0) {
 		if l.age.inherited == 0 {
-			l.age.inherited = max(1, s.clock.now)
+			s.setAge(l, leaseAge{max(1, s.clock.now), l.age.elapsed})
 		}
-		return l.age
-	})
+	}
 }
 
 func (s *State) ageLeases(c *pb.AgeLeases) error {
@@ -68,18 +62,19 @@ func (s *State) ageLeases(c *pb.AgeLeases) error {
 	if c.GetTerm() != s.term && !rule.Off(rule.AgeTerm) {
 		return nil // a lease may have been renewed since, and inherited again
 	}
-	s.changeAges(func(l lease) leaseAge {
+	for l := range s.leases.from(0) {
 		if l.age.inherited != 0 || rule.Off(rule.AgeInherited) {
-			l.age.elapsed += min(c.GetElapsedMs(), l.ttl-l.age.elapsed)
+			s.setAge(l, leaseAge{l.age.inherited, l.age.elapsed + min(c.GetElapsedMs(), l.ttl-l.age.elapsed)})
 		}
-		return l.age
-	})
+	}
 	return nil
 }
 
 // restartLeases gives each lease its full TTL, because a backup or a survivor's log may lack renewals.
 func (s *State) restartLeases() {
-	s.changeAges(func(lease) leaseAge { return leaseAge{} })
+	for l := range s.leases.from(0) {
+		s.setAge(l, leaseAge{})
+	}
 }
 
 // LeaseInherited reports whether the last grant or renewal of a lease in the log is from an earlier
@@ -88,9 +83,9 @@ func (s *State) restartLeases() {
 func (s *State) LeaseInherited(id uint64) (since time.Duration, inherited bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	at, found := s.leases.find(id)
-	if !found || s.leases.all[at].age.inherited == 0 {
+	l := s.leases.find(id)
+	if l == nil || l.age.inherited == 0 {
 		return 0, false
 	}
-	return time.Duration(min(max(0, s.clock.now-s.leases.all[at].age.inherited), maxTTL)) * time.Millisecond, true
+	return time.Duration(min(max(0, s.clock.now-l.age.inherited), maxTTL)) * time.Millisecond, true
 }

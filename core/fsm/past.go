@@ -79,7 +79,7 @@ type comparison struct {
 	then     Span
 	now      uint64
 	pastOnly bool // now may be any revision, so the comparison cannot be overtaken by compaction
-	paged    bool // it reads a small part of the range, so it uses the journal's index
+	paged    bool // it reads a small part of the range, so it completes the journal's index
 	version8 bool // it concludes as that version did, which overlooked the ends of leases
 
 	edits  editMerge
@@ -153,9 +153,8 @@ func (c *comparison) read(from string) (ch chunk, err error) {
 	if ch.base > c.then.First {
 		ch.journal = c.viewJournal()
 	}
-	if _, ch.next = s.listed(Range{from, c.To}, ch.base).take(from, s.chunkKeys); !c.Contains(ch.next) {
-		ch.next = ""
-	}
+	rest := Range{from, c.To}
+	_, ch.next = s.listed(rest, ch.base).takeIn(rest, s.chunkKeys)
 	part := Range{from, cmp.Or(ch.next, c.To)}
 	ch.old, ch.current = s.versionsAt(part, ch.base), s.versionsAt(part, c.now)
 	return ch, nil
@@ -195,8 +194,11 @@ func (c *comparison) merge(ch *chunk, from string) {
 			for _, r := range q.index.runs(q, first) {
 				c.edits.add(r, from)
 			}
+		case c.merged == 0:
+			_, applying := c.lock.(locked) // all requests would wait for a sort
+			c.edits.add(sortEdits(&q.queue, 0, q.index.search(q, rest, q.after(first), q.len, !applying), relevant), from)
 		default:
-			c.edits.add(sortEdits(&q.queue, q.after(first), q.len, relevant), from)
+			c.edits.add(sortEdits(&q.queue, 0, descending(q.after(first), q.len), relevant), from)
 		}
 	}
 	c.merged = ch.revision

@@ -137,6 +137,7 @@ func (m *pastModel) found() {
 func (m *pastModel) setBusy(s *State) {
 	m.busy = s
 	s.bulkFrom, s.sweeps, s.chunkKeys = 1+m.IntN(3), m.IntN(3), 1+m.IntN(3)
+	s.alwaysByKey = s.sweeps == 1
 }
 
 // entry applies a command to both replicas.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -394,7 +393,7 @@ func TestListingsWhileKeysAreDeleted(t *testing.T) {
 func TestPagesShareTheIndex(t *testing.T) {
 	s, r := forgetful(t, 32<<20), rand.New(rand.NewPCG(1, 1))
 	s.churn(r, 5000, 30_000)
-	sorted := map[uintptr][]uint32{}
+	sorted := map[*[]uint32]bool{}
 	page := func() (edits int) {
 		if _, err := s.Diff(DiffQuery{Range: Prefix("k/"), Then: 1000, Past: true, Limit: 10}); err != nil {
 			t.Fatal(err)
@@ -403,9 +402,9 @@ func TestPagesShareTheIndex(t *testing.T) {
 			if q.index == nil {
 				continue
 			}
-			for _, order := range q.index.orders {
-				if id := reflect.ValueOf(order).Pointer(); sorted[id] == nil {
-					sorted[id], edits = order, edits+len(order)
+			for _, p := range q.index.parts {
+				if order := p.order.Load(); order != nil && !sorted[order] {
+					sorted[order], edits = true, edits+len(*order)
 				}
 			}
 		}
@@ -415,6 +414,31 @@ func TestPagesShareTheIndex(t *testing.T) {
 	s.churn(r, 5000, 100)
 	if second := page(); first < 20_000 || second > first/10 {
 		t.Errorf("the first page sorted %d edits and the second %d, want all and few", first, second)
+	}
+}
+
+// Searches sort the parts of the journal that they read often, and still find what a scan finds.
+func TestJournalSearchMatchesScan(t *testing.T) {
+	s, r := forgetful(t, 1<<20), rand.New(rand.NewPCG(1, 1))
+	skipped := 0
+	for range 200 {
+		s.churn(r, 500, 50)
+		for _, q := range s.journal.classes {
+			if q.len == 0 {
+				continue
+			}
+			key, from, to := q.at(r.IntN(q.len)).key(), r.IntN(q.len)/2, q.len-r.IntN(q.len)/2
+			keys := []Range{Single(key), Prefix(key[:len(key)-1]), {From: key}, {To: key}}[r.IntN(4)]
+			outside := func(i int) bool { return !keys.Contains(q.at(i).key()) }
+			got, want := slices.Collect(q.index.search(&q, keys, from, to, true)), slices.Collect(descending(from, to))
+			skipped += len(want) - len(got)
+			if got, want = slices.DeleteFunc(got, outside), slices.DeleteFunc(want, outside); !slices.Equal(got, want) {
+				t.Fatalf("%q: got %v, want %v", keys, got, want)
+			}
+		}
+	}
+	if skipped == 0 {
+		t.Error("no search used the index")
 	}
 }
 

@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"sort"
+
+	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
 const queueBlock = 64
@@ -16,6 +18,7 @@ type queue[T any] struct {
 }
 
 func (q *queue[T]) at(i int) *T {
+	invariants.Step()
 	i += q.first
 	return &q.blocks[i/queueBlock][i%queueBlock]
 }

@@ -21,6 +21,12 @@ func Prefix(p string) Range {
 // Single returns the range that holds only key.
 func Single(key string) Range { return Range{From: key, To: key + "\x00"} }
 
+// single reports whether the range can hold only the key From.
+func (r Range) single() bool {
+	n := len(r.From)
+	return len(r.To) == n+1 && r.To[n] == 0 && r.To[:n] == r.From
+}
+
 // Contains reports whether key lies in the range.
 func (r Range) Contains(key string) bool {
 	return key >= r.From && (r.To == "" || key < r.To)
@@ -64,12 +70,21 @@ func (s *State) GetAt(key []byte, revision uint64) (kv KeyValue, found bool, err
 	if revision, err = s.readable(revision); err != nil {
 		return KeyValue{}, false, err
 	}
-	if at, ok := s.findAt(key, revision); ok {
-		if rec, live := s.versionAt(at, revision); live {
-			return rec.keyValue(), true, nil
-		}
+	if rec, live := s.recordAt(key, revision); live {
+		return rec.keyValue(), true, nil
 	}
 	return KeyValue{}, false, nil
+}
+
+// recordAt returns a key's version at a readable revision, 0 being the newest.
+func (s *State) recordAt(key []byte, revision uint64) (rec record, live bool) {
+	if revision == 0 {
+		return s.newest(key)
+	}
+	if at, found := s.findAt(key, revision); found {
+		return s.versionAt(at, revision)
+	}
+	return "", false
 }
 
 // Oldest returns the oldest readable revision.
@@ -132,17 +147,11 @@ func (s *State) extend(page *Page, q Query) error {
 		trees = s.listedBefore(kept[0].history.floor)
 		version, upper = func(at slot) (record, bool) { return s.keptVersion(kept, at) }, scanChunk
 	}
-	found, next := trees.take(page.Next, min(upper, q.Limit-len(page.Items)))
-	if next != "" && !q.Contains(next) {
-		next = ""
-	}
-	if next != "" { // the range has all that were found
+	found, next := trees.takeIn(Range{page.Next, q.To}, min(upper, q.Limit-len(page.Items)))
+	if next != "" {
 		page.Items = slices.Grow(page.Items, len(found))
 	}
 	for _, at := range found {
-		if !q.Contains(s.space.entries.key(at)) {
-			break
-		}
 		if rec, live := version(at); live {
 			kv := rec.keyValue()
 			if q.KeysOnly {
@@ -156,13 +165,17 @@ func (s *State) extend(page *Page, q Query) error {
 }
 
 // Count returns the number of keys in the range at a revision, 0 being the newest, and that
-// revision. Its cost depends on the changes since the revision, not on the number of keys, and
-// writes proceed while it examines them. The error is [ErrFutureRevision] or a *[CompactedError].
+// revision. It examines the keys of the range or the changes since the revision, whichever is cheaper,
+// and writes proceed if those are many. The error is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) Count(r Range, revision uint64) (keys, at uint64, err error) {
 	s.mu.RLock()
 	if at, err = s.readable(revision); err != nil {
 		s.mu.RUnlock()
 		return 0, 0, err
+	}
+	if n, counted := s.countByKey(r, at, maxStepsByKey); counted {
+		s.mu.RUnlock()
+		return uint64(n), at, nil
 	}
 	n, from, end := s.counted(r, at), s.history.after(at), s.history.next
 	for {
@@ -177,6 +190,28 @@ func (s *State) Count(r Range, revision uint64) (keys, at uint64, err error) {
 			return 0, 0, err
 		}
 	}
+}
+
+// changesPerKey is about how many changes can be examined in the time it takes to find a key's
+// version at an older revision.
+const changesPerKey = 16
+
+// countByKey counts a range at a readable revision by examining its keys, unless there are more than
+// limit, or examining the changes since then is cheaper.
+func (s *State) countByKey(r Range, revision uint64, limit int) (keys int, counted bool) {
+	changes := int(s.history.next - s.history.after(revision))
+	if changes == 0 {
+		return 0, false
+	}
+	trees := s.listedThen(r, revision)
+	if trees.count(r) > min(limit, changes/changesPerKey) && !s.alwaysByKey {
+		return 0, false
+	}
+	s.eachVersion(trees, r, func(at slot) (record, bool) { return s.versionAt(at, revision) }, func(record) bool {
+		keys++
+		return true
+	})
+	return keys, true
 }
 
 // counted returns the number of live keys in a range plus those deleted in bulk since a revision.
@@ -250,14 +285,9 @@ func (s *State) scanNewest(n *newestKeys, q Query) (err error) {
 	if n.Revision, err = s.readable(n.Revision); err != nil {
 		return err
 	}
-	found, next := s.listed(Range{n.Next, q.To}, n.Revision).take(n.Next, pageChunk)
-	if next != "" && !q.Contains(next) {
-		next = ""
-	}
+	rest := Range{n.Next, q.To}
+	found, next := s.listed(rest, n.Revision).takeIn(rest, pageChunk)
 	for _, at := range found {
-		if !q.Contains(s.space.entries.key(at)) {
-			break
-		}
 		if rec, live := s.versionAt(at, n.Revision); live && rec.create() < n.before {
 			n.add(rec, q.Limit)
 		}

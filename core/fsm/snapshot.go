@@ -382,7 +382,7 @@ func (rs *restorer) others(raw []byte) error {
 		return err
 	}
 	for _, l := range m.GetLeases() {
-		if n := len(rs.leases.all); l.GetId() > rs.lastID && !rs.since(version4) || l.GetGeneration() == 0 || l.GetId() == 0 || n > 0 && l.GetId() <= rs.leases.all[n-1].id {
+		if l.GetId() > rs.lastID && !rs.since(version4) || l.GetGeneration() == 0 || l.GetId() <= rs.leases.highestID() {
 			return errors.New("its leases are invalid")
 		}
 		rs.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner(), leaseAge{l.GetInheritedMs(), l.GetElapsedMs()}})

@@ -46,6 +46,7 @@ type State struct {
 
 	bulkFrom      int     // number of keys from which a range is deleted in bulk, and a lease gets its own tree
 	chunkKeys     int     // keys that a comparison reads while it holds the lock
+	alwaysByKey   bool    // tests set it, so that small histories are read like large ones; see changesIn
 	sweeps        int     // minimum sweep budget per entry; 0 disables sweeping
 	singleDeletes int     // keys that this entry deleted one by one
 	journaled     int     // keys of this entry's range deletions that the journal has taken
@@ -62,7 +63,7 @@ func New() *State {
 	s := &State{
 		version: version1, kept: keptRevisions{maxBytes: KeptBytes}, bulkFrom: bulkKeys, chunkKeys: pageChunk, sweeps: sweepAtLeast,
 		space: newKeyspace(), history: newHistory(),
-		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*indexTree{}}, dedup: dedupTable{numbers: map[string]int{}},
+		leases: leases{keys: map[uint64][]slot{}, trees: map[uint64]*indexTree{}}, dedup: dedupTable{numbers: map[string]int{}},
 	}
 	s.setCluster(newCluster())
 	s.access.Store(&access.Rules{})

@@ -180,6 +180,7 @@ func (r *replicas) letGo(t *rapid.T) {
 // inBulk makes s delete even a few keys in bulk, and leave the cleanup to Sweep.
 func inBulk(t *rapid.T, s *State) *State {
 	s.bulkFrom, s.sweeps = rapid.IntRange(1, 3).Draw(t, "bulk from"), 0
+	s.alwaysByKey = rapid.Bool().Draw(t, "by key")
 	return s
 }
 

@@ -313,11 +313,8 @@ func (s *State) eachLive(r Range, visit func(record) bool) bool {
 // not live.
 func (s *State) eachVersion(trees forest, r Range, version func(slot) (rec record, live bool), visit func(record) bool) bool {
 	for from, more := r.From, true; more; more = from != "" {
-		found, next := trees.take(from, scanChunk)
+		found, next := trees.takeIn(Range{from, r.To}, scanChunk)
 		for _, at := range found {
-			if !r.Contains(s.space.entries.key(at)) {
-				return true
-			}
 			if rec, live := version(at); live && !visit(rec) {
 				return false
 			}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -36,31 +37,33 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 	return items, count
 }
 
-// changesPerKey is about how many changes can be examined in the time it takes to find a key's
-// version at an older revision.
-const changesPerKey = 16
-
 // countIn counts the keys in the range of a scan. A transaction holds the lock throughout, so at an
 // older revision it examines the keys or the changes since, whichever is cheaper.
 func (s *State) countIn(q *pb.Scan) (keys int) {
 	r, revision := Range{string(q.GetFrom()), string(q.GetTo())}, q.GetRevision()
+	if r.single() {
+		_, live := s.recordAt(q.GetFrom(), revision)
+		return int(number(live))
+	}
 	if revision == 0 {
 		return s.space.live.count(r)
 	}
-	since := s.history.after(revision)
-	if uint64(s.listedThen(r, revision).count(r))*changesPerKey >= s.history.next-since {
-		return s.counted(r, revision) + s.history.difference(r, since)
+	if keys, counted := s.countByKey(r, revision, math.MaxInt); counted {
+		return keys
 	}
-	for range s.recordsIn(q) {
-		keys++
-	}
-	return keys
+	return s.counted(r, revision) + s.history.difference(r, s.history.after(revision))
 }
 
 // recordsIn yields the keys in the range of a scan, in their order.
 func (s *State) recordsIn(q *pb.Scan) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		r := Range{string(q.GetFrom()), string(q.GetTo())}
+		if r.single() {
+			if rec, live := s.recordAt(q.GetFrom(), q.GetRevision()); live {
+				yield(rec)
+			}
+			return
+		}
 		if q.GetRevision() == 0 {
 			s.eachLive(r, yield)
 			return

@@ -104,7 +104,7 @@ func partOf(prefix, key string) PrefixUsage {
 // meanwhile, so the parts may not add up to the total exactly.
 func (s *State) Usage(q UsageQuery) UsageReport {
 	r := UsageReport{Total: PrefixUsage{Prefix: q.Prefix}}
-	recent := s.recentChanges(q.Now)
+	recent := s.recentChanges(q)
 	rates := recent.rates(&r)
 	s.mu.RLock()
 	limit := min(maxParts, max(minParts, maxSearches/len(s.space.live)))
@@ -149,11 +149,11 @@ func (s *State) measurePart(p *PrefixUsage, recent *recentChanges) {
 
 // firstParts adds up to limit parts of a prefix in key order, and reports whether there are more.
 func (s *State) firstParts(prefix string, limit int, parts map[PrefixUsage]bool) (more bool) {
-	for from := prefix; ; {
+	for rest := Prefix(prefix); ; {
 		s.mu.RLock()
-		_, key := s.space.live.take(from, 0)
+		_, key := s.space.live.takeIn(rest, 0)
 		s.mu.RUnlock()
-		if key == "" || !strings.HasPrefix(key, prefix) {
+		if key == "" {
 			return false
 		}
 		if len(parts) == limit {
@@ -161,7 +161,7 @@ func (s *State) firstParts(prefix string, limit int, parts map[PrefixUsage]bool)
 		}
 		p := partOf(prefix, key)
 		parts[p] = true
-		if from = p.Range().To; from == "" {
+		if rest.From = p.Range().To; rest.From == "" {
 			return false
 		}
 	}
@@ -187,18 +187,19 @@ func (s *State) sampleParts(prefix string, samples int, parts map[PrefixUsage]bo
 // recentChanges is the end of the history, for reading without the lock.
 type recentChanges struct {
 	history
-	after  uint64 // the revision before them
+	own    []*change // replaces history if the prefix has few of the changes
+	after  uint64    // the revision before them
 	window time.Duration
 }
 
-func (s *State) recentChanges(now time.Time) (r recentChanges) {
+func (s *State) recentChanges(q UsageQuery) (r recentChanges) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	c := &s.clock
 	if len(c.marks) == 0 {
 		return r
 	}
-	end := c.now + max(0, now.Sub(c.timeOf(c.now)).Milliseconds()) // this node's clock may be behind
+	end := c.now + max(0, q.Now.Sub(c.timeOf(c.now)).Milliseconds()) // this node's clock may be behind
 	start := max(end-rateWindow.Milliseconds(), c.marks[0].time)
 	if oldest, exact := c.stampOf(s.history.earliest()); exact {
 		start = max(start, oldest.time)
@@ -207,7 +208,14 @@ func (s *State) recentChanges(now time.Time) (r recentChanges) {
 	if i := c.stamps.search(func(st *stamp) bool { return st.time >= start }); i < c.stamps.len {
 		r.after = max(s.history.earliest(), c.stamps.at(i).revision-1)
 	}
-	r.history = s.history.from(s.history.after(r.after))
+	from := s.history.after(r.after)
+	numbers, found := s.changesIn(Prefix(q.Prefix), from)
+	if !found {
+		r.history = s.history.from(from)
+	}
+	for _, n := range numbers {
+		r.own = append(r.own, s.history.change(n))
+	}
 	return r
 }
 
@@ -215,12 +223,9 @@ func (s *State) recentChanges(now time.Time) (r recentChanges) {
 func (c *recentChanges) rates(r *UsageReport) map[PrefixUsage]PrefixUsage {
 	rates, stride := make(map[PrefixUsage]PrefixUsage), (c.next-c.floor)/rateSamples+1
 	r.Window, r.Estimated = c.window, stride > 1
-	for from := c.floor; from < c.next; from += stride {
-		// A fixed position in each stride could always hit the same of several alternating writers.
-		count := min(stride, c.next-from)
-		change := c.change(from + mix(from, stride)%count)
+	add := func(change *change, count uint64) {
 		if change.rec == "" || !strings.HasPrefix(change.rec.key(), r.Total.Prefix) {
-			continue
+			return
 		}
 		part, weight := partOf(r.Total.Prefix, change.rec.key()), float64(count)/c.window.Seconds()
 		grown, rate := weight*float64(usageOf(change.rec).Bytes-usageOf(change.old).Bytes), rates[part]
@@ -228,6 +233,14 @@ func (c *recentChanges) rates(r *UsageReport) map[PrefixUsage]PrefixUsage {
 		rate.Writes, rate.Growth = rate.Writes+weight, rate.Growth+grown
 		r.Total.Writes, r.Total.Growth = r.Total.Writes+weight, r.Total.Growth+grown
 		rates[part] = rate
+	}
+	for _, change := range c.own {
+		add(change, 1)
+	}
+	for from := c.floor; from < c.next; from += stride {
+		// A fixed position in each stride could always hit the same of several alternating writers.
+		count := min(stride, c.next-from)
+		add(c.change(from+mix(from, stride)%count), count)
 	}
 	return rates
 }

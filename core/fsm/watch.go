@@ -51,11 +51,20 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	if limit <= 0 {
 		limit = defaultLimit
 	}
-	log, skip, revision, err := s.changesAfter(r, after)
+	s.mu.RLock()
+	from, skip, err := s.changeAfter(r, after)
 	if err != nil {
+		s.mu.RUnlock()
 		return nil, Position{}, err
 	}
 	f := eventReader{Range: r, limit: limit, at: after}
+	if numbers, found := s.changesIn(r, from); found {
+		defer s.mu.RUnlock()
+		next = s.addChanges(&f, numbers, from, skip)
+		return f.events, next, nil
+	}
+	log, revision := s.history.from(from), s.revision
+	s.mu.RUnlock()
 	for i := log.first; i < log.next; i, skip = i+1, 0 {
 		c := log.change(i)
 		f.reach(c.revision)
@@ -77,6 +86,25 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	}
 	f.reach(0)
 	return f.events, Position{Revision: revision}, nil
+}
+
+// addChanges examines the changes with the given numbers, which are all that concern f, and returns
+// the position to resume from. If the change from is a bulk, it omits skip of its deletions.
+func (s *State) addChanges(f *eventReader, numbers []uint64, from uint64, skip int) Position {
+	h := &s.history
+	for _, n := range numbers {
+		if n != from {
+			skip = 0
+		}
+		c := h.change(n)
+		f.reach(c.revision)
+		f.at.N = h.preceding(n) + skip
+		if c.rec != "" && !f.add(c) || c.rec == "" && !s.addBulkLocked(f, h.bulk(n), skip) {
+			return f.at.before()
+		}
+	}
+	f.reach(0)
+	return Position{Revision: s.revision}
 }
 
 // eventReader holds the events found so far, and the position after the last change examined.
@@ -120,6 +148,10 @@ func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 	if b.number < s.history.first {
 		return false, false
 	}
+	return s.addBulkLocked(f, b, skip), true
+}
+
+func (s *State) addBulkLocked(f *eventReader, b *bulk, skip int) (all bool) {
 	before := f.at.N - skip
 	first, end := max(skip, b.trees.below(f.From)), b.keys
 	if f.To != "" {
@@ -137,32 +169,30 @@ func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 	}
 	if first < end {
 		f.at.N = before + first + 1
-		return false, true
+		return false
 	}
 	f.at.N = before + b.keys
-	return true, true
+	return true
 }
 
-// changesAfter returns the history from a position on, and its newest revision. If the first change
-// is a bulk, skip of its deletions precede the position.
-func (s *State) changesAfter(r Range, p Position) (log history, skip int, revision uint64, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+// changeAfter returns the number of the first change after a position. If that is a bulk, skip of its
+// deletions precede the position.
+func (s *State) changeAfter(r Range, p Position) (n uint64, skip int, err error) {
 	h := &s.history
 	switch {
 	case p.Revision > s.revision:
-		return log, 0, 0, ErrFutureRevision
+		return 0, 0, ErrFutureRevision
 	case p.Revision < h.earliest() || p.Revision == h.earliest() && p.N > 0:
 		if !s.unchanged(r, p) {
-			return log, 0, 0, &CompactedError{Oldest: h.earliest()}
+			return 0, 0, &CompactedError{Oldest: h.earliest()}
 		}
 		p = Position{Revision: h.earliest()}
 	}
-	n := h.after(p.Revision)
+	n = h.after(p.Revision)
 	if p.N > 0 {
 		n, skip = h.within(p, n)
 	}
-	return h.from(n), skip, s.revision, nil
+	return n, skip, nil
 }
 
 // within finds the change after a position inside a revision whose changes end before end. If that
@@ -187,7 +217,7 @@ func (h *history) within(p Position, end uint64) (n uint64, skip int) {
 // unchanged reports whether r is a single live key that was last written before p. A restore brings
 // back old revisions, so they prove nothing across one.
 func (s *State) unchanged(r Range, p Position) bool {
-	if r != Single(r.From) || s.clock.restoredAfter(p.Revision) {
+	if !r.single() || s.clock.restoredAfter(p.Revision) {
 		return false
 	}
 	at, known := s.find(bytesOf(r.From))

@@ -273,12 +273,9 @@ func (h *Hub) scanChanges() {
 			h.topics.with(c.Key, func(t *topic) { h.endQuietPeriod(t, c.Revision) })
 			continue
 		}
-		// A range delete may cover a million keys, and the lock is held, so loop over topics.
-		h.topics.each(func(t *topic) {
-			if t.quiet != nil && c.Deletion.Count(t.keys) > 0 {
-				h.endQuietPeriod(t, c.Revision)
-			}
-		})
+		// A range delete may cover a million keys, and the lock is held, so search the topics.
+		deleted := func(r fsm.Range) bool { return c.Deletion.Count(r) > 0 }
+		h.topics.matching("", deleted, func(t *topic) { h.endQuietPeriod(t, c.Revision) })
 	}
 	h.seen = revision
 }

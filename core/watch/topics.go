@@ -110,6 +110,17 @@ func (t *topic) with(key string, f func(*topic)) {
 	}
 }
 
+// matching calls f for each topic whose range matches. If a range matches, so must any that contains
+// it. No topic under t begins before from.
+func (t *topic) matching(from string, matches func(fsm.Range) bool, f func(*topic)) {
+	for ; t != nil && matches(fsm.Range{From: from, To: t.end}); from, t = t.keys.From, t.right {
+		t.left.matching(from, matches, f)
+		if matches(t.keys) {
+			f(t)
+		}
+	}
+}
+
 // each calls f for every topic.
 func (t *topic) each(f func(*topic)) {
 	for ; t != nil; t = t.right {

@@ -35,6 +35,11 @@ func TestTopicsMatchModel(t *testing.T) {
 		if !maps.Equal(got, want) {
 			t.Fatalf("%s: got %v, want %v", changed, got, want)
 		}
+		clear(got)
+		root.matching("", func(keys fsm.Range) bool { return keys.Contains(changed) }, func(t *topic) { got[t.keys] += int(t.watches.Load()) })
+		if !maps.Equal(got, want) {
+			t.Fatalf("matching %s: got %v, want %v", changed, got, want)
+		}
 	}
 	watches := 0
 	if root.each(func(t *topic) { watches += int(t.watches.Load()) }); watches != len(model) {

@@ -26,7 +26,6 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
-	"github.com/forkbikash/keyval/core/tick"
 )
 
 // method is a unary gRPC method.
@@ -412,13 +411,6 @@ func kindOf(call string) ratelimit.Kind {
 	return ratelimit.Request
 }
 
-const (
-	// A call that requires a leader ends after this many consecutive checks found none.
-	// Reconnecting costs the client more than waiting out an election.
-	leaderCheckInterval = time.Second
-	maxLeaderMisses     = 3
-)
-
 // requiresLeader reports whether the client accepts answers only while the node knows a leader.
 func requiresLeader(ctx context.Context) bool {
 	values := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
@@ -431,11 +423,11 @@ func requiresLeader(ctx context.Context) bool {
 // client then moves to another node.
 func (s *Server) supervise(ctx context.Context, method string) (supervised context.Context, end func(), errorOf func(error) error) {
 	supervised, cancel := context.WithCancelCause(ctx)
-	stop, stopChecks := func() bool { return false }, func() {}
+	stop, stopLeaderCheck, stopChecks := func() bool { return false }, func() {}, func() {}
 	if longLived[method] {
 		stop = context.AfterFunc(s.ending, func() { cancel(rpctypes.ErrGRPCStopped) })
 		if requiresLeader(ctx) {
-			time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(supervised, cancel, 0) })
+			stopLeaderCheck = s.leader.afterLost(func() { cancel(rpctypes.ErrGRPCNoLeader) })
 		}
 	}
 	if needs := access.RequirementOf(method); needs != access.NeedsNothing {
@@ -447,6 +439,7 @@ func (s *Server) supervise(ctx context.Context, method string) (supervised conte
 	}
 	end = func() {
 		stop()
+		stopLeaderCheck()
 		stopChecks()
 		cancel(nil)
 	}
@@ -481,19 +474,6 @@ func lostAccess(why error) error {
 		return status.Error(codes.Unavailable, why.Error())
 	}
 	return why
-}
-
-// checkLeader ends a call once too many consecutive checks have found no leader.
-func (s *Server) checkLeader(ctx context.Context, end context.CancelCauseFunc, missed int) {
-	next := leaderCheckInterval
-	if _, known := s.node.Leader(); known {
-		missed, next = 0, tick.Until(leaderCheckInterval)
-	} else if missed++; missed == maxLeaderMisses {
-		end(rpctypes.ErrGRPCNoLeader)
-	}
-	if ctx.Err() == nil {
-		time.AfterFunc(next, func() { s.checkLeader(ctx, end, missed) })
-	}
 }
 
 // subcall makes a call as part of another call, for the same client.

@@ -217,7 +217,7 @@ func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepA
 			close(r.done)
 			return
 		}
-		go func() {
+		s.renewing.run(func() {
 			defer close(r.done)
 			began := time.Now()
 			defer time.AfterFunc(lateCheckInterval, func() {
@@ -226,7 +226,7 @@ func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepA
 				}
 			}).Stop()
 			r.answer, r.err = s.keep(ctx, request)
-		}()
+		})
 	}
 }
 

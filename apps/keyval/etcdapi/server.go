@@ -126,6 +126,8 @@ type Server struct {
 	anonymous *Caller // shared by all calls without authentication and limits
 	tokens    tokenCache
 	refused   refusedWrite
+	leader    leaderCheck
+	renewing  pool
 	health    *health.Server
 	ending    context.Context
 	end       context.CancelFunc // ends long-lived calls
@@ -185,6 +187,8 @@ func New(c Config) *Server {
 	s.newGRPCServers()
 	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
+	s.leader.node = c.Node
+	s.renewing.work, s.renewing.ended = make(chan func()), s.ending.Done()
 	s.methods = s.register()
 	s.meters = s.newMeters()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()

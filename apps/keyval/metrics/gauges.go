@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"cmp"
-	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -104,16 +103,15 @@ func (g *gauges) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// countLeases avoids a copy of all leases if the node allows that.
-func (s *Source) countLeases() (count int) {
-	n, ok := s.Node.(interface{ AllLeases() iter.Seq[node.Lease] })
+// countLeases avoids a visit to each lease if the node allows that.
+func (s *Source) countLeases() int {
+	n, ok := s.Node.(interface {
+		Usage(q fsm.UsageQuery) fsm.UsageReport
+	})
 	if !ok {
 		return len(s.Node.Leases())
 	}
-	for range n.AllLeases() {
-		count++
-	}
-	return count
+	return int(n.Usage(fsm.UsageQuery{Prefix: "\x00"}).Leases.Count) // any prefix will do, and this one has few keys
 }
 
 // Collect implements [prometheus.Collector].

@@ -134,5 +134,6 @@ type withUsers struct {
 }
 
 func (h withUsers) Enabled(ctx context.Context, l slog.Level) bool {
-	return len(h.rules().Users()) > 0 && h.Handler.Enabled(ctx, l)
+	rules := h.rules() // if they are enforced, they have a user, and Users need not copy all
+	return (rules.Enforced() || len(rules.Users()) > 0) && h.Handler.Enabled(ctx, l)
 }

@@ -109,6 +109,10 @@ type Config struct {
 	// secure the existing cluster in Dir.
 	Secure bool
 
+	// fixedSnapshots means that a flag sets the timing of snapshots to its default, which then does not
+	// follow the size of the state.
+	fixedSnapshots bool
+
 	// JoinToken authorizes the node to join a secured cluster. The zero value means none.
 	JoinToken      pinned.Token
 	tokenErr       error // why the token that was given is unusable; JoinToken is then zero
@@ -388,4 +392,21 @@ func renameDuration(_ []string, a slog.Attr) slog.Attr {
 		a.Key = "duration"
 	}
 	return a
+}
+
+// defaultSnapshots reports whether the timing of snapshots has the default values.
+func (c *Config) defaultSnapshots() bool {
+	return c.Raft.SnapshotInterval == defaultInterval && c.Raft.SnapshotThreshold == defaultThreshold && c.Raft.TrailingLogs == defaultTrailing
+}
+
+// timing returns c.Raft for package node, which treats 0 as the default.
+func (c *Config) timing() node.Timing {
+	t := c.Raft
+	if t.LogCache == 0 {
+		t.LogCache = -1
+	}
+	if c.defaultSnapshots() && !c.fixedSnapshots {
+		t.SnapshotInterval, t.SnapshotThreshold, t.TrailingLogs = 0, 0, 0
+	}
+	return t
 }

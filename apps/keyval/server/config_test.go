@@ -88,3 +88,23 @@ func TestManifestQuotaFitsItsMemory(t *testing.T) {
 		t.Errorf("got a quota of %d with %d bytes of memory (%v), want at most a quarter", quota, memory, err)
 	}
 }
+
+// Package node scales the threshold only if it is 0.
+func TestSnapshotFlagsFixTheThreshold(t *testing.T) {
+	for _, test := range []struct {
+		name, value string
+		want        uint64
+	}{
+		{"", "", 0},
+		{"KEYVAL_SNAPSHOT_BYTES", "1GiB", 0},
+		{"KEYVAL_SNAPSHOT_THRESHOLD", "8192", 8192},
+		{"KEYVAL_SNAPSHOT_THRESHOLD", "100", 100},
+		{"KEYVAL_SNAPSHOT_INTERVAL", "2m", 8192},
+		{"KEYVAL_TRAILING_LOGS", "100", 8192},
+	} {
+		c, err := NewFlags(plugs.Builtin()).Config(func(name string) string { return map[string]string{test.name: test.value}[name] })
+		if got := c.timing().SnapshotThreshold; got != test.want || err != nil {
+			t.Errorf("%s=%s: got %d, %v, want %d", test.name, test.value, got, err, test.want)
+		}
+	}
+}

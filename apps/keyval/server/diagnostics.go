@@ -112,7 +112,7 @@ func (s *server) checkSnapshots() {
 	if now.Snapshot != nil {
 		covered = now.Index
 	}
-	if applied := s.node.Status().AppliedIndex; applied >= covered+s.cfg.Raft.SnapshotThreshold {
+	if status := s.node.Status(); status.AppliedIndex >= covered+status.SnapshotAfter {
 		now.due = time.Now()
 		if last := s.disk.newest.Load(); last != nil && !last.due.IsZero() && (last.Snapshot == nil && covered == 0 || last.Snapshot != nil && last.Index == covered) {
 			now.due = last.due

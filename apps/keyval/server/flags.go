@@ -249,13 +249,15 @@ func (f *Flags) logSettings() []*cmdline.Setting {
 		},
 		{
 			Name: "snapshot-interval", Arg: "TIME",
-			Usage: "how often to check whether a snapshot is due", Default: "120s",
+			Usage: "how often to check whether a snapshot is due", Default: fmt.Sprint(defaultInterval.Seconds(), "s"),
 			Parse: cmdline.Duration(&r.SnapshotInterval, 5*time.Millisecond, 365*24*time.Hour),
 		},
 		{
 			Name: "snapshot-threshold", Arg: "N",
-			Usage: "take a snapshot after this many new log entries", Default: strconv.Itoa(defaultThreshold),
-			Parse: cmdline.Count(&r.SnapshotThreshold, 1, ceiling),
+			Usage: "take a snapshot after this many new log entries; a large state waits for more, " +
+				"unless this flag, -snapshot-interval or -trailing-logs is set",
+			Default: strconv.Itoa(defaultThreshold),
+			Parse:   cmdline.Count(&r.SnapshotThreshold, 1, ceiling),
 		},
 		{
 			Name: "snapshot-bytes", Arg: "SIZE",
@@ -352,6 +354,7 @@ func (f *Flags) loggingSettings() []*cmdline.Setting {
 }
 
 const (
+	defaultInterval  = 120 * time.Second
 	defaultThreshold = 8192
 	defaultTrailing  = 10240
 )
@@ -452,6 +455,8 @@ func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	if r := &f.cfg.Raft; r.SnapshotBytes == 0 && (r.SnapshotThreshold > defaultThreshold || r.TrailingLogs > defaultTrailing) {
 		r.SnapshotBytes = -1
 	}
+	chosen := f.setting("snapshot-interval").Chosen() || f.setting("snapshot-threshold").Chosen() || f.setting("trailing-logs").Chosen()
+	f.cfg.fixedSnapshots = chosen && f.cfg.defaultSnapshots()
 	f.cfg.expectErr = f.cfg.checkExpected() // before etcd's flags or data supply the founders
 	return f.cfg, f.cfg.check()
 }

@@ -353,10 +353,6 @@ func (s *server) transportConfig() rafttransport.Config {
 }
 
 func (s *server) nodeConfig() node.Config {
-	timing := s.cfg.Raft
-	if timing.LogCache == 0 {
-		timing.LogCache = -1 // package node treats 0 as the default
-	}
 	c := node.Config{
 		ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr(),
 		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
@@ -369,7 +365,7 @@ func (s *server) nodeConfig() node.Config {
 		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 
 		Bootstrap: s.id.founding && s.conversion == nil,
-		Timing:    timing,
+		Timing:    s.cfg.timing(),
 		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
 		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace, HoldLeases: s.holdsLeases, Ping: s.ping,

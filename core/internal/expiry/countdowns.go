@@ -28,7 +28,7 @@ type countdown struct {
 	ttl            time.Duration
 	deadline       time.Duration // on the clock of the countdowns
 	heapIndex      int           // negative if it is not in the heap
-	renewing       int           // renewals that arrived in time and have not been answered yet
+	renewing       int32         // renewals that arrived in time and have not been answered yet
 
 	// settled means that no revocation decided before the last grant or renewal can still succeed:
 	// that grant or renewal was logged under this leader, and no revocation of this generation has

@@ -13,6 +13,7 @@ package expiry
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -92,7 +93,7 @@ func (t *Timers) Lead(ctx context.Context) {
 			c.tick(t.raft.StalledFor() >= maxEntryWait && excusesStalls() || t.cfg.Hold != nil && t.cfg.Hold())
 		}
 	})
-	leases := t.raft.State().Leases()
+	leases := slices.Collect(t.raft.State().AllLeases()) // the first writes of the term do not wait for this
 	c.add(leases)
 	ticking.Go(func() { t.age(ctx, leases) })
 	for ctx.Err() == nil {

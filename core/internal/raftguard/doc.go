@@ -13,6 +13,7 @@
 //   - damagedsnapshot.go: a snapshot that is damaged in transit becomes the newest on disk
 //   - unreadablesnapshot.go: a leader keeps trying to send a snapshot that it cannot read
 //   - logbytes.go: a log of large entries is not bounded
+//   - timedsnapshots.go: a large state is rewritten after a few small entries
 //   - retainedlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
 //   - droplog.go: the log cannot be truncated at a given index
 //   - leaderlog.go: a write waits for the disks of leader and followers, one after the other

@@ -84,7 +84,8 @@ type setup struct {
 	snapshots raft.SnapshotStore
 	wire      func(*raft.InmemTransport) raft.Transport
 	config    func(*raft.Config)
-	bytes     int64 // Config.SnapshotBytes
+	bytes     int64  // Config.SnapshotBytes
+	state     uint64 // its size; sets Config.ScaleSnapshots
 	mayVote   func() bool
 	positions func() map[raft.ServerID]uint64
 }
@@ -138,7 +139,8 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 			Raft: c, Address: wire.LocalAddr(), FSM: n.state, Store: s.store, Snapshots: s.snapshots,
 			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions, MayVote: s.mayVote,
 			Verify: func(r io.Reader) error { return new(register).read(r) }, OnLeaderCommit: func(uint64, uint64, time.Time) {},
-			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return 0 }, Yields: func() bool { return false },
+			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return s.state }, Yields: func() bool { return false },
+			ScaleSnapshots: s.state > 0,
 		})
 		err = r.Start(l.Context())
 		n.Raft, n.stop, n.guarded = r.Raft, sync.OnceValue(r.Stop), r

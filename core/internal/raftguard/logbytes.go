@@ -64,7 +64,7 @@ func (s *logSize) add(logs []*raft.Log) {
 		}
 		s.applied = mark{l.Index, s.applied.bytes + uint64(len(l.Data))}
 	}
-	if s.due > 0 && s.applied.bytes-s.covered >= s.due {
+	if s.exceeded() {
 		select {
 		case s.overdue <- struct{}{}:
 		default:
@@ -160,8 +160,11 @@ func (s *logSize) isDue(due uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.due = due
-	return due > 0 && s.applied.bytes-s.covered >= due
+	return s.exceeded()
 }
+
+// exceeded reports whether a snapshot is due. The caller must hold s.mu.
+func (s *logSize) exceeded() bool { return s.due > 0 && s.applied.bytes-s.covered >= s.due }
 
 // SnapshotLags reports whether the snapshot that is being written has fallen behind the log. A
 // node that crashed now would replay everything since the previous one.
@@ -255,10 +258,11 @@ func (s *sizedSink) Close() error {
 	return err
 }
 
-// limitTrailingLogs makes Raft keep the configured number of trailing entries, or fewer if they are
-// large. The remaining log reaches back to the previous snapshot, in case the new one is damaged.
+// limitTrailingLogs makes Raft keep the configured number of trailing entries, more if snapshots are
+// further apart, or fewer if the entries are large. The remaining log reaches back to the previous
+// snapshot, in case the new one is damaged.
 func (r *Raft) limitTrailingLogs(index uint64) {
-	due, keep := r.snapshotBytes(), r.config.Raft.TrailingLogs
+	due, keep := r.snapshotBytes(), max(r.config.Raft.TrailingLogs, r.scaledThreshold()*5/4)
 	if behind, large := r.size.cover(index, due+due/4); large && due > 0 {
 		keep = min(keep, r.LastIndex()-behind)
 	}

@@ -85,6 +85,8 @@ type Config struct {
 	LogCache      int    // newest entries held in memory; none below 1
 	SnapshotBytes int64  // bytes of new entries that trigger a snapshot; 0 for the default, negative for no limit
 
+	ScaleSnapshots bool // Raft's SnapshotThreshold and TrailingLogs grow with the state
+
 	ClockError time.Duration // is added to the wall clock, for tests
 }
 
@@ -192,6 +194,9 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.guard.Attach(r.Raft)
 	stored := r.LastIndex()
 	r.work.Go(func() { r.boundLog(stored) })
+	if c.ScaleSnapshots {
+		r.work.Go(r.scaleThreshold)
+	}
 	r.work.Go(r.snapshots.run)
 	r.work.Go(r.noticeSilence)
 	r.work.Go(r.campaignIfRemoved)
