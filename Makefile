@@ -177,6 +177,13 @@ controls: version-controls ## break each rule in turn, and check that the simula
 version-controls: ## move each check of the format version in turn, and check that a test detects it
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v ./internal/versionchecks
 
+QUOTA_MIB ?= 1024
+VALUE_BYTES ?= 1000
+
+memory-rules: ## check the manual's rules for memory on a full cluster, on Linux: QUOTA_MIB=1024 VALUE_BYTES=1000
+	cd apps/keyval/process && $(GO) test -tags long -count=1 -timeout 0 -v -run '^TestMemoryRules$$' . \
+		-memory.quota $(QUOTA_MIB) -memory.value $(VALUE_BYTES)
+
 history-model: STEPS = 1000000
 history-model: ## check the history against a model: STEPS=1000000 SEED=1
 	cd core && $(GO) test -count=1 -timeout 0 -v -run '^TestPastAgainstModel$$' ./fsm -past.steps $(STEPS) -past.seed $(SEED)

@@ -105,6 +105,9 @@ type RestoreOptions struct {
 	// Exact keeps none of the cluster's settings and quotas, even if the backup lacks them, and lets the
 	// backup exceed the cluster's quota. Use it to undo a restore. All members must support it.
 	Exact bool
+	// ExceedQuota lets the backup exceed the cluster's quota, without the other effects of Exact. The backup
+	// of a full cluster can need it, because the quota does not count the history. All members must support Exact.
+	ExceedQuota bool
 	// Sent is called with the number of bytes uploaded so far. It may be nil.
 	Sent func(bytes uint64)
 }
@@ -149,7 +152,7 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions
 // without uploading it. It takes the two sizes that keyval backup verify prints. The response has
 // only a warning if a member is too old for the check.
 func (c *Client) CheckRestore(ctx context.Context, size, expandedSize uint64, o RestoreOptions) (checked api.RestoreResponse, err error) {
-	body, err := json.Marshal(api.RestoreRequest{Size: size, ExpandedSize: expandedSize, Exact: o.Exact, DryRun: true})
+	body, err := json.Marshal(api.RestoreRequest{Size: size, ExpandedSize: expandedSize, Exact: o.Exact || o.ExceedQuota, DryRun: true})
 	if err != nil {
 		return checked, err
 	}
@@ -170,7 +173,7 @@ func newRestorePath() string {
 
 // stage uploads a backup to the cluster and returns its size.
 func (c *Client) stage(ctx context.Context, path string, backup io.Reader, o RestoreOptions) (size uint64, err error) {
-	if path += "?"; o.Exact {
+	if path += "?"; o.Exact || o.ExceedQuota {
 		path += "exact=true&"
 	}
 	part := make([]byte, restorePart)

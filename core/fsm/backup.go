@@ -115,7 +115,7 @@ func (u Upload) RestoredBy(c *pb.RestoreBackup) bool {
 // comes with the size up to the damage.
 func (u Upload) ExpandedSize() (uint64, error) {
 	var d Description
-	if err := d.read(u.staged.reader()); err != nil {
+	if err := d.read(u.staged.reader(), nil); err != nil {
 		return d.ExpandedBytes, fmt.Errorf("%w: %w", ErrBackup, err)
 	}
 	return d.ExpandedBytes, nil
@@ -146,7 +146,7 @@ func (s *State) readBackup(c *pb.Command) *State {
 	if s.checkRestore(c) != nil {
 		return nil
 	}
-	state, err := restore(s.staged.reader(), s.bulkFrom)
+	state, err := restore(s.staged.reader(), s, s.bulkFrom)
 	if err != nil {
 		return nil // restoreBackup reports the error
 	}
@@ -197,7 +197,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	}
 	if n == nil { // its parts came in the same entry, or it is damaged
 		var err error
-		if n, err = restore(s.staged.reader(), s.bulkFrom); err != nil {
+		if n, err = restore(s.staged.reader(), nil, s.bulkFrom); err != nil {
 			return s, fmt.Errorf("%w: %w", ErrBackup, err)
 		}
 	}

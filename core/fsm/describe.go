@@ -47,13 +47,14 @@ func Verify(r io.Reader) error {
 // Describe is like Verify, but also returns the snapshot's metadata.
 func Describe(r io.Reader) (Description, error) {
 	d := Description{Access: new(access.Records)}
-	if err := d.read(r); err != nil {
+	if err := d.read(r, nil); err != nil {
 		return Description{}, err
 	}
 	return d, nil
 }
 
-func (d *Description) read(r io.Reader) (err error) {
+// read describes a snapshot, and passes each block to visit, which may be nil.
+func (d *Description) read(r io.Reader, visit func(kind byte, raw []byte) error) (err error) {
 	b := &blockReader{r: r}
 	defer b.close()
 	if d.Version, err = b.magic(); err != nil {
@@ -63,6 +64,9 @@ func (d *Description) read(r io.Reader) (err error) {
 		kind, raw, err := b.block()
 		if err == nil {
 			err = d.take(b, kind, raw)
+		}
+		if err == nil && visit != nil {
+			err = visit(kind, raw)
 		}
 		if err != nil {
 			return err

@@ -183,11 +183,12 @@
 // A snapshot is a stream of zstd-compressed, checksummed blocks, and a trailer with the state's
 // checksum. A damaged one is rejected with the byte offset. A restored state is built separately
 // and swapped in when it is complete. Blocks are checked and turned into records in parallel, and
-// added to the state in order.
+// added to the state in order. The new state shares the records that are equal in the old one
+// ([RestoreBeside]), so only those that differ are in memory twice.
 //
 // A snapshot holds the state at the oldest revision in the history, and all later changes, which a
 // restore replays. Entries are still applied while it is written. What the history drops meanwhile
-// is retained for it, at most one version per key.
+// is retained for it, at most one version per key, and with [Snapshot.Drain] only until that is written.
 //
 // It also holds the cluster id, so that a node rejects another cluster's state, and the settings,
 // because replicas with different limits would diverge.

@@ -21,6 +21,7 @@ const (
 type loader struct {
 	b     *blockReader
 	table *table // only hashes keys
+	donor donor
 	// batches is a ring. With a single batch, no goroutine is started.
 	batches        []batch
 	started, taken int  // numbers of batches
@@ -60,9 +61,9 @@ func (l *loader) next() *batch {
 		b := &l.batches[l.started%len(l.batches)]
 		l.started++
 		if l.ended = b.read(l.b); len(l.batches) == 1 || l.ended && l.started == 1 {
-			b.decode(l.table)
+			b.decode(l.table, l.donor)
 		} else {
-			b.decoding.Go(func() { b.decode(l.table) })
+			b.decoding.Go(func() { b.decode(l.table, l.donor) })
 		}
 	}
 	b := &l.batches[l.taken%len(l.batches)]
@@ -98,7 +99,7 @@ func (b *batch) read(r *blockReader) (last bool) {
 
 // decode checks and decompresses the blocks, and builds the records of their keys. It cuts the
 // batch off at the first damaged block.
-func (b *batch) decode(t *table) {
+func (b *batch) decode(t *table, d donor) {
 	b.raw, b.keys = b.raw[:0], b.keys[:0]
 	for i := range b.blocks {
 		block, from := &b.blocks[i], len(b.raw)
@@ -113,7 +114,7 @@ func (b *batch) decode(t *table) {
 		}
 		first := len(b.keys)
 		block.invalid = eachKey(raw[from:], func(k keyMessage) error {
-			rec := newRecord(k.key, k.fields)
+			rec := d.record(k.key, k.fields)
 			b.keys = append(b.keys, loadedKey{rec, xxhash.Sum64String(string(rec)), t.hash(k.key)})
 			return nil
 		})

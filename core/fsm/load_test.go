@@ -34,12 +34,12 @@ func TestRestoreInParallel(t *testing.T) {
 		"a byte more":         append(bytes.Clone(good), 0),
 	} {
 		want := Verify(bytes.NewReader(bad))
-		if _, err := restoreAhead(bytes.NewReader(bad), bulkKeys, 3); want == nil || fmt.Sprint(err) != want.Error() {
+		if _, err := restoreAhead(bytes.NewReader(bad), nil, bulkKeys, 3); want == nil || fmt.Sprint(err) != want.Error() {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
 	}
 	for _, batches := range []int{1, 3, maxBatches} {
-		got, err := restoreAhead(bytes.NewReader(good), bulkKeys, batches)
+		got, err := restoreAhead(bytes.NewReader(good), nil, bulkKeys, batches)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,13 +15,21 @@ type pin struct {
 	history history
 	saved   map[slot]record
 	slots   []slot // the keys of saved
+
+	taken    uint64 // the state's revision at that moment
+	outlived uint64 // bytes of the versions that the history dropped while the pin needed them
+
+	// A draining pin has one reader, which reads it once. It needs no base version of the keys below
+	// passed, and none at all after passedAll. The reader changes the pin under the state's read lock.
+	draining, passedAll bool
+	passed              string
 }
 
 func (s *State) pin() *pin { return s.pinFrom(s.history.floor) }
 
 // pinFrom pins the state before the change floor, which the history must hold or add next.
 func (s *State) pinFrom(floor uint64) *pin {
-	p := &pin{history: s.history.from(floor)}
+	p := &pin{history: s.history.from(floor), taken: s.revision}
 	s.pins = append(s.pins, p)
 	return p
 }
@@ -38,6 +46,45 @@ func (s *State) listedBefore(floor uint64) forest {
 		}
 	}
 	return all
+}
+
+// drop is called for a change that the history drops. b is its bulk, if it has one.
+func (p *pin) drop(n uint64, c *change, b *bulk) {
+	switch {
+	case n < p.history.floor:
+	case b != nil:
+		p.outlived += b.bytes
+	default:
+		saved := !p.passedAll && c.rec.key() >= p.passed && p.save(n, c)
+		if saved || c.old != "" && p.hasChangesOf(c.old.mod()) {
+			p.outlived += uint64(len(c.old))
+		}
+	}
+}
+
+func (p *pin) hasChangesOf(revision uint64) bool {
+	return p.history.oldest < revision && revision <= p.taken
+}
+
+// pass frees the base versions of the slots that the reader of a draining pin has read. It continues at
+// the key next, unless that is empty.
+func (p *pin) pass(read []slot, next string) {
+	p.passed, p.passedAll = next, next == ""
+	for _, at := range read {
+		if p.saved[at] != "" {
+			p.saved[at] = "" // unpin still has to collect the entry
+		}
+	}
+}
+
+// A pin is urgent once it has kept urgentBytes alive, plus 1/urgentShare of the state.
+const urgentBytes, urgentShare = 8 << 20, 32
+
+// urgent implements [Snapshot.Urgent]. The pin of a replaced state keeps all of that alive.
+func (s *State) urgent(p *pin) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.successor != nil || p.outlived > urgentBytes+s.size/urgentShare
 }
 
 // save is called for a change that is about to be dropped, and reports whether it saved the previous
@@ -77,19 +124,19 @@ func (s *State) before(at slot, floor uint64) record {
 func (s *State) drop() {
 	n := s.history.first
 	c := s.history.change(n)
+	var b *bulk
 	if c.rec == "" {
-		s.history.drop()
-		s.kept.drop(n, c, s.history.bulks[0])
-		s.dropped = append(s.dropped, s.history.bulks[0])
-		s.history.bulks = slices.Delete(slices.Clone(s.history.bulks), 0, 1) // readers may hold the old slice
-		return
+		b = s.history.bulks[0]
 	}
 	for _, p := range s.pins {
-		p.save(n, c)
+		p.drop(n, c, b)
 	}
-	s.kept.drop(n, c, nil)
+	s.kept.drop(n, c, b)
 	s.history.drop()
-	if c.deleted {
+	if b != nil {
+		s.dropped = append(s.dropped, b)
+		s.history.bulks = slices.Delete(slices.Clone(s.history.bulks), 0, 1) // readers may hold the old slice
+	} else if c.deleted {
 		s.collect(c.at)
 	}
 }

@@ -82,9 +82,12 @@ func keyValueOf(k *snapshotpb.Key) KeyValue {
 type record string
 
 func newRecord(key []byte, f fields) record {
-	n := uvarintLen(uint64(len(key))) + len(key) + uvarintLen(f.create) + uvarintLen(f.mod) +
+	return record(stringOf(appendRecord(make([]byte, 0, recordSize(key, f)), key, f)))
+}
+
+func recordSize(key []byte, f fields) int {
+	return uvarintLen(uint64(len(key))) + len(key) + uvarintLen(f.create) + uvarintLen(f.mod) +
 		uvarintLen(f.version) + uvarintLen(f.lease) + len(f.value)
-	return record(stringOf(appendRecord(make([]byte, 0, n), key, f)))
 }
 
 func appendRecord(b, key []byte, f fields) []byte {

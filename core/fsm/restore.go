@@ -16,15 +16,25 @@ import (
 
 // Restore builds a state from a snapshot. r must end where the snapshot does. The error wraps
 // [ErrSnapshot], [ErrSnapshotVersion] or r's error. A large snapshot is decoded in parallel.
-func Restore(r io.Reader) (*State, error) {
-	return restoreAhead(r, bulkKeys, min(2*runtime.GOMAXPROCS(0), maxBatches))
+func Restore(r io.Reader) (*State, error) { return RestoreBeside(r, nil) }
+
+// RestoreBeside is like [Restore], but the new state shares the memory of the versions that old has too.
+// old stays unchanged and usable, and may be nil.
+func RestoreBeside(r io.Reader, old *State) (*State, error) {
+	if old != nil && old.Revision() == 0 {
+		old = nil // a starting node need not look up each key
+	}
+	return restoreAhead(r, old, bulkKeys, min(2*runtime.GOMAXPROCS(0), maxBatches))
 }
 
-// restore is Restore without goroutines, for use while an entry is applied.
-func restore(r io.Reader, bulkFrom int) (*State, error) { return restoreAhead(r, bulkFrom, 1) }
+// restore is RestoreBeside without goroutines, for use while an entry is applied. The caller must not hold
+// the lock of old.
+func restore(r io.Reader, old *State, bulkFrom int) (*State, error) {
+	return restoreAhead(r, old, bulkFrom, 1)
+}
 
 // restoreAhead restores a snapshot, and decodes up to the given number of batches at once.
-func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
+func restoreAhead(r io.Reader, old *State, bulkFrom, batches int) (*State, error) {
 	b := &blockReader{r: r}
 	defer b.close()
 	version, err := b.magic()
@@ -39,11 +49,11 @@ func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
 		return nil, b.damaged("it is of kind %q, not the header", kind)
 	}
 	s := &restorer{State: New(), notes: map[note]*note{}}
-	s.version, s.bulkFrom = version, bulkFrom
+	s.version, s.bulkFrom, s.donor = version, bulkFrom, donor{old}
 	if err := s.header(raw); err != nil {
 		return nil, b.damaged("%w", err)
 	}
-	l := &loader{b: b, table: s.space.table, batches: make([]batch, batches)}
+	l := &loader{b: b, table: s.space.table, donor: s.donor, batches: make([]batch, batches)}
 	defer l.close()
 	if err := s.load(l); err != nil {
 		return nil, err
@@ -51,7 +61,33 @@ func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
 	if err := b.end(); err != nil {
 		return nil, err
 	}
+	s.donor = donor{}
 	return s.State, nil
+}
+
+// A donor is a state whose records a new one reuses. They are immutable, so neither state affects the
+// other. The zero value has no records.
+type donor struct{ state *State }
+
+// record is like [newRecord], but returns the donor's record if that is equal.
+func (d donor) record(key []byte, f fields) record {
+	if d.state != nil {
+		if rec, live := d.find(key, f.mod); live && rec.fields() == f {
+			return rec
+		}
+	}
+	return newRecord(key, f)
+}
+
+// find returns a key's version at a revision, or at the nearest one in the history.
+func (d donor) find(key []byte, revision uint64) (rec record, live bool) {
+	d.state.mu.RLock()
+	defer d.state.mu.RUnlock()
+	at, found := d.state.findAt(key, revision)
+	if !found {
+		return "", false
+	}
+	return d.state.versionAt(at, revision)
 }
 
 // load adds the blocks up to the trailer.

@@ -69,6 +69,18 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	return b.n, err
 }
 
+// Drain is like [Snapshot.WriteTo] followed by [Snapshot.Release], but needs less memory, because it
+// retains no version that it has written. It must not be called while WriteTo runs.
+func (sn *Snapshot) Drain(w io.Writer) (int64, error) {
+	defer sn.Release()
+	sn.pin.draining = true
+	return sn.WriteTo(w)
+}
+
+// Urgent reports whether so many keys have changed that the snapshot should be written without pauses,
+// to free their old versions.
+func (sn *Snapshot) Urgent() bool { return sn.state.urgent(sn.pin) }
+
 func (sn *Snapshot) write(b *blockWriter) error {
 	if err := b.start(sn.version); err != nil {
 		return err
@@ -126,6 +138,9 @@ func (s *State) changesOf(p *pin) iter.Seq[record] {
 				more = yield(rec)
 			} else {
 				more = s.yieldBulk(log.bulk(n), yield)
+			}
+			if p.draining && (n+1)%blockChanges == 0 {
+				log.blocks[n/blockChanges-log.first/blockChanges] = nil
 			}
 		}
 	}
@@ -231,6 +246,9 @@ func (w *recordWriter) flush() error {
 // scanChunk bounds how many entries are examined while holding the lock.
 const scanChunk = 256
 
+// cursorBytes is the size of records from which a cursor ends a chunk, because it keeps them alive.
+const cursorBytes = 1 << 20
+
 // cursor iterates over the records of a pin's base state in key order, a chunk at a time.
 type cursor struct {
 	state   *State
@@ -247,14 +265,24 @@ func (c *cursor) next() bool {
 		return false
 	}
 	s := c.state
+	clear(c.records)
 	c.records = c.records[:0]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	found, next := s.listedBefore(c.pin.history.floor).take(c.from, scanChunk)
-	for _, at := range found {
-		if rec, live := s.pinned(c.pin, at); live {
-			c.records = append(c.records, rec)
+	size := 0
+	for i, at := range found {
+		// A key that was deleted in bulk can have several slots, which belong in one chunk.
+		if size >= cursorBytes && s.space.entries.key(at) != s.space.entries.key(found[i-1]) {
+			found, next = found[:i], s.space.entries.key(at)
+			break
 		}
+		if rec, live := s.pinned(c.pin, at); live {
+			c.records, size = append(c.records, rec), size+len(rec)
+		}
+	}
+	if c.pin.draining {
+		c.pin.pass(found, next)
 	}
 	c.from, c.end = next, next == ""
 	return true

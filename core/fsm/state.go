@@ -56,6 +56,7 @@ type State struct {
 	dropped       []*bulk // bulks whose entries are still to be freed
 	unswept       atomic.Bool
 	successor     *State // see Successor
+	donor         donor  // set only while this state is restored
 }
 
 // New returns the state before the first entry.

@@ -46,6 +46,7 @@ func TestStateAgainstModel(t *testing.T) {
 			"advance": r.advance,
 			"pin":     r.pin,
 			"write":   r.write,
+			"drain":   r.drain,
 			"release": r.release,
 			"restore": r.restore,
 			"sweep":   r.sweep,
@@ -129,6 +130,28 @@ func (r *replicas) write(t *rapid.T) {
 	checkInside(t, restored)
 }
 
+// drain applies entries while a pin is drained, and restores it beside the state that results.
+func (r *replicas) drain(t *rapid.T) {
+	i := r.anyPin(t)
+	p := r.pins[i]
+	r.pins = append(r.pins[:i:i], r.pins[i+1:]...)
+	var b bytes.Buffer
+	if _, err := p.Drain(writerFunc(func(block []byte) (int, error) {
+		r.apply(t)
+		return b.Write(block)
+	})); err != nil {
+		t.Fatal(err)
+	}
+	restored, err := RestoreBeside(bytes.NewReader(b.Bytes()), r.busy)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := p.model.differs(restored); err != nil {
+		t.Fatalf("restored from a drained pin: %v", err)
+	}
+	checkDigests(t, b.Bytes(), restored)
+}
+
 func (r *replicas) release(t *rapid.T) {
 	i := r.anyPin(t)
 	r.pins[i].Release()
@@ -148,7 +171,7 @@ func (r *replicas) restore(t *rapid.T) {
 		t.Fatal(err)
 	}
 	var err error
-	if r.busy, err = restore(&b, rapid.IntRange(1, 3).Draw(t, "bulk from")); err != nil {
+	if r.busy, err = restore(&b, r.busy, rapid.IntRange(1, 3).Draw(t, "bulk from")); err != nil {
 		t.Fatal(err)
 	}
 	inBulk(t, r.busy)

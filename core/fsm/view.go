@@ -66,6 +66,9 @@ func (s *State) View() *View {
 // Release drops what only this view kept. Further calls do nothing.
 func (v *View) Release() { v.release() }
 
+// Urgent is like [Snapshot.Urgent].
+func (v *View) Urgent() bool { return v.state.urgent(v.now) }
+
 // Keys yields the keys, ordered by mod revision and then by key. The first call sorts references to
 // them, which takes 24 bytes per key.
 func (v *View) Keys() iter.Seq[KeyValue] {

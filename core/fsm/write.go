@@ -90,7 +90,7 @@ func (s *State) put(key []byte, f fields, revision uint64) {
 		ok = false
 	}
 	if !ok {
-		rec := newRecord(key, f)
+		rec := s.donor.record(key, f)
 		at = s.space.insert(h, rec)
 		s.advance(at, "", rec, revision)
 		s.addToIndex(at, f.lease)
@@ -99,13 +99,13 @@ func (s *State) put(key []byte, f fields, revision uint64) {
 	old := s.space.entry(at).rec
 	if !old.live() {
 		s.space.dead.remove(at)
-		s.advance(at, "", newRecord(key, f), revision)
+		s.advance(at, "", s.donor.record(key, f), revision)
 		s.addToIndex(at, f.lease)
 		return
 	}
 	previous := old.fields()
 	f.create, f.version = previous.create, previous.version+1
-	rec := newRecord(key, f)
+	rec := s.donor.record(key, f)
 	if f.lease != previous.lease {
 		s.removeFromIndex(at, previous.lease)
 		s.advance(at, old, rec, revision)

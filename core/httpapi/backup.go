@@ -49,16 +49,26 @@ func (h *Handler) sendBackup(w *response, r *http.Request, snapshot *fsm.Snapsho
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
 	defer w.streamCaller().AfterRevoked(nil, revoke)()
-	if err := h.WriteBackup(&w.caller, sinkWriter{ctx, to}, snapshot, revision); err != nil {
+	if err := h.WriteBackup(&w.caller, sinkWriter{ctx, to}, draining{snapshot}, revision); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}
 	return nil
 }
 
+// draining is a snapshot that is written only once.
+type draining struct{ *fsm.Snapshot }
+
+func (d draining) WriteTo(w io.Writer) (int64, error) { return d.Drain(w) }
+
 // WriteBackup writes a backup of a revision for a caller, slowly enough to leave CPU time for other
-// requests. It reports a complete one to the metrics and to [Options.OnBackup].
+// requests, unless it has a method like [fsm.Snapshot.Urgent] that returns true. It reports a complete
+// one to the metrics and to [Options.OnBackup].
 func (h *Handler) WriteBackup(c *service.Caller, to io.Writer, backup io.WriterTo, revision uint64) error {
-	if _, err := backup.WriteTo(throttle.NewWriter(to)); err != nil {
+	throttled := throttle.NewWriter(to)
+	if pinned, ok := backup.(interface{ Urgent() bool }); ok {
+		throttled.Urgent = pinned.Urgent
+	}
+	if _, err := backup.WriteTo(throttled); err != nil {
 		return err
 	}
 	now := h.opts.Now()

@@ -185,7 +185,7 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 // Restore replaces the state with the one in rc, once that has been read completely.
 func (r *replica) Restore(rc io.ReadCloser) error {
 	defer rc.Close() //nolint:errcheck // it was only read
-	state, err := fsm.Restore(rc)
+	state, err := fsm.RestoreBeside(rc, r.state.Load())
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ type fsmSnapshot struct {
 
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	to := throttle.NewWriter(cancelableWriter{s.closing, sink})
-	to.Urgent = s.lags
+	to.Urgent = func() bool { return s.Urgent() || s.lags != nil && s.lags() }
 	return persist(s.Snapshot, struct {
 		io.Writer
 		blockcache.Cache
@@ -243,9 +243,9 @@ func (w cancelableWriter) Write(b []byte) (int, error) {
 	return w.to.Write(b)
 }
 
-// persist writes s to the writer to, which feeds sink, and then closes or cancels sink.
+// persist drains s to the writer to, which feeds sink, and then closes or cancels sink.
 func persist(s *fsm.Snapshot, to io.Writer, sink raft.SnapshotSink) error {
-	if _, err := s.WriteTo(to); err != nil {
+	if _, err := s.Drain(to); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
 	return sink.Close()

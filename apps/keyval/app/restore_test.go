@@ -72,6 +72,24 @@ func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
 	}
 }
 
+func TestRestoreDryRunCountsKeys(t *testing.T) {
+	node, file := serveInMemory(t), " '"+filepath.Join(t.TempDir(), "backup")+"'"
+	for line := range strings.SplitSeq("settings history_revisions=3,put b 1,put c 1,put e 1,put f 1,put g 1,put c 2,del e,put d 1,backup"+file+
+		",put a 1,put c 1,put e 1,del f,put g 2,put y 1,put z 1,put d 1", ",") {
+		play(t, node, step{line, ""})
+	}
+	play(t, node, step{"restore -dry-run" + file, "would add 1 key, change 2, delete 4 and keep 2"})
+}
+
+// The history can make a backup larger than the quota.
+func TestFullClusterAcceptsItsBackup(t *testing.T) {
+	node, file := serveInMemory(t), " '"+filepath.Join(t.TempDir(), "backup")+"'"
+	play(t, node, step{"settings quota_bytes=200", ""}, step{"put a 1", ""}, step{"put a 2", ""}, step{"backup" + file, ""},
+		step{"quota set -keys 5 jobs/", ""}, step{"restore -dry-run" + file, "keep 1"}, step{"restore" + file, "restored 1 key"},
+		step{"quota list", "jobs/"}, // the restore was not exact
+		step{"settings quota_bytes=199", ""}, step{"restore" + file, "(?s)exceeds the cluster's quota.*exit code 1"})
+}
+
 // A watch continues across a restore, but not across a compaction that follows one.
 func TestWatchContinuesAfterRestore(t *testing.T) {
 	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/objectstore"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -200,7 +201,7 @@ func (s *session) printRanges(ranges []archive.Range) error {
 }
 
 const archiveVerifyAbout = `Proves that a restore works. It replays at least the last day of the archive, and compares the state
-with the members' checksums and with each later base. It needs memory for one copy of the data.
+with the members' checksums and with each later base. It needs as much memory as a node.
 The exit code is 1 if an object is damaged, or if restore points of any age have vanished without a prune.
 
 It needs no cluster. If the archived cluster is reachable, it also checks that the archive has all that the
@@ -226,6 +227,7 @@ func archiveVerifyCommand() *command {
 }
 
 func (s *session) verifyArchive(ctx context.Context, timeline string, all, acceptLoss bool, keys *ageOptions) error {
+	defer sizing.PaceCommand()()
 	at, err := parseArchiveURL(s.args[0])
 	if err != nil {
 		return err

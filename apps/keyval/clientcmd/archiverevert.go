@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -59,6 +60,7 @@ func (r *archiveReverter) parseExpected(text string) error {
 }
 
 func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) error {
+	defer sizing.PaceCommand()()
 	r.session = s
 	if _, err := f.target(s, r.cmd.name); r.namespace == "" && err != nil {
 		return err
@@ -110,6 +112,14 @@ func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) e
 // keySet holds versions by key.
 type keySet map[string]*api.KeyValue
 
+// share returns kv, with the memory of the set's value if that is equal.
+func (s keySet) share(kv api.KeyValue) *api.KeyValue {
+	if known := s[kv.Key]; sameValue(known, &kv) {
+		kv.Value = known.Value
+	}
+	return &kv
+}
+
 // compare returns how the selected keys differ from the archive, at the expected revision or now.
 func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targetFlags) (differences []api.Difference, err error) {
 	scope := fsm.Prefix(f.prefix)
@@ -126,14 +136,14 @@ func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targ
 	if err != nil {
 		return nil, err
 	}
-	now, revision, err := r.readCluster(ctx, scope)
+	now, revision, err := r.readCluster(ctx, scope, then)
 	if err != nil {
 		return nil, err
 	}
 	r.done.Revision = revision
 	expected, deleted := now, map[string]bool{}
 	if r.cmd.flag("-expect").Given() && r.ExpectedRevision != revision {
-		if expected, err = r.readExpected(ctx, scope); err != nil {
+		if expected, err = r.readExpected(ctx, scope, now); err != nil {
 			return nil, err
 		}
 		if deleted, err = r.readDeleted(ctx, scope); err != nil {
@@ -187,7 +197,10 @@ func (r *archiveReverter) readArchived(state *fsm.State, scope fsm.Range) (keySe
 			if !r.selects(kv.Key) {
 				continue
 			}
-			keys[kv.Key] = &api.KeyValue{Key: kv.Key, Value: append([]byte{}, kv.Value...), CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version}
+			if kv.Value == nil { // nil would mean that it was left out
+				kv.Value = []byte{}
+			}
+			keys[kv.Key] = &api.KeyValue{Key: kv.Key, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version}
 			if kv.Lease != 0 {
 				keys[kv.Key].Lease = strconv.FormatUint(kv.Lease, 10)
 			}
@@ -198,7 +211,8 @@ func (r *archiveReverter) readArchived(state *fsm.State, scope fsm.Range) (keySe
 	}
 }
 
-func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, options ...client.ReadOption) (keys keySet, revision uint64, err error) {
+// readCluster returns the selected keys, which share their memory with known where they can.
+func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, known keySet, options ...client.ReadOption) (keys keySet, revision uint64, err error) {
 	keys = keySet{}
 	for page, err := range r.List(ctx, client.Between(scope.From, scope.To), append(options, client.PageSize(pageSize), client.Linearizable())...) {
 		if err != nil {
@@ -207,7 +221,7 @@ func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, opti
 		revision = page.Revision
 		for _, kv := range page.Items {
 			if r.selects(kv.Key) {
-				keys[kv.Key] = &kv
+				keys[kv.Key] = known.share(kv)
 			}
 		}
 	}
@@ -217,14 +231,14 @@ func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, opti
 var errExpectedGone = cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster no longer has the expected revision; repeat the dry run")}
 
 // readExpected returns the keys as the dry run saw them.
-func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range) (keySet, error) {
+func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range, now keySet) (keySet, error) {
 	switch {
 	case r.ExpectedRevision == 0:
 		return nil, nil
 	case r.ExpectedRevision > r.done.Revision:
 		return nil, cmdline.Usagef("nothing was reverted, because -expect names a revision that does not exist yet; repeat the dry run")
 	}
-	keys, _, err := r.readCluster(ctx, scope, client.AtRevision(r.ExpectedRevision))
+	keys, _, err := r.readCluster(ctx, scope, now, client.AtRevision(r.ExpectedRevision))
 	if errors.Is(err, client.ErrCompacted) || errors.Is(err, client.ErrHistoryIncomplete) {
 		err = errExpectedGone
 	}

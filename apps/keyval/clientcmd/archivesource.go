@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"io"
@@ -9,6 +8,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -83,6 +83,7 @@ func (f *archiveSource) restore(ctx context.Context, s *session, keys *ageOption
 
 // save writes the selected state to a backup file. Without a key of its own, that gets the archive's.
 func (f *archiveSource) save(ctx context.Context, s *session, file string, keys, to *ageOptions) error {
+	defer sizing.PaceCommand()()
 	if to.passphrase == "" && to.recipient == "" {
 		to = keys
 	}
@@ -103,17 +104,6 @@ func (f *archiveSource) save(ctx context.Context, s *session, file string, keys,
 	})
 }
 
-// open returns the selected state as a backup. It stays in memory, so that no plain text reaches a disk.
-func (f *archiveSource) open(ctx context.Context, s *session, keys *ageOptions) (io.ReadSeekCloser, error) {
-	r, err := f.restore(ctx, s, keys)
-	if err != nil {
-		return nil, err
-	}
-	var backup bytes.Buffer
-	err = writeState(&backup, r.State)
-	return memoryFile{bytes.NewReader(backup.Bytes())}, err
-}
-
 // noteArchives names the archives of the cluster that is being rebuilt from a backup file.
 func (r *restorer) noteArchives(ctx context.Context) {
 	if r.from.given() || len(r.backup.Archives) == 0 {
@@ -126,14 +116,3 @@ func (r *restorer) noteArchives(ctx context.Context) {
 		r.note("the backup's cluster had an archive, which may go beyond r%d: check it with keyval archive list %s", r.backup.Revision, shellword.Quote(name))
 	}
 }
-
-func writeState(to io.Writer, state *fsm.State) error {
-	backup := state.Backup()
-	defer backup.Release()
-	_, err := backup.WriteTo(to)
-	return err
-}
-
-type memoryFile struct{ *bytes.Reader }
-
-func (memoryFile) Close() error { return nil }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -320,8 +321,13 @@ func (o *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.
 	if err != nil {
 		return nil, err
 	}
+	defer freeScrypt()
 	return age.Encrypt(to, r)
 }
+
+// freeScrypt frees the 256 MiB with which a key was derived from a passphrase. Otherwise the next pass over
+// the file would take as much again.
+func freeScrypt() { debug.FreeOSMemory() }
 
 type nopWriteCloser struct{ io.Writer }
 
@@ -339,6 +345,9 @@ func (o *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.R
 	identities, err := o.identities(ctx, s)
 	if err != nil {
 		return nil, err
+	}
+	if o.identity == "" {
+		defer freeScrypt()
 	}
 	opened, err := age.Decrypt(from, identities...)
 	if errors.As(err, new(*age.NoIdentityMatchError)) {

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -19,8 +20,9 @@ import (
 
 const restoreAbout = `Atomically replaces the cluster's keys, history, leases and settings with those of the backup; until
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
-The file must fit the cluster's quota, which the backup's quota then replaces, and every member must
-have memory for both states. To create a new cluster from a backup, start a new node and restore into it.
+The file or its own quota must fit the cluster's quota, which the backup's then replaces. Every member must
+have memory for the file and both states. To create a new cluster from a backup, start a new node and
+restore into it.
 
 It first names each user and role that gains or loses access, or whose access differs from the backup's.
 
@@ -44,6 +46,7 @@ type restorer struct {
 	from   archiveSource
 
 	file   *unchangedFile
+	built  stateFile     // the source of file if the backup is built in memory
 	limits clusterLimits // before the restore
 }
 
@@ -64,6 +67,7 @@ func restoreCommand() *command {
 }
 
 func (r *restorer) run(ctx context.Context, s *session) error {
+	defer sizing.PaceCommand()()
 	if err := r.open(s, r.dryRun); err != nil {
 		return err
 	}
@@ -71,7 +75,8 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // read-only
+	defer f.Close()       //nolint:errcheck // read-only
+	defer r.built.Close() //nolint:errcheck // likewise
 	r.file = &unchangedFile{file: f, hash: sha256.New()}
 	// Reject a corrupt backup before sending anything.
 	if r.backup, err = s.describe(ctx, r.file, &r.age); err != nil {
@@ -85,6 +90,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		r.options.Exact = false
 		r.noteInexact()
 	}
+	r.options.ExceedQuota = r.limits.exceededByHistory(r.backup) && r.upgraded(ctx)
 	self, err := r.Self(ctx)
 	if err != nil {
 		return err
@@ -123,8 +129,9 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 	if _, err := r.Settings(ctx); err != nil { // fail before a long replay if the cluster is unreachable
 		return nil, "", err
 	}
-	f, err = r.from.open(ctx, r.session, &r.age)
-	return f, "the archive", err
+	replayed, err := r.from.restore(ctx, r.session, &r.age)
+	r.built.state = replayed.State
+	return &r.built, "the archive", err
 }
 
 // evaluate is the dry run. It fails if the restore would.
@@ -135,20 +142,16 @@ func (r *restorer) evaluate(ctx context.Context, self api.Self) error {
 	if err := r.check(ctx, &r.replacement); err != nil {
 		return err
 	}
-	backup, err := r.load(ctx)
-	if err != nil {
-		return err
-	}
 	if err := r.announceAccess(ctx, self); err != nil {
 		return err
 	}
-	c, err := r.compare(ctx, backup)
+	c, used, err := r.compare(ctx)
 	if err != nil {
 		return err
 	}
 	r.noteOrigin(ctx)
 	r.noteLimitChanges(r.limits, r.limits.after(r.backup, r.options.Exact), "backup")
-	r.noteExceeded(backup)
+	r.noteExceeded(used)
 	if r.options.Access {
 		r.note("warning: -access replaces all users, roles and tokens with the backup's (users: %d)", r.backup.Users)
 	}
@@ -162,8 +165,11 @@ func (r *restorer) noteOrigin(ctx context.Context) {
 	}
 }
 
-// load reads the backup into memory.
+// load reads the backup into memory, unless it is there already.
 func (r *restorer) load(ctx context.Context) (*fsm.State, error) {
+	if r.built.state != nil {
+		return r.built.state, r.built.Close()
+	}
 	backup, err := r.reread(ctx)
 	if err != nil {
 		return nil, err
@@ -223,7 +229,8 @@ func (r *restorer) summarize(ctx context.Context) (string, error) {
 		origin, backupTime(r.backup), keyCount(r.backup.Keys), r.backup.Revision, change), err
 }
 
-// maxPreviewBytes is the expanded size of the largest backup that is loaded into memory without being asked.
+// maxPreviewBytes is the expanded size of the largest backup that is compared without -dry-run, or loaded
+// into memory to add a login.
 const maxPreviewBytes = 256 << 20
 
 // preview describes how the keys would change, or why that is not known.
@@ -231,36 +238,11 @@ func (r *restorer) preview(ctx context.Context) (string, error) {
 	if r.backup.ExpandedBytes > maxPreviewBytes {
 		return "unknown: the backup is large, and only -dry-run compares it", nil
 	}
-	backup, err := r.load(ctx)
-	if err != nil {
-		return "", err
-	}
-	c, err := r.compare(ctx, backup)
+	c, _, err := r.compare(ctx)
 	if errors.Is(err, client.ErrForbidden) { // a restore needs no permission to read
 		return "unknown: you may not read all keys", nil
 	}
 	return c.String(), err
-}
-
-// compare compares the backup with the cluster's keys.
-func (r *restorer) compare(ctx context.Context, then *fsm.State) (c keyChanges, err error) {
-	for page, err := range r.List(ctx, client.Prefix(""), client.PageSize(pageSize), client.Linearizable()) {
-		if err != nil {
-			return c, err
-		}
-		for _, kv := range page.Items {
-			switch old, _, found := then.Get([]byte(kv.Key)); {
-			case !found:
-				c.deleted++
-			case string(old.Value) == string(kv.Value):
-				c.same++
-			default:
-				c.changed++
-			}
-		}
-	}
-	c.added = then.Keys() - c.same - c.changed
-	return c, nil
 }
 
 func (r *restorer) restore(ctx context.Context) error {

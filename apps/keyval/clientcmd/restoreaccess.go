@@ -3,7 +3,6 @@ package clientcmd
 // This file says how a restore changes access, and keeps its undo possible. Imports share the notes.
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -172,11 +171,11 @@ func (r *restorer) addUndoLogin(ctx context.Context, l client.Login) (err error)
 		User: user.ID(), Kind: pb.Token_KIND_LOGIN, Name: "undo", SecretHash: hash, CreatedMs: now.UnixMilli(), EndsMs: l.Ends.UnixMilli(),
 	})}}, nil)[0]
 	l.Token = credentials.FormatToken(added.ID, secret)
-	var backup bytes.Buffer
-	r.backup, err = describeWritten(func(parser io.Writer) error { return writeState(io.MultiWriter(&backup, parser), state) })
+	r.backup, err = describeWritten(func(parser io.Writer) error { return writeState(parser, state) })
 	if err := cmp.Or(added.Err, err); err != nil {
 		return fmt.Errorf("cannot add a login for the undo: %w; nothing was changed: take a backup yourself, and use -no-save", err)
 	}
-	r.file, r.undoLogin = &unchangedFile{file: bytes.NewReader(backup.Bytes()), hash: sha256.New()}, &l
+	r.built.state = state
+	r.file, r.undoLogin = &unchangedFile{file: &r.built, hash: sha256.New()}, &l
 	return nil
 }

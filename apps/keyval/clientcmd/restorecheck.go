@@ -54,6 +54,19 @@ func (l clusterLimits) after(backup fsm.Description, exact bool) clusterLimits {
 	return l
 }
 
+// exceededBy reports whether a backup's file is larger than the quota.
+func (l clusterLimits) exceededBy(backup fsm.Description) bool {
+	quota := l.settings["quota_bytes"]
+	return quota != 0 && uint64(backup.Bytes) > quota
+}
+
+// exceededByHistory reports whether that is so although the backup's own quota is no larger. A backup also
+// holds the history and the journal, which the quota does not count.
+func (l clusterLimits) exceededByHistory(backup fsm.Description) bool {
+	own := backup.Settings.GetQuotaBytes()
+	return l.exceededBy(backup) && own != 0 && own <= l.settings["quota_bytes"]
+}
+
 // noteInexact names what an exact restore would reset, and an ordinary one keeps.
 func (r *restorer) noteInexact() {
 	exact, ordinary := r.limits.after(r.backup, true), r.limits.after(r.backup, false)
@@ -108,16 +121,16 @@ func quotaText(q fsm.Quota) string {
 }
 
 // noteExceeded warns of each quota that the backup's keys exceed. They are restored nevertheless.
-func (r *restorer) noteExceeded(backup *fsm.State) {
+func (r *restorer) noteExceeded(used *backupUsage) {
 	then := r.limits.after(r.backup, r.options.Exact)
-	r.noteIfFull(then.settings["quota_bytes"], backup.Size())
+	r.noteIfFull(then.settings["quota_bytes"], used.bytes)
 	for _, q := range then.quotas {
-		r.noteIfExceeded("backup", q, backup.Usage(fsm.UsageQuery{Prefix: q.Prefix}).Total.Usage)
+		r.noteIfExceeded("backup", q, *used.prefixes[q.Prefix])
 	}
 }
 
-// noteExceededNow is noteExceeded after the restore at revision, for a backup that was not loaded into
-// memory. It ignores errors: the restore has succeeded, and may have ended the login.
+// noteExceededNow is noteExceeded after the restore at revision, for a backup whose keys were not
+// counted. It ignores errors: the restore has succeeded, and may have ended the login.
 func (r *restorer) noteExceededNow(ctx context.Context, revision uint64) {
 	quotas, _ := r.Quotas(ctx) // linearizable, so at least one endpoint then has the revision
 	answers, _ := askAll(ctx, r.Client, r.endpoints)
@@ -157,12 +170,12 @@ func errExceedsQuota(size int64) error {
 // the cluster's own checks, because its dry run knows only the sizes, and older releases have none.
 func (r *restorer) checkAccepted(self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
-	switch quota := r.limits.settings["quota_bytes"]; {
+	switch {
 	case self.Enforced && !root && r.options.Access:
 		return errAccessNeedsRoot("restore")
 	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
 		return errors.New("a restore requires the backup permission; nothing was changed")
-	case quota != 0 && !r.options.Exact && uint64(r.backup.Bytes) > quota:
+	case r.limits.exceededBy(r.backup) && !r.options.Exact && !r.options.ExceedQuota:
 		return errExceedsQuota(r.backup.Bytes)
 	}
 	return nil

@@ -133,7 +133,7 @@ func (m *Member) judgeUsage(r *Report) {
 		r.add("few-files", m.ID, "the open file limit, which includes connections, is only %d", u.OpenFilesLimit)
 	}
 	if d := m.Diagnostics; d != nil && !sizing.Fits(u.QuotaBytes, d.MemoryLimitBytes) {
-		r.add("quota-over-memory", m.ID, "the quota is %s, which does not fit in its %s of memory", size(u.QuotaBytes), size(d.MemoryLimitBytes))
+		r.add("quota-over-memory", m.ID, "the quota is %s, which is more than half of its %s of memory", size(u.QuotaBytes), size(d.MemoryLimitBytes))
 		r.last().Remedy = sizing.Remedy(d.MemoryLimitBytes)
 	}
 }

@@ -190,6 +190,7 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice, until uint64)
 			return nil, fmt.Errorf("the newest snapshot is damaged, and the log ends before it: %w", s.Err)
 		}
 	}
+	defer sizing.PaceCommand()()
 	if good < 0 {
 		return node.ReadStoredStateWithin(sizing.Budget(), nil, nil, log)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/core/command"
@@ -196,6 +197,7 @@ func catchPanic(do func() error) (err error) {
 }
 
 func (v *verifier) checkSnapshots() error {
+	defer sizing.PaceCommand()()
 	all, err := snapshots.Read(v.dir.SnapshotBase())
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdcheck"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/core/access"
 )
 
@@ -185,8 +186,7 @@ func (k *conversionCheck) describe(c *conversion, free *uint64) {
 	k.warnOfLosses(c)
 	memory, disk := c.needs()
 	has := func(n uint64) string { return ", and this machine has " + sizeText(n) }
-	// State and history must fit twice while a snapshot is installed: see [node.HistoryCapacity].
-	memoryText, diskText := fmt.Sprintf("the data needs %s, or better %s", sizeText(memory), sizeText(memory/2*5)), "the conversion needs "+sizeText(disk)
+	memoryText, diskText := fmt.Sprintf("the data needs %s, or better %s", sizeText(memory), sizeText(sizing.ForRestore(memory))), "the conversion needs "+sizeText(disk)
 	if k.limits.total != 0 {
 		memoryText += has(k.limits.total)
 	}

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"os"
-	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -64,57 +61,6 @@ func (r resources) watchMemory() int64 {
 func connsWithin(files uint64) int {
 	files = min(files, math.MaxInt32)
 	return int(max(files/4*3, filesKept+files/8) - filesKept)
-}
-
-const (
-	// defaultGCPercent is Go's default GOGC: garbage may grow as large as the live heap.
-	defaultGCPercent = 100
-	// smallHeap is the live heap size, in bytes, above which less garbage is allowed.
-	smallHeap = 64 << 20
-)
-
-// garbagePercent returns the GC percentage for a live heap of the given size in bytes. Garbage
-// grows with the square root of that size, which balances collection time against memory saved
-// (Kirisame et al., Optimal heap limits for reducing browser memory use, 2022).
-func garbagePercent(live, small float64) int {
-	return int(defaultGCPercent * math.Sqrt(small/max(live, small)))
-}
-
-// pacer updates the GC percentage after each collection.
-type pacer struct {
-	small float64 // see smallHeap
-
-	mu      sync.Mutex
-	stopped bool
-}
-
-// paceGarbage limits the garbage of a large heap until stop is called. It does nothing if GOGC is
-// set.
-func paceGarbage(small float64) (stop func()) {
-	if os.Getenv("GOGC") != "" {
-		return func() {}
-	}
-	p := &pacer{small: small}
-	p.pace()
-	return func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.stopped = true
-		debug.SetGCPercent(defaultGCPercent)
-	}
-}
-
-func (p *pacer) pace() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.stopped {
-		return
-	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(garbagePercent(float64(live[0].Value.Uint64()), p.small))
-	// Nothing refers to the struct, so the next collection cleans it up.
-	runtime.AddCleanup(&struct{ *pacer }{p}, (*pacer).pace, p)
 }
 
 const (
@@ -341,7 +287,7 @@ func (s *server) watchUsage(ctx context.Context) {
 	}
 }
 
-// quotaCheck warns once about each quota that does not fit in the node's memory. Such a node is
+// quotaCheck warns once about each quota that does not fit in the node's memory. Such a node may be
 // killed before the quota refuses a write.
 type quotaCheck struct {
 	log     *slog.Logger

@@ -25,6 +25,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/space"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
@@ -43,7 +44,7 @@ import (
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
 // is not an error. The node drops lines rather than wait for stdout or stderr.
 func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) error {
-	defer paceGarbage(smallHeap)()
+	defer sizing.PaceNode()()
 	timerslack.Relax()
 	out, closeOut := cfg.queued(stdout)
 	defer closeOut()

@@ -105,9 +105,7 @@ func (p *Purger) snapshotIfItFits(ctx context.Context) error {
 // snapshotSize measures a snapshot that shares no files with the previous one. An estimate would be
 // far off, because the state may have grown since then, and may or may not compress.
 func (p *Purger) snapshotSize(ctx context.Context) (uint64, error) {
-	snapshot := p.raft.State().Snapshot()
-	defer snapshot.Release()
-	size, err := snapshot.WriteTo(discard{ctx})
+	size, err := p.raft.State().Snapshot().Drain(discard{ctx})
 	return uint64(size), err //nolint:gosec // a size
 }
 

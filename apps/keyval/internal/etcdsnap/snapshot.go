@@ -51,6 +51,9 @@ func (d discard) Write(b []byte) (int, error) { return len(b), d.ctx.Err() }
 // Size returns the size of the database, without the SHA-256 that follows it.
 func (s *Snapshot) Size() uint64 { return s.layout.pages * pageSize }
 
+// Urgent is [fsm.View.Urgent] for the snapshot's view.
+func (s *Snapshot) Urgent() bool { return s.view.Urgent() }
+
 // WriteTo writes the database and its SHA-256.
 func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 	hash, counted := sha256.New(), &counter{to: to}
