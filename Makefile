@@ -49,9 +49,34 @@ package: build cross $(ETCD_DIST) ## build archives, .deb, .rpm, images and modu
 tools-debian:
 	sh scripts/debianroot.sh bin/debian
 
-package-check: tools-debian ## install, upgrade, run and remove packages in isolated root file systems: needs root and debootstrap
+PACKAGES      = $(CURDIR)/dist/packages
+OLD_PACKAGES  = $(CURDIR)/bin/releases/$(RELEASED)-packages
+SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./apps/keyval/walkthrough -packages '$(PACKAGES)'
+
+.PHONY: test-packages old-packages systemd-check publish
+test-packages: tools-debian tools-deploy
 	$(MAKE) package PLATFORMS=linux/amd64 ETCD_IMAGE=
+
+package-check: test-packages tools-helm ## test the packages under systemd, the images, the Compose file and publishing: needs root and mmdebstrap
 	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -vet=off -count=1 -v .
+	$(SYSTEMD_TESTS) -run '^Test(Package|Production|Compose)$$'
+	$(DEPLOY_TOOLS)/bin/actionlint
+
+old-packages:
+	@[ -d '$(OLD_PACKAGES)' ] || { source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && \
+		git archive $(RELEASED) | tar -xC "$$source" && \
+		make -C "$$source" package PLATFORMS=linux/amd64 ETCD_IMAGE= VERSION=$(RELEASED) SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct $(RELEASED)) && \
+		mkdir -p bin/releases && mv "$$source/dist/packages" '$(OLD_PACKAGES)'; }
+
+systemd-check: test-packages old-packages ## run all tests under systemd, with the runbooks and an upgrade from the last release: TESTFLAGS='-run Recovery'
+	$(SYSTEMD_TESTS) -old-packages '$(OLD_PACKAGES)' -run '^Test(Package|PackageUpgrade|Compose|Operations|Recovery)$$' $(TESTFLAGS)
+
+publish: ## build and publish a release's packages, images and chart: VERSION=v0.2.0 REGISTRY=registry.example/team
+	@[ -n '$(REGISTRY)' ] && echo '$(VERSION)' | grep -v dirty | grep -qxE 'v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' || \
+		{ echo 'usage: make publish VERSION=v0.2.0 REGISTRY=registry.example/team' >&2; exit 2; }
+	$(MAKE) package
+	$(MAKE) chart IMAGE='$(REGISTRY)/keyval'
+	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
 
 DIR       ?= data
 LOG_STORE ?=
@@ -431,6 +456,13 @@ KWOK_TOOLS     := $(call tools,kwok,kwok)
 PROMISES_TOOLS := $(call tools,promises,promises)
 VULN_TOOLS     := $(call tools,vuln,vuln)
 GENERATE_TOOLS := $(call tools,generate,.)
+
+DEPLOY_TOOLS := $(CURDIR)/bin/tools/deploy
+
+.PHONY: tools-deploy
+tools-deploy: ## install actionlint and docker-compose from conda-forge: needs micromamba
+	@[ -x $(DEPLOY_TOOLS)/bin/actionlint ] && [ -x $(DEPLOY_TOOLS)/bin/docker-compose ] || \
+		micromamba create -q -y -p $(DEPLOY_TOOLS) --override-channels -c conda-forge actionlint docker-compose
 
 .PHONY: tools-prometheus
 tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests

@@ -1,18 +1,26 @@
 #!/bin/sh
 # usage: debianroot.sh DIR
 #
-# Creates a minimal Debian root in DIR, with this machine's release and package mirror,
-# unless it already exists.
+# Creates a small Debian root with systemd in DIR, for machines.sh, unless DIR is up to date. It has this
+# machine's release, and comes from its package mirror.
 set -eu
 
 dir=$1
-[ ! -d "$dir" ] || exit 0
+packages=systemd-sysv,systemd-container,dbus,iproute2,procps,passwd,sudo,age,rpm
+[ "$(cat "$dir/packages" 2>/dev/null)" != "$packages" ] || exit 0
+if [ "$(id -u)" != 0 ] || ! command -v mmdebstrap >/dev/null; then
+	echo "cannot create a Debian root: install mmdebstrap, and run this as root on Debian" >&2
+	exit 1
+fi
 . /etc/os-release
-from=$(apt-get indextargets --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' |
+from=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' |
 	awk -v release="$VERSION_CODENAME" '$1 == release { print $2; exit }')
 mkdir -p "$(dirname "$dir")"
-rm -rf "$dir.new"
-echo "creating a minimal Debian root, which takes a minute the first time"
-debootstrap --variant=minbase "$VERSION_CODENAME" "$dir.new" "$from" >"$dir.log" 2>&1 || { tail "$dir.log" >&2; exit 1; }
-rm -rf "$dir.new/var/cache/apt/archives" "$dir.log"
-mv "$dir.new" "$dir"
+rm -rf "$dir"
+echo "creating a Debian root, which takes a minute"
+# In a namespace, an interrupted run leaves nothing mounted.
+unshare --mount mmdebstrap --variant=apt --include="$packages" --dpkgopt=force-unsafe-io \
+	"$VERSION_CODENAME" "$dir" "$from" >"$dir.log" 2>&1 || { tail "$dir.log" >&2; exit 1; }
+rm -f "$dir.log" "$dir/etc/hostname" "$dir/etc/resolv.conf" "$dir/etc/apt/sources.list" "$dir/var/lib/dbus/machine-id"
+: >"$dir/etc/machine-id"
+echo "$packages" >"$dir/packages"

@@ -58,4 +58,7 @@ run make pin-check
 # shellcheck disable=SC2086
 run git push --atomic origin HEAD $tags
 tags=
-echo "make package VERSION=$VERSION builds its packages in dist/packages"
+
+# This tag starts the release workflow. It is pushed alone, because GitHub starts no workflow for a push of
+# more than three tags.
+run git push origin "HEAD:refs/tags/$VERSION"

@@ -10,9 +10,19 @@ configure) [ -n "$2" ] && upgraded=yes || upgraded= ;;
 *) exit 0 ;;
 esac
 
+for group in keyval keyval-backup keyval-archive; do
+	getent group $group >/dev/null || groupadd --system $group
+done
 if ! getent passwd keyval >/dev/null; then
-	useradd --system --user-group --no-create-home --home-dir /var/lib/keyval --shell /usr/sbin/nologin keyval
+	useradd --system --gid keyval --no-create-home --home-dir /var/lib/keyval --shell /usr/sbin/nologin keyval
 fi
+exists() { [ -e "$1" ] || [ -L "$1" ]; }
+# systemd hides this directory from the archiver only if it exists when the archiver starts.
+exists /var/lib/keyval || install -d -m 700 -o keyval -g keyval /var/lib/keyval
+# If the settings were conffiles, dpkg would interrupt an upgrade to ask about a changed comment.
+for name in keyval.env keyval-backup.env keyval-archive.env; do
+	exists /etc/$name || install -m 600 /usr/share/keyval/$name /etc
+done
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	# Restart only this node: the operator decides the order of a rolling upgrade.

@@ -7,6 +7,7 @@ case "$1" in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
 		systemctl disable --now keyval.service keyval-backup.timer keyval-archive.service keyval-archive-verify.timer
+		systemctl stop keyval-backup.service keyval-archive-verify.service
 	fi
 	;;
 esac

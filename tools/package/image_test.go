@@ -17,8 +17,9 @@ import (
 )
 
 // The image is unpacked and run as a container would be, and its health check too.
-func tryImage(t *testing.T, dir string) {
-	found, err := filepath.Glob(filepath.Join(dir, "*_image_amd64.tar"))
+func TestImage(t *testing.T) {
+	needRoot(t)
+	found, err := filepath.Glob("dist/packages/*_image_amd64.tar")
 	if err != nil || len(found) != 1 {
 		t.Fatalf("got %v, %v", found, err)
 	}
@@ -63,7 +64,7 @@ func TestImageForAllPlatforms(t *testing.T) {
 	if err := r.images(&r.own); err != nil {
 		t.Fatal(err)
 	}
-	index, one := openIndex(t, filepath.Join(r.out, "keyval_0.2.0~rc.1_image.tar"))
+	index, one := openIndex(t, filepath.Join(r.out, "keyval_0.2.0.rc.1_image.tar"))
 	if tag := one.Annotations["org.opencontainers.image.ref.name"]; tag != "0.2.0-rc.1" {
 		t.Errorf("its tag is %s", tag)
 	}

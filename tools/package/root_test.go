@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -36,32 +35,7 @@ func needRoot(t *testing.T) {
 	}
 }
 
-// newDebian copies the minimal Debian, with a service manager that only records its calls.
-func newDebian(t *testing.T) root {
-	t.Helper()
-	needRoot(t)
-	if _, err := os.Stat("bin/debian"); err != nil {
-		t.Skipf("make package-check has it made: %v", err)
-	}
-	r := root(filepath.Join(t.TempDir(), "root"))
-	if out, err := exec.Command("cp", "-a", "bin/debian", string(r)).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	r.write(t, "/usr/bin/systemctl", "#!/bin/sh\necho \"$@\" >>/systemctl.log\n", 0o755)
-	if err := os.MkdirAll(r.path("/run/systemd/system"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
-
 func (r root) path(name string) string { return filepath.Join(string(r), name) }
-
-func (r root) write(t *testing.T, name, text string, mode os.FileMode) {
-	t.Helper()
-	if err := os.WriteFile(r.path(name), []byte(text), mode); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func (r root) read(t *testing.T, name string) string {
 	t.Helper()
@@ -70,19 +44,6 @@ func (r root) read(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return string(b)
-}
-
-func (r root) has(name string) bool {
-	_, err := os.Lstat(r.path(name))
-	return err == nil
-}
-
-// toldManager returns the service manager's calls since the last time.
-func (r root) toldManager(t *testing.T) string {
-	t.Helper()
-	told := r.read(t, "/systemctl.log")
-	r.write(t, "/systemctl.log", "", 0o600)
-	return strings.ReplaceAll(strings.TrimSpace(told), "\n", ", ")
 }
 
 // user runs programs in a root.
@@ -94,7 +55,7 @@ type user struct {
 
 func (u user) command(ctx context.Context, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // in a root of its own
-	c.Dir, c.Env = "/", append([]string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}, u.env...)
+	c.Dir, c.Env = "/", append([]string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, u.env...)
 	c.SysProcAttr = &syscall.SysProcAttr{
 		Chroot: string(u.root), Credential: &syscall.Credential{Uid: u.uid, Gid: u.gid}, Pdeathsig: syscall.SIGKILL,
 	}
@@ -160,38 +121,4 @@ func addresses(t *testing.T) []string {
 		all = append(all, name+"="+l.Addr().String())
 	}
 	return append(all, "KEYVAL_ENDPOINTS="+strings.TrimPrefix(all[0], "KEYVAL_HADDR="))
-}
-
-// packaged builds the packages of a version from the existing program.
-func packaged(t *testing.T, version string) (dir string) {
-	t.Helper()
-	r := release{describe: version, time: time.Date(2026, 12, 22, 11, 5, 9, 0, time.UTC), keyval: "bin/keyval", out: t.TempDir()}
-	if err := r.make([]string{"linux/amd64"}); err != nil {
-		t.Fatal(err)
-	}
-	return r.out
-}
-
-// put copies a package into a root, and returns its new path.
-func (r root) put(t *testing.T, dir, pattern string) (path string) {
-	t.Helper()
-	found, err := filepath.Glob(filepath.Join(dir, pattern))
-	if err != nil || len(found) != 1 {
-		t.Fatalf("got %v, %v, want one %s", found, err, pattern)
-	}
-	path = r.path(filepath.Base(found[0]))
-	from, err := os.Open(found[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer from.Close() //nolint:errcheck // read-only
-	to, err := os.Create(path)
-	if err == nil {
-		_, err = io.Copy(to, from)
-		err = errors.Join(err, to.Close())
-	}
-	if err != nil {
-		t.Fatal(fmt.Errorf("copy %s: %w", path, err))
-	}
-	return path
 }

@@ -99,15 +99,19 @@ func (r *release) installed(p platform, stage string) (files.Contents, error) {
 	}{
 		{to: "/usr/bin/keyval", data: p.program.data, mode: 0o755},
 		{to: "/usr/lib/systemd/system/keyval.service", data: units[unitName]},
-		// It may contain a token, and systemd reads it as root.
-		{to: "/etc/keyval.env", data: r.texts[configName], mode: 0o600, kind: files.TypeConfigNoReplace},
 		{to: "/usr/lib/systemd/system/keyval-backup.service", data: r.texts[backupUnitName]},
 		{to: "/usr/lib/systemd/system/keyval-backup.timer", data: r.texts[backupTimerName]},
-		{to: "/etc/keyval-backup.env", data: r.texts[backupConfigName], mode: 0o600, kind: files.TypeConfigNoReplace},
 		{to: "/usr/lib/systemd/system/keyval-archive.service", data: units[archiveUnitName]},
 		{to: "/usr/lib/systemd/system/keyval-archive-verify.service", data: units[verifyUnitName]},
 		{to: "/usr/lib/systemd/system/keyval-archive-verify.timer", data: r.texts[verifyTimerName]},
-		{to: "/etc/keyval-archive.env", data: r.texts[archiveConfigName], mode: 0o600, kind: files.TypeConfigNoReplace},
+		// The settings may contain tokens, and systemd reads them as root. A .deb has only their templates,
+		// which postinstall.sh copies.
+		{to: "/etc/keyval.env", data: r.texts[configName], mode: 0o600, kind: files.TypeConfigNoReplace, packager: "rpm"},
+		{to: "/etc/keyval-backup.env", data: r.texts[backupConfigName], mode: 0o600, kind: files.TypeConfigNoReplace, packager: "rpm"},
+		{to: "/etc/keyval-archive.env", data: r.texts[archiveConfigName], mode: 0o600, kind: files.TypeConfigNoReplace, packager: "rpm"},
+		{to: "/usr/share/keyval/keyval.env", data: r.texts[configName]},
+		{to: "/usr/share/keyval/keyval-backup.env", data: r.texts[backupConfigName]},
+		{to: "/usr/share/keyval/keyval-archive.env", data: r.texts[archiveConfigName]},
 		{to: "/usr/share/keyval/backup.sh", data: r.texts[backupScriptName], mode: 0o755},
 		{to: "/usr/share/man/man1/keyval.1.gz", data: manual},
 		{to: "/usr/share/doc/keyval/copyright", data: copyright},

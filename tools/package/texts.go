@@ -84,7 +84,7 @@ func (t texts) archived(p platform) (all []file) {
 // packagedUnit returns a systemd unit, adjusted to the path at which packages install
 // the program.
 func (t texts) packagedUnit(name string) ([]byte, error) {
-	byHand, packaged := []byte("=/usr/local/bin/keyval "), []byte("=/usr/bin/keyval ")
+	byHand, packaged := []byte("/usr/local/bin/keyval "), []byte("/usr/bin/keyval ")
 	if !bytes.Contains(t[name], byHand) {
 		return nil, errors.New(name + " does not start /usr/local/bin/keyval")
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/hangup"
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
@@ -60,6 +61,7 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 	if p.Restartable {
 		ownOutputs(stderr)
 		crashBySignal()
+		hangup.IgnoreWithoutTerminal()
 		if cfg.AuditFile() != "" {
 			cfg.ReopenAudit = cmdline.Hangups()
 		}

@@ -88,7 +88,7 @@ func archiveRunCommand() *command {
 	interval := &cmdline.Setting{Name: "interval", Arg: "TIME", NoEnv: true, Default: "10s", Usage: "time between uploads, and so the writes that are lost with the cluster", Parse: cmdline.Duration(&o.Interval, 100*time.Millisecond, time.Hour)}
 	keep := &cmdline.Setting{Name: "keep", Arg: "TIME", NoEnv: true, Default: "7d", Usage: "how far back the cluster can be restored, such as 36h or 30d", Parse: retention(&o.Keep)}
 	return &command{
-		name: "archive run", args: "URL", summary: "back up the cluster continuously", about: archiveRunAbout,
+		name: "archive run", args: "URL", summary: "back up the cluster continuously", about: archiveRunAbout, service: true,
 		settings: []*cmdline.Setting{recipient, interval, keep},
 		run: func(ctx context.Context, s *session) (err error) {
 			// The defaults are only for a new archive.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/childprocess"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/hangup"
 	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
@@ -39,6 +40,7 @@ type command struct {
 	checksMembers      bool              // a successful run also retries the members that the login lacks
 	allowMixedClusters bool              // the endpoints may belong to different clusters
 	skipLogin          bool              // the command does not use a saved login
+	service            bool              // outside a terminal, the command survives SIGHUP
 	offline            func() bool       // reports whether its flags make the command work without a cluster; may be nil
 	run                func(ctx context.Context, s *session) error
 	// runsCommand reports whether these arguments make keyval run another program. If so, keyval
@@ -170,6 +172,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	}
 	ctx, cancel := context.WithCancelCause(c.Context)
 	defer cancel(nil)
+	if p.Restartable && cmd.service {
+		hangup.IgnoreWithoutTerminal()
+	}
 	if p.Restartable && cmd.runsCommand != nil && cmd.runsCommand(s.args) {
 		var relayed bool
 		if s.front, relayed, err = childprocess.Relay(ctx); relayed {

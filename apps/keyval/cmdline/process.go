@@ -99,7 +99,7 @@ func StopSignals() []os.Signal {
 // Hangups returns a channel that receives SIGHUP, which log rotation tools send. After the call,
 // SIGHUP no longer stops the program.
 func Hangups() <-chan os.Signal {
-	signal.Reset(syscall.SIGHUP)
+	signal.Ignore(syscall.SIGHUP) // undoes earlier calls of Notify
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	return hangups

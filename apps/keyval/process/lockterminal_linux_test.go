@@ -25,6 +25,11 @@ type terminal struct {
 
 func openTerminal(t *testing.T, c *cluster) *terminal {
 	t.Helper()
+	return openTerminalWith(t, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+c.nodes[0].haddr)
+}
+
+func openTerminalWith(t *testing.T, env ...string) *terminal {
+	t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal("/dev/ptmx: ", err)
@@ -39,7 +44,7 @@ func openTerminal(t *testing.T, c *cluster) *terminal {
 		t.Fatal(err)
 	}
 	shell := exec.Command("/bin/sh", "-i")
-	shell.Env = []string{"PS1=ready> ", "HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr, "KEYVAL=" + binary}
+	shell.Env = append([]string{"PS1=ready> ", "KEYVAL=" + binary}, env...)
 	shell.Stdin, shell.Stdout, shell.Stderr = tty, tty, tty
 	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	err = shell.Start()

@@ -6,36 +6,24 @@ import (
 	"errors"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
 
-func TestSystemdUnit(t *testing.T) {
+// A node in a terminal is no service, so it must not ignore SIGHUP.
+func TestClosedTerminalStopsNode(t *testing.T) {
 	t.Parallel()
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skipf("systemd checks its own units, and it is not here (package systemd): %v", err)
-	}
-	b, err := os.ReadFile("../../../scripts/keyval.service")
-	if err != nil {
+	dir := t.TempDir()
+	manager := listenAsManager(t, dir)
+	term := openTerminalWith(t, "HOME="+dir, "NOTIFY_SOCKET="+manager.LocalAddr().String())
+	term.types(`exec "$KEYVAL" -inmem -haddr ` + freeAddr(t) + " -raddr " + freeAddr(t) + "\n")
+	manager.told(t, "READY=1")
+	if err := term.keys.Close(); err != nil {
 		t.Fatal(err)
 	}
-	const installed = "/usr/local/bin/keyval"
-	if !strings.Contains(string(b), "ExecStart="+installed+" serve\n") {
-		t.Fatalf("the unit does not start %s", installed)
-	}
-	unit := filepath.Join(t.TempDir(), "keyval.service")
-	if err := os.WriteFile(unit, []byte(strings.ReplaceAll(string(b), "="+installed, "="+binary)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command(analyze, "verify", "--man=no", unit).CombinedOutput()
-	if err != nil || len(out) > 0 {
-		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
-	}
+	manager.told(t, "STOPPING=1")
 }
 
 // The node notifies its service manager when it starts serving and when it stops.

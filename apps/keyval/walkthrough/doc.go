@@ -17,8 +17,6 @@
 //   - "# on 192.168.0.1" says whose home directory is seen from there on;
 //   - "# on each machine" runs each command on 192.168.0.1 to 192.168.0.3, with NAME
 //     and IP set, as to node1 and 192.168.0.1;
-//   - systemctl starts and stops the packaged units as systemd would, without their
-//     sandbox. Each machine has its own /etc/keyval* and /var/lib/keyval*, and sudo and chown are ignored;
 //   - "# Ctrl-C" interrupts the node that was started last, and "# Ctrl-C in
 //     node1's terminal" that one, which must then end without an error. "# Ctrl-C in each
 //     node's terminal" interrupts all;
@@ -28,4 +26,7 @@
 // A command that the tests do not know how to run fails them. Each file is
 // walked through on loopback addresses and in home directories of its own. The quick tests
 // have the README and the tutorial, and the long ones the other pages.
+//
+// The pages about packages and services run as root on Debian machines with systemd, which
+// scripts/machines.sh boots. There, every command but scp runs as written. make systemd-check runs them.
 package walkthrough

@@ -3,9 +3,7 @@
 package walkthrough
 
 import (
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -21,14 +19,12 @@ const (
 
 // The test plays the failures whose output the page shows.
 func TestOperations(t *testing.T) {
-	t.Parallel()
 	first, last := threeMachines[0], threeMachines[2]
-	s := newSession(t)
+	s := bootInstalled(t, 3)
 	restart := func(machine string) {
 		s.do(machine, "systemctl start keyval")
 		s.do(machine, "keyval ready -wait 60s -haddr $IP:11000")
 	}
-	s.do("", install)
 	s.follow(production, section(t, production, "## Start the cluster"))
 	s.follow(operations, section(t, operations, "## Check the cluster"))
 
@@ -59,24 +55,4 @@ func TestBackups(t *testing.T) {
 	s.follow(backups, before)
 	s.follow(backups, after)
 	s.follow("docs/reference/backups.md", read(t, "docs/reference/backups.md"))
-}
-
-// do runs a command that no page shows.
-func (s *session) do(machine, text string, want ...string) {
-	s.t.Helper()
-	if err := s.run(command{text: text, machine: machine, want: want}); err != nil {
-		s.t.Fatalf("%s: %v", text, err)
-	}
-}
-
-// crash kills a machine's service.
-func (s *session) crash(machine string) {
-	n := s.serviceOn(machine)
-	if n == nil {
-		s.t.Fatalf("no node runs on %s", machine)
-	}
-	n.signal(syscall.SIGKILL)
-	if err := s.ended(n, &exec.ExitError{}); err != nil {
-		s.t.Fatal(err)
-	}
 }

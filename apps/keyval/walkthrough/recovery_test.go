@@ -3,31 +3,34 @@
 package walkthrough
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
+
+func TestProduction(t *testing.T) { bootInstalled(t, 4).buildProduction() }
+
+// buildProduction follows the production page, and sets up the nightly backup.
+func (s *session) buildProduction() {
+	before, after, _ := strings.Cut(read(s.t, production), "Once `journalctl -u keyval-archive` shows `stored a base`")
+	s.follow(production, before)
+	s.await(address(4), "journalctl -u keyval-archive | grep 'stored a base'")
+	// A reader is slower than the archiver's report to all members.
+	s.await(address(1), `test $(keyval status -all -o json | grep -o '"to":' | wc -l) -ge 3`)
+	s.follow(production, after)
+	s.follow(backups, section(s.t, backups, nightly))
+}
 
 // One cluster is built as in the production page, and goes through each runbook. The test plays the
 // disasters, and a program that must keep its data and its access. The archive and the backups are encrypted.
-func TestProductionAndRecovery(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("age-keygen"); err != nil {
-		t.Skipf("the pages need age: %v", err)
-	}
-	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], "192.168.0.9"
-	s := newSession(t)
+func TestRecovery(t *testing.T) {
+	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], address(5)
+	s := bootInstalled(t, 5)
 	const (
 		archiver    = "192.168.0.4"
 		logIn       = "keyval login -token-file ~/frontend.token https://192.168.0.1:11000"
 		countVoters = "keyval members | grep -cE '^node. +(leader|voter) '"
 	)
-	s.do("", "go install ./apps/keyval")
-	s.follow(production, read(t, production))
-	s.follow(backups, section(t, backups, nightly))
+	s.buildProduction()
 	s.do(node1, "rm /var/lib/keyval-backup/keyval-*.backup")
 	s.do(node1, "printf 'purple monkey dishwasher' > /etc/keyval-backup.passphrase")
 	s.do(node1, "printf KEYVAL_PASSPHRASE_FILE=/etc/keyval-backup.passphrase >> /etc/keyval-backup.env")
@@ -75,11 +78,11 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.await(archiver, "keyval archive list /var/lib/keyval-archive | grep -v $LOST | grep ' to r'")
 	s.do(archiver, "systemctl stop keyval-archive") // it stores the last entries now
 	s.setLost(archiver)
-	s.do(node1, "sh -c 'mv /var/lib/keyval ~/unmounted'")
+	s.do(node1, "mv /var/lib/keyval ~/unmounted")
 	s.await(node1, "keyval doctor | grep vanished")
 	s.follow(recovery, section(t, recovery, "### A directory that vanishes"))
 	for _, machine := range threeMachines {
-		s.destroy(machine, s.homeOf(machine))
+		s.destroy(machine, "/var/lib/keyval* /etc/keyval* /root/* /root/.config")
 	}
 	s.follow(production, section(t, production, "## Start the cluster"))
 	s.do(program, "scp ~/last-night.backup ~/backup.passphrase "+node1+":")
@@ -93,20 +96,6 @@ func TestProductionAndRecovery(t *testing.T) {
 	s.do(node1, "keyval get shop/currency", "EUR")
 }
 
-// await repeats a command until it succeeds.
-func (s *session) await(machine, text string) {
-	s.t.Helper()
-	for end := time.Now().Add(2 * patience); ; time.Sleep(20 * pause) {
-		err := s.run(command{text: text, machine: machine})
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			s.t.Fatalf("%s: %v", text, err)
-		}
-	}
-}
-
 // setLost sets the page's variable LOST to the newest cluster in the archive.
 func (s *session) setLost(archiver string) {
 	line, err := s.shell(s.t.Context(), command{text: "keyval archive list /var/lib/keyval-archive | tail -n 1", machine: archiver}).Output()
@@ -117,15 +106,10 @@ func (s *session) setLost(archiver string) {
 	s.env = append(s.env, "LOST="+id)
 }
 
-// destroy kills a machine's node, and deletes a directory there. Deleting only the data leaves what a
+// destroy kills a machine's node, and deletes files there. Deleting only the data leaves what a
 // replacement with the same configuration would have.
-func (s *session) destroy(machine, dir string) {
+func (s *session) destroy(machine, files string) {
+	s.t.Helper()
 	s.crash(machine)
-	name, err := filepath.Rel(s.home, s.localPaths(machine, dir))
-	if err != nil || !filepath.IsLocal(name) {
-		s.t.Fatalf("%s is outside the session: %v", dir, err)
-	}
-	if err := os.RemoveAll(filepath.Join(s.home, name)); err != nil {
-		s.t.Fatal(err)
-	}
+	s.do(machine, "rm -rf "+files)
 }

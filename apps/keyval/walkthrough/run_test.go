@@ -75,7 +75,6 @@ func (s *session) run(c command) error {
 	if c.machine == eachMachine {
 		return s.runOnEach(c)
 	}
-	c.text = strings.TrimPrefix(strings.TrimPrefix(c.text, "sudo -u keyval "), "sudo ")
 	if isNode(c.text) && c.want == nil {
 		return s.start(c)
 	}
@@ -91,8 +90,6 @@ func (s *session) run(c command) error {
 		return s.awaitEnd(m[1], m[2] == "crashes")
 	case c.text == addToPath: // the session's PATH already has the directory of go install
 		return nil
-	case strings.HasPrefix(c.text, "chown keyval "): // the reader is the only user
-		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
 	case strings.HasPrefix(c.text, "keyval archive run "):
@@ -104,10 +101,10 @@ func (s *session) run(c command) error {
 		return s.curl(c)
 	case verb == "pkill":
 		return s.kill(c)
-	case verb == "systemctl":
-		return s.systemctl(c)
 	case verb == "scp":
 		return s.copy(c)
+	case s.machines != nil:
+		return s.once(c, true)
 	case verb == "make":
 		return s.checkMake(rest)
 	case verb == "cd" && strings.HasSuffix(rest, runBenchmarks):
@@ -118,6 +115,23 @@ func (s *session) run(c command) error {
 		return s.once(c, true)
 	}
 	return errors.New("the test does not know how to run this")
+}
+
+// eachMachine follows "# on " for commands that run on all of threeMachines.
+const eachMachine = "each machine"
+
+var threeMachines = []string{"192.168.0.1", "192.168.0.2", "192.168.0.3"}
+
+// nameOf returns the name of a machine's node, such as node1 for 192.168.0.1.
+func nameOf(machine string) string { return "node" + strings.TrimPrefix(machine, "192.168.0.") }
+
+func (s *session) runOnEach(c command) error {
+	for _, c.machine = range threeMachines {
+		if err := s.run(c); err != nil {
+			return fmt.Errorf("on %s: %w", c.machine, err)
+		}
+	}
+	return nil
 }
 
 const addToPath = `export PATH="$PATH:$(go env GOPATH)/bin"`
@@ -333,6 +347,11 @@ func (s *session) copy(c command) error {
 	m := scp.FindStringSubmatch(c.text)
 	if m == nil {
 		return errors.New(`the test knows only "scp FILES HOST:" and "scp FILE HOST:NAME"`)
+	}
+	if s.machines != nil {
+		return errors.Join(
+			s.once(command{text: "mkdir /share/scp && cp " + m[1] + " /share/scp", machine: c.machine}, true),
+			s.once(command{text: "mv /share/scp/* ~/" + m[3] + " && rmdir /share/scp", machine: m[2]}, true))
 	}
 	cmd := s.shell(s.t.Context(), command{text: "cp " + m[1] + ` "$TO"`, machine: c.machine})
 	cmd.Env = append(cmd.Env, "TO="+filepath.Join(s.homeOf(m[2]), m[3]))

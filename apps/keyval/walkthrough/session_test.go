@@ -64,6 +64,9 @@ type session struct {
 	nodes []*process
 
 	leases leases
+	// machines has the process id of each machine's systemd, by address. If it is nil, the machines are
+	// only home directories and loopback addresses.
+	machines map[string]string
 }
 
 func newSession(t *testing.T) *session {
@@ -121,7 +124,7 @@ func (s *session) end() {
 
 // subnet holds the addresses that replace those in the text. All of 127/8 is loopback, so each session
 // has its own addresses and can keep the ports.
-type subnet string // its first three numbers and a dot
+type subnet string // its first three numbers and a dot; empty if no address is replaced
 
 const (
 	localhost = "200"   // the last number of the address that stands for localhost
@@ -158,6 +161,9 @@ func (n subnet) real(text string) string {
 
 // shown returns the text with the addresses that the reader would see.
 func (n subnet) shown(text string) string {
+	if n == "" {
+		return text
+	}
 	text = strings.ReplaceAll(text, string(n)+localhost, "localhost")
 	return strings.ReplaceAll(text, string(n), "192.168.0.")
 }
@@ -195,15 +201,45 @@ func (s *session) homeOf(machine string) string {
 	return home
 }
 
-// shell returns a command as the reader's shell would run it.
-func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
-	home := s.homeOf(c.machine)
-	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(s.localPaths(c.machine, c.text))))
+var readersHome = regexp.MustCompile(`/home/\w+|/root\b`)
+
+// shownPaths returns a command's output with the home directory that its page shows.
+func (s *session) shownPaths(c command, output string) string {
+	if home := readersHome.FindString(strings.Join(c.want, "\n")); home != "" {
+		return strings.ReplaceAll(output, s.homeOf(c.machine), home)
+	}
+	return output
+}
+
+func (s *session) localShell(ctx context.Context, c command) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(c.text)))
 	cmd.Dir = s.root
-	cmd.Env = append(slices.Clip(s.env), "HOME="+home)
+	cmd.Env = append(slices.Clip(s.env), "HOME="+s.homeOf(c.machine))
 	if c.machine != "" { // there the default is unchanged, and a login applies
 		cmd.Env = append(cmd.Env, "KEYVAL_ENDPOINTS=", "XDG_CONFIG_HOME=", "NAME="+nameOf(c.machine), "IP="+s.net.real(c.machine))
 	}
+	return cmd
+}
+
+func (s *session) machineShell(ctx context.Context, c command) *exec.Cmd {
+	pid, ok := s.machines[c.machine]
+	if !ok {
+		s.t.Fatalf("%s: there is no machine %q", c.text, c.machine)
+	}
+	// nsenter must survive a signal to the process group, to report how the command exits.
+	cmd := exec.CommandContext(ctx, "env", "--ignore-signal=INT,TERM", "nsenter", "--all", "--target", pid,
+		"env", "--default-signal", "--chdir=/root", "bash", "-c", c.text)
+	cmd.Env = append(slices.Clip(s.env), "NAME="+nameOf(c.machine), "IP="+c.machine)
+	return cmd
+}
+
+// shell returns a command as the reader's shell would run it.
+func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
+	shell := s.localShell
+	if s.machines != nil {
+		shell = s.machineShell
+	}
+	cmd := shell(ctx, c)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
@@ -251,11 +287,10 @@ func (p *process) signal(sig syscall.Signal) {
 
 // start starts a node without waiting. Consecutive nodes may depend on each other, so settle waits for
 // them.
-func (s *session) start(c command, env ...string) error {
+func (s *session) start(c command) error {
 	p := &process{command: c, done: make(chan struct{})}
 	c.text = "exec " + c.text
 	p.cmd = s.shell(context.Background(), c)
-	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = p, p
 	if err := p.cmd.Start(); err != nil {
 		return err
