@@ -78,6 +78,14 @@ publish: ## build and publish a release's packages, images and chart: VERSION=v0
 	$(MAKE) chart IMAGE='$(REGISTRY)/keyval'
 	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
 
+.PHONY: chart kubernetes-check
+chart: ## add the Helm chart to dist/packages, after make package: IMAGE=registry.example/keyval
+	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' -chart '$(or $(IMAGE),keyval)'
+
+kubernetes-check: build tools-kubernetes tools-helm ## run the chart and the manifests under Kubernetes' controllers: needs root, ip and age
+	cd deploy/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+		$(GO) test -tags long -vet=off -count=1 -timeout 1h -parallel 3 -v -run '^Test(Chart|Controllers)' . -controllers $(TESTFLAGS)
+
 DIR       ?= data
 LOG_STORE ?=
 KEYVAL     = bin/keyval
@@ -478,6 +486,13 @@ KUBERNETES := 1.34.3
 .PHONY: tools-kubernetes
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
+
+HELM_VERSION := XXX
+
+.PHONY: tools-helm
+tools-helm: ## install Helm from conda-forge, for the chart's tests: needs micromamba
+	@ls bin/tools/helm/conda-meta/kubernetes-helm-$(HELM_VERSION)-*.json >/dev/null 2>&1 || \
+		micromamba create -q -y -p $(CURDIR)/bin/tools/helm --override-channels -c conda-forge 'kubernetes-helm==$(HELM_VERSION)'
 
 SEAWEEDFS := 4.18
 

@@ -97,6 +97,8 @@ func ReadLogins(path string) ([]Login, error) {
 		return nil, ErrNoLogin
 	case err != nil:
 		return nil, unreadable(err)
+	case isOpenToOthers(info) && info.Mode().Perm() == 0o660: // Kubernetes sets this mode, and an image may lack chmod
+		return nil, fmt.Errorf("keyval: %s contains a token and its group can read it: run chmod 600 %[1]s, or keyval login, which does that too", path)
 	case isOpenToOthers(info):
 		return nil, fmt.Errorf("keyval: %s contains a token and others can read it: run chmod 600 %[1]s, and log in again if the token may have leaked", path)
 	}

@@ -28,9 +28,7 @@ func (r *reader) checkArchive(last func()) {
 	}
 	c.secrets["keyval-archive"] = map[string]string{"KEYVAL_TOKEN": strings.TrimSpace(string(token)), "RECIPIENT": testRecipient, "ARCHIVE": "/bucket/prod"}
 	c.secrets["keyval-archive-key"] = map[string]string{"key": testIdentity}
-	if err := os.WriteFile(filepath.Join(r.dir, "archive.key"), []byte(testIdentity), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	r.save("archive.key", testIdentity)
 	m := read(t, "archive")
 
 	p := &pod{name: m.archiver.Name, spec: c.withBucket(m.archiver.Spec.Template.Spec), root: filepath.Join(c.dir, m.archiver.Name), ip: []byte{10, 244, 0, c.newHost()}}

@@ -30,6 +30,7 @@ type cluster struct {
 	secrets map[string]map[string]string
 	net     *sandbox // the pods' network, which the clients share
 	names   names
+	speed   speeds
 	cables  int
 	hosts   byte // the last address assigned
 	http    *http.Client
@@ -50,6 +51,7 @@ func newCluster(t *testing.T, m *manifests) *cluster {
 		t.Skipf("a network for the nodes is made with ip (package iproute2): %v", err)
 	}
 	c := &cluster{t: t, m: m, binary: build(t), dir: t.TempDir(), scheme: "http", secrets: map[string]map[string]string{}}
+	c.speed = speeds{probes: 10, dns: dnsTTL / nameDelay}
 	c.names.hosts = map[string]net.IP{}
 	c.http = &http.Client{Transport: &http.Transport{DialContext: c.dial}, Timeout: 10 * time.Second}
 	var err error
@@ -57,7 +59,7 @@ func newCluster(t *testing.T, m *manifests) *cluster {
 		t.Skip(err)
 	}
 	t.Cleanup(c.end)
-	if err := c.net.ip("link add pods address 02:00:0a:f4:00:01 type bridge", "addr add 10.244.0.1/16 dev pods", "link set pods up"); err != nil {
+	if err := c.net.ip("link add pods address 02:00:0a:f4:00:01 type bridge", "addr add "+gateway+"/16 dev pods", "link set lo up", "link set pods up"); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -158,6 +160,7 @@ func (c *cluster) start(ordinal int, host byte) *pod {
 
 // prepare creates the environment of a pod's container.
 func (c *cluster) prepare(p *pod, volumes map[string]string) (err error) {
+	p.speed = c.speed
 	if p.env, err = environment(p.container(), map[string]string{"metadata.name": p.name, "metadata.namespace": namespace}); err != nil {
 		return err
 	}
@@ -270,13 +273,13 @@ func (c *cluster) running() []*pod {
 	return slices.Clone(c.pods)
 }
 
-// awaitReady waits until the pods have been ready for as long as the StatefulSet requires.
+// awaitReady waits until the pods are ready, and DNS has their addresses.
 func (c *cluster) awaitReady(pods ...*pod) {
 	c.t.Helper()
 	for _, p := range pods {
 		for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 			since := p.ready.Load()
-			if since != nil && time.Since(*since) >= time.Duration(c.m.set.Spec.MinReadySeconds)*time.Second/speed {
+			if since != nil && time.Since(*since) >= nameDelay {
 				break
 			}
 			select {

@@ -1,4 +1,5 @@
-// Package kubernetes has manifests for a cluster on Kubernetes. Its tests read them as
-// kubectl does, and play in network namespaces what Kubernetes would do with them: each
-// node has an address of its own, which changes with every start, behind a name that stays.
+// Package kubernetes has manifests for a cluster on Kubernetes, and the tests for them and for the
+// Helm chart. The tests run each pod in a network namespace, with a stable name and a new address
+// at every start. Most of them simulate the controllers too. Those of make kubernetes-check use the
+// real API server, controllers, kubectl and helm.
 package kubernetes

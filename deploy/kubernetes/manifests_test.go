@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"slices"
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -15,11 +16,12 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"sigs.k8s.io/kustomize/api/krusty"
+	"sigs.k8s.io/kustomize/api/resource"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/yaml"
 )
 
-// manifests are the objects that kubectl apply -k creates from a directory.
+// manifests are the objects that kubectl apply -k creates from a directory, or helm from the chart.
 type manifests struct {
 	set      appsv1.StatefulSet
 	services []*corev1.Service
@@ -28,17 +30,28 @@ type manifests struct {
 	backup   batchv1.CronJob
 	backups  corev1.PersistentVolumeClaim
 	archiver appsv1.Deployment
+	rules    map[string]any
 }
 
-// read rejects fields that the API does not have.
 func read(t *testing.T, dir string) *manifests {
+	t.Helper()
+	return decode(t, kustomize(t, dir))
+}
+
+func kustomize(t *testing.T, dir string) []*resource.Resource {
 	t.Helper()
 	all, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return all.Resources()
+}
+
+// decode rejects fields that the API does not have.
+func decode(t *testing.T, all []*resource.Resource) *manifests {
+	t.Helper()
 	m := new(manifests)
-	for _, r := range all.Resources() {
+	for _, r := range all {
 		text, err := r.AsYAML()
 		if err != nil {
 			t.Fatal(err)
@@ -46,10 +59,10 @@ func read(t *testing.T, dir string) *manifests {
 		what := r.GetApiVersion() + " " + r.GetKind()
 		to := m.place(what)
 		if to == nil {
-			t.Fatalf("%s: the tests do not know %s", dir, what)
+			t.Fatalf("the tests do not know %s", what)
 		}
 		if err := yaml.UnmarshalStrict(text, to); err != nil {
-			t.Fatalf("%s: %s %s: %v", dir, what, r.GetName(), err)
+			t.Fatalf("%s %s: %v", what, r.GetName(), err)
 		}
 	}
 	return m
@@ -72,6 +85,12 @@ func (m *manifests) place(what string) any {
 		return &m.backup
 	case "v1 PersistentVolumeClaim":
 		return &m.backups
+	case "v1 Secret":
+		return new(corev1.Secret)
+	case "monitoring.coreos.com/v1 PodMonitor":
+		return new(map[string]any)
+	case "monitoring.coreos.com/v1 PrometheusRule":
+		return &m.rules
 	}
 	return nil
 }
@@ -79,48 +98,61 @@ func (m *manifests) place(what string) any {
 // Every reference between objects resolves. The API itself does not check that.
 func TestManifestReferencesResolve(t *testing.T) {
 	for _, dir := range []string{"open", "secured", "testdata/metrics"} {
-		t.Run(dir, func(t *testing.T) {
-			m := read(t, dir)
-			pod := m.set.Spec.Template
-			ports := map[intstr.IntOrString]bool{}
-			for _, p := range pod.Spec.Containers[0].Ports {
-				ports[intstr.FromString(p.Name)] = true
+		t.Run(dir, func(t *testing.T) { read(t, dir).checkReferences(t) })
+	}
+}
+
+func (m *manifests) checkReferences(t *testing.T) {
+	pod := m.set.Spec.Template
+	ports := map[intstr.IntOrString]bool{}
+	for _, p := range pod.Spec.Containers[0].Ports {
+		ports[intstr.FromString(p.Name)] = true
+	}
+	selects := func(what string, s *metav1.LabelSelector) {
+		t.Helper()
+		by, err := metav1.LabelSelectorAsSelector(s)
+		if err != nil || by.Empty() || !by.Matches(labels.Set(pod.Labels)) {
+			t.Errorf("%s does not select the nodes: %v, %v", what, by, err)
+		}
+	}
+	selects("the StatefulSet", m.set.Spec.Selector)
+	selects("the disruption budget", m.budget.Spec.Selector)
+	selects("the network policy", &m.policy.Spec.PodSelector)
+	for _, s := range pod.Spec.TopologySpreadConstraints {
+		selects("the spread over "+s.TopologyKey, s.LabelSelector)
+	}
+	for _, s := range m.services {
+		selects("service "+s.Name, &metav1.LabelSelector{MatchLabels: s.Spec.Selector})
+		for _, p := range s.Spec.Ports {
+			if !ports[p.TargetPort] {
+				t.Errorf("service %s leads to port %s, which nodes do not have", s.Name, p.TargetPort.String())
 			}
-			selects := func(what string, s *metav1.LabelSelector) {
-				t.Helper()
-				by, err := metav1.LabelSelectorAsSelector(s)
-				if err != nil || by.Empty() || !by.Matches(labels.Set(pod.Labels)) {
-					t.Errorf("%s does not select the nodes: %v, %v", what, by, err)
-				}
+		}
+		if s.Name == m.set.Spec.ServiceName && (s.Spec.ClusterIP != corev1.ClusterIPNone || !s.Spec.PublishNotReadyAddresses) {
+			t.Errorf("service %s does not give nodes a name from the start", s.Name)
+		}
+	}
+	for _, rule := range m.policy.Spec.Ingress {
+		for _, p := range rule.Ports {
+			if !ports[*p.Port] {
+				t.Errorf("the network policy lets in port %s, which nodes do not have", p.Port.String())
 			}
-			selects("the StatefulSet", m.set.Spec.Selector)
-			selects("the disruption budget", m.budget.Spec.Selector)
-			selects("the network policy", &m.policy.Spec.PodSelector)
-			for _, s := range pod.Spec.TopologySpreadConstraints {
-				selects("the spread over "+s.TopologyKey, s.LabelSelector)
-			}
-			for _, s := range m.services {
-				selects("service "+s.Name, &metav1.LabelSelector{MatchLabels: s.Spec.Selector})
-				for _, p := range s.Spec.Ports {
-					if !ports[p.TargetPort] {
-						t.Errorf("service %s leads to port %s, which nodes do not have", s.Name, p.TargetPort.String())
-					}
-				}
-				if s.Name == m.set.Spec.ServiceName && (s.Spec.ClusterIP != corev1.ClusterIPNone || !s.Spec.PublishNotReadyAddresses) {
-					t.Errorf("service %s does not give nodes a name from the start", s.Name)
-				}
-			}
-			for _, rule := range m.policy.Spec.Ingress {
-				for _, p := range rule.Ports {
-					if !ports[*p.Port] {
-						t.Errorf("the network policy lets in port %s, which nodes do not have", p.Port.String())
-					}
-				}
-			}
-			if !slices.ContainsFunc(m.services, func(s *corev1.Service) bool { return s.Name == m.set.Spec.ServiceName }) {
-				t.Errorf("there is no service %s", m.set.Spec.ServiceName)
-			}
-		})
+		}
+	}
+	if !slices.ContainsFunc(m.services, func(s *corev1.Service) bool { return s.Name == m.set.Spec.ServiceName }) {
+		t.Errorf("there is no service %s", m.set.Spec.ServiceName)
+	}
+}
+
+// dnsTTL is how long Kubernetes' DNS caches an answer by default.
+const dnsTTL = 30 * time.Second
+
+// A node must not stop while the others still have the old address of the one before it.
+func TestStoppingNodeOutlastsDNSCaches(t *testing.T) {
+	pod := read(t, "open").set.Spec.Template.Spec
+	sleep, grace := pod.Containers[0].Lifecycle.PreStop.Sleep.Seconds, *pod.TerminationGracePeriodSeconds
+	if time.Duration(sleep)*time.Second < dnsTTL || grace < sleep+30 {
+		t.Errorf("got a preStop of %d s and a grace period of %d s, want %v and 30 s more", sleep, grace, dnsTTL)
 	}
 }
 

@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// A reader follows docs/kubernetes.md, with a kubectl that implements only what the page needs.
+// A reader follows a page of the manual. Without a control plane, it has a kubectl that implements only
+// what docs/kubernetes.md needs.
 type reader struct {
 	c      *cluster
+	plane  *controlPlane
+	page   string // kubernetes.md if empty
 	dir    string // where the files are
 	backup batchv1.CronJob
 	doomed []string          // claims to delete with their pods
@@ -36,7 +40,7 @@ type reader struct {
 // section returns the text below a heading.
 func (r *reader) section(heading string) string {
 	r.c.t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	page, err := os.ReadFile("../../docs/" + cmp.Or(r.page, "kubernetes.md"))
 	if err != nil {
 		r.c.t.Fatal(err)
 	}
@@ -48,12 +52,31 @@ func (r *reader) section(heading string) string {
 	return section
 }
 
+// blocks returns the code in a language below a heading.
+func (r *reader) blocks(heading, language string) (all []string) {
+	r.c.t.Helper()
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(r.section(heading), -1) {
+		all = append(all, m[1])
+	}
+	if all == nil {
+		r.c.t.Fatalf("%q has no %s", heading, language)
+	}
+	return all
+}
+
+func (r *reader) block(heading, language string) string { return r.blocks(heading, language)[0] }
+
+func (r *reader) save(name, text string) {
+	r.c.t.Helper()
+	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600); err != nil {
+		r.c.t.Fatal(err)
+	}
+}
+
 // saveRepairPod saves the page's repair.yaml.
 func (r *reader) saveRepairPod() {
 	r.c.t.Helper()
-	_, text, _ := strings.Cut(r.section("Rejoin a node"), "```yaml\n")
-	text, _, _ = strings.Cut(text, "```")
-	text = strings.ReplaceAll(text, "registry.example/keyval:VERSION", imageName)
+	text := strings.ReplaceAll(r.block("Rejoin a node", "yaml"), "registry.example/keyval:VERSION", imageName)
 	if err := yaml.UnmarshalStrict([]byte(text), &r.repair); err != nil {
 		r.c.t.Fatal(err)
 	}
@@ -62,8 +85,8 @@ func (r *reader) saveRepairPod() {
 // follow runs the commands below a heading.
 func (r *reader) follow(heading string) {
 	r.c.t.Helper()
-	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(r.section(heading), -1) {
-		for line := range strings.Lines(block[1]) {
+	for _, block := range r.blocks(heading, "bash") {
+		for line := range strings.Lines(block) {
 			line = strings.TrimSuffix(strings.TrimSpace(line), " &&") // a failure ends the test anyway
 			if want, is := strings.CutPrefix(line, "# => "); is {
 				pattern := strings.ReplaceAll(regexp.QuoteMeta(want), `\.\.\.`, "(?s:.*)")
@@ -72,20 +95,30 @@ func (r *reader) follow(heading string) {
 				}
 				continue
 			}
-			if err := r.run(line); err != nil {
-				r.c.t.Fatalf("%s: %v", line, err)
-			}
+			r.must(line)
 		}
 	}
 }
 
+// must runs a line that has to succeed, and returns its output.
+func (r *reader) must(line string) string {
+	r.c.t.Helper()
+	if err := r.run(line); err != nil {
+		r.c.t.Fatalf("%s: %v", line, err)
+	}
+	return r.said
+}
+
 // run runs one line, which may read from a file or a pipe, and write to a file.
-func (r *reader) run(line string) error {
+func (r *reader) run(line string) (err error) {
+	if r.plane != nil {
+		r.said, err = r.plane.shell(line)
+		return err
+	}
 	line, to, writes := strings.Cut(os.Expand(line, func(name string) string { return r.vars[name] }), " > ")
 	line, from, reads := strings.Cut(line, " < ")
 	var input []byte
 	if reads {
-		var err error
 		if input, err = os.ReadFile(filepath.Join(r.dir, from)); err != nil {
 			return err
 		}
@@ -97,7 +130,6 @@ func (r *reader) run(line string) error {
 		line, input = rest, []byte(r.said)
 	}
 	words := strings.Fields(line)
-	var err error
 	if words[0] == "kubectl" {
 		r.said, err = r.kubectl(string(input), words[1:]...)
 	} else {
@@ -126,7 +158,7 @@ func (r *reader) local(program string, args ...string) (string, error) {
 func (r *reader) kubectl(input string, words ...string) (string, error) {
 	last := words[len(words)-1]
 	switch strings.Join(words[:2], " ") {
-	case "create namespace", "config set-context", "wait pod", "wait pod/" + r.repair.Name: // the simulation is synchronous
+	case "create namespace", "config set-context", "create configmap", "wait job/keyval-backup-now", "wait pod", "wait pod/" + r.repair.Name: // the simulation is synchronous
 	case "apply -f":
 		var err error
 		r.repaired, err = r.c.runPod(r.repair.Name, r.repair.Spec)

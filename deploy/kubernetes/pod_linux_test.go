@@ -23,8 +23,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// speed is the factor by which the manifests' durations are shortened.
-const speed = 10
+// speeds are the factors by which durations are shortened.
+type speeds struct {
+	probes time.Duration // and the proxies' delay
+	dns    time.Duration // and preStop, which waits for it
+}
 
 const (
 	imageName = "keyval"
@@ -42,6 +45,7 @@ type pod struct {
 	root  string // of its file system
 	box   *sandbox
 	names net.PacketConn
+	speed speeds
 	// unplug removes the pod's network immediately. Otherwise the kernel keeps it for up to two
 	// minutes while it tries to close connections to peers that are gone. During that time, the
 	// next pod with this address shares it with one that refuses connections.
@@ -241,9 +245,9 @@ func (p *pod) ended() bool {
 // terminate stops the container of a deleted pod.
 func (p *pod) terminate() error {
 	// The proxies that route clients here learn of it only once the container is stopping.
-	time.AfterFunc(time.Second/speed, func() { p.leaving.Store(true) })
+	time.AfterFunc(time.Second/p.speed.probes, func() { p.leaving.Store(true) })
 	if l := p.container().Lifecycle; l != nil && l.PreStop != nil {
-		time.Sleep(time.Duration(l.PreStop.Sleep.Seconds) * time.Second / speed)
+		time.Sleep(time.Duration(l.PreStop.Sleep.Seconds) * time.Second / p.speed.dns)
 	}
 	if err := p.process.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) { // a removed node exits by itself
 		return err
@@ -256,7 +260,7 @@ func (p *pod) terminate() error {
 	if code := p.process.ProcessState.ExitCode(); code != 0 {
 		return fmt.Errorf("it exited with %d", code)
 	}
-	time.Sleep(time.Second / speed) // let the processes' last packets arrive before the network is removed
+	time.Sleep(100 * time.Millisecond) // let the processes' last packets arrive before the network is removed
 	return nil
 }
 

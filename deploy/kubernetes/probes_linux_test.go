@@ -65,7 +65,7 @@ func (p *pod) probe(ctx context.Context, what *corev1.Probe, tell func(bad error
 		if good >= max(1, what.SuccessThreshold) && tell(nil) || bad >= cmp.Or(what.FailureThreshold, 3) && tell(err) {
 			return
 		}
-		pause := time.Duration(cmp.Or(what.PeriodSeconds, 10)) * time.Second / speed
+		pause := time.Duration(cmp.Or(what.PeriodSeconds, 10)) * time.Second / p.speed.probes
 		select {
 		case <-time.After(max(pause, time.Since(begun))):
 		case <-ctx.Done():

@@ -15,7 +15,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -58,7 +57,9 @@ func TestPage(t *testing.T) {
 	c := newCluster(t, read(t, "testdata/metrics"))
 	r := &reader{c: c, dir: t.TempDir(), backup: read(t, "backup-secured").backup}
 	r.follow("Install")
+	r.follow("Log in")
 	c.trust()
+	c.checkPodNames()
 	c.checkMetrics()
 	w := c.startWriting()
 	for _, heading := range []string{"Connect applications", "Back up", "Upgrade", "Scale", "Replace a volume"} {
@@ -113,6 +114,23 @@ func TestPage(t *testing.T) {
 	w.check()
 }
 
+// checkPodNames checks that a pod's certificate is valid for each name that resolves to it.
+func (c *cluster) checkPodNames() {
+	c.t.Helper()
+	resp, err := c.http.Get("https://" + c.hostOf(c.running()[1]) + ":11000/readyz")
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	_ = resp.Body.Close() // read-only
+	name := "keyval-1"
+	for _, part := range []string{"keyval-peers", namespace, "svc", "cluster.local"} {
+		name += "." + part
+		if err := resp.TLS.PeerCertificates[0].VerifyHostname(name); err != nil {
+			c.t.Error(err)
+		}
+	}
+}
+
 // checkMetrics finds a node as Prometheus does.
 func (c *cluster) checkMetrics() {
 	c.t.Helper()
@@ -136,11 +154,10 @@ func (c *cluster) checkMetrics() {
 	}
 }
 
-// apply handles new manifests as Kubernetes does.
+// apply creates the pods, unless they exist.
 func (c *cluster) apply() {
 	c.t.Helper()
 	if len(c.running()) > 0 {
-		c.update()
 		return
 	}
 	for i := range int(*c.m.set.Spec.Replicas) { // in parallel, as podManagementPolicy specifies
@@ -204,14 +221,14 @@ func (c *cluster) trust() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	authority, err := os.ReadFile(filepath.Join(c.volume("data-"+first.name), "node/security/ca.crt"))
+	authority, err := first.exec(context.Background(), "", "keyval", "cert", "ca", "/var/lib/keyval/node")
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	_, c.token, _ = strings.Cut(strings.TrimSpace(token), ".")
 	c.scheme = "https"
 	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
+	trusted.AppendCertsFromPEM([]byte(authority))
 	c.http.CloseIdleConnections()
 	c.http.Transport = &http.Transport{DialContext: c.dial, TLSClientConfig: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12}}
 }
@@ -237,7 +254,7 @@ func (c *cluster) startWriting() *writer {
 		w.running.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				w.write(ctx, fmt.Sprintf("written/%d/%d", client, i))
-				time.Sleep(5 * time.Millisecond) // leave CPU for the nodes
+				time.Sleep(50 * time.Millisecond / c.speed.probes) // leave CPU for the nodes
 			}
 		})
 	}
@@ -280,7 +297,8 @@ func (w *writer) awaitSame(after string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.c.t.Logf("%s: %d writes until now, %d had to be sent again, the longest took %v", after, len(w.keys), w.again, w.longest)
+	w.c.t.Logf("%s: %d writes so far; in this step, %d were sent again, and the longest took %v", after, len(w.keys), w.again, w.longest)
+	w.again, w.longest = 0, 0
 }
 
 // check stops the writer, and verifies that each node has all acknowledged writes.

@@ -19,12 +19,13 @@ import (
 // A sandbox is a thread with its own network and mount namespaces. Processes started on it share them,
 // and are killed when it ends. The kernel then removes the namespaces.
 type sandbox struct {
-	calls chan func()
-	net   string // the path of its network namespace
+	calls  chan func()
+	closed chan struct{}
+	net    string // the path of its network namespace
 }
 
 func newSandbox() (*sandbox, error) {
-	s := &sandbox{calls: make(chan func())}
+	s := &sandbox{calls: make(chan func()), closed: make(chan struct{})}
 	ready := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so nothing else runs on this thread
@@ -34,8 +35,13 @@ func newSandbox() (*sandbox, error) {
 			err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
 		}
 		ready <- err
-		for f := range s.calls {
-			f()
+		for {
+			select {
+			case f := <-s.calls:
+				f()
+			case <-s.closed:
+				return
+			}
 		}
 	}()
 	if err := <-ready; err != nil {
@@ -45,13 +51,17 @@ func newSandbox() (*sandbox, error) {
 	return s, nil
 }
 
-func (s *sandbox) close() { close(s.calls) }
+func (s *sandbox) close() { close(s.closed) }
 
 // do calls f on the thread. Sockets that f opens belong to the sandbox.
 func (s *sandbox) do(f func() error) error {
 	done := make(chan error)
-	s.calls <- func() { done <- f() }
-	return <-done
+	select {
+	case s.calls <- func() { done <- f() }:
+		return <-done
+	case <-s.closed:
+		return errors.New("the sandbox is closed")
+	}
 }
 
 // ip runs commands of ip(8).

@@ -109,6 +109,9 @@ func (r *release) sums() error {
 	}
 	var b strings.Builder
 	for _, f := range all {
+		if f.Name() == "SHA256SUMS" {
+			continue
+		}
 		data, err := os.ReadFile(filepath.Join(r.out, f.Name()))
 		if err != nil {
 			return err

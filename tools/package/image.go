@@ -51,10 +51,14 @@ func baseTree() []file {
 	}
 }
 
+func (r *release) imageTag() string {
+	return strings.NewReplacer("~", "-", "+", "-").Replace(r.version)
+}
+
 // image creates keyval's own image: the program, and enough for a login and a data directory.
 func (r *release) image(p platform) error {
 	r.own.file, r.own.repository = "image", "docker.io/library/keyval"
-	r.own.tag = strings.NewReplacer("~", "-", "+", "-").Replace(r.version)
+	r.own.tag = r.imageTag()
 	files := append(baseTree(),
 		dir("home", 0o755, 0), dir("usr/bin", 0o755, 0), dir(imageHome[1:], 0o700, imageUser), dir(imageData[1:], 0o700, imageUser),
 		file{name: "etc/passwd", mode: 0o644, data: []byte("root:x:0:0::/:/\nkeyval:x:65532:65532::" + imageHome + ":/\n")},

@@ -22,10 +22,13 @@ func main() {
 	flag.StringVar(&r.keyval, "keyval", "", "a keyval program that runs on this machine, to generate the manual")
 	flag.StringVar(&r.out, "out", filepath.Join("dist", "packages"), "output directory, relative to -root; its contents are deleted")
 	flag.BoolVar(&r.withEtcd, "etcd-image", false, "also build an image in etcd's shape, with the programs in dist/etcd")
+	chart := flag.String("chart", "", "only add the Helm chart to the output directory, with this repository for its image")
 	flag.Parse()
 	r.time = time.Unix(epoch, 0).UTC()
 	err := os.Chdir(*root)
-	if err == nil {
+	if err == nil && *chart != "" {
+		err = r.chart(*chart)
+	} else if err == nil {
 		err = r.make(flag.Args())
 	}
 	if err != nil {

@@ -33,6 +33,8 @@ Usage:
   keyval cert issue [flags] -client NAME DIR  issue a client certificate: NAME.crt and NAME.key
   keyval cert rotate [flags] DIR              replace the CA of a secured cluster without
                                               downtime; DIR is a member's data directory
+  keyval cert ca [flags] DIR                  print the CA certificate of a secured cluster,
+                                              for its clients; DIR is a member's data directory
 
 Flags for issue:
   -host HOST[,NAME...]     the host of the node's Raft address, followed by its other names,
@@ -101,6 +103,11 @@ func (p program) certCommand() *cli.Command {
 			Name:   "rotate",
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "endpoints"}, format.Flag()},
 			Action: action(p.certRotate),
+		},
+		{
+			Name:   "ca",
+			Flags:  []cli.Flag{format.Flag()},
+			Action: action(p.certCA),
 		},
 	})
 }
@@ -208,25 +215,46 @@ func (n *nodeHosts) Set(text string) error {
 // file names.
 func fileName(host string) string { return strings.ReplaceAll(host, ":", "_") }
 
+// securityFolder returns the certificates in the data directory that is the command's argument.
+func securityFolder(c *cli.Context) (authority.Folder, error) {
+	dir := c.Args().First()
+	if dir == "" {
+		return "", cmdline.Usagef("no data directory: use keyval cert %s [flags] DIR with a member's data directory", c.Command.Name)
+	}
+	f := authority.Folder(datadir.SecurityDir(dir))
+	if !f.Exists() {
+		if _, err := datadir.Inspect(dir); errors.Is(err, os.ErrPermission) {
+			return "", cmdline.Usagef("%w", err)
+		}
+		return "", cmdline.Usagef("%s does not belong to a secured cluster: specify a member's data directory", dir)
+	}
+	return f, nil
+}
+
+// certCA serves containers, whose image has no other program that prints a file.
+func (p program) certCA(c *cli.Context, o *output) error {
+	f, err := securityFolder(c)
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(f.CA())
+	if err != nil {
+		return fmt.Errorf("cannot read the CA certificate: %w: try another member", err)
+	}
+	return o.print(p.Stdout, strings.TrimSpace(string(text)), map[string]any{"pem": string(text)})
+}
+
 // rotateTimeout is enough for a cluster whose members all respond.
 const rotateTimeout = time.Minute
 
 // certRotate authenticates as the node whose data directory it is given. Anyone who can read that
 // directory already has the CA's key.
 func (p program) certRotate(c *cli.Context, o *output) error {
-	dir := c.Args().First()
-	if dir == "" {
-		return cmdline.Usagef("no data directory: use keyval cert rotate [flags] DIR with a member's data directory")
-	}
-	f := authority.Folder(datadir.SecurityDir(dir))
-	if !f.Exists() {
-		if _, err := datadir.Inspect(dir); errors.Is(err, os.ErrPermission) {
-			return cmdline.Usagef("%w", err)
-		}
-		return cmdline.Usagef("%s does not belong to a secured cluster: specify a member's data directory", dir)
+	f, err := securityFolder(c)
+	if err != nil {
+		return err
 	}
 	peers := membership.New(slog.New(slog.DiscardHandler))
-	var err error
 	if peers.HTTP, err = f.Client(); err != nil {
 		return err
 	}

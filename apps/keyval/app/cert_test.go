@@ -36,7 +36,7 @@ func TestCertCommands(t *testing.T) {
 		t.Errorf("got the files %q, want %q", files, want)
 	}
 	for _, c := range []struct{ line, want string }{
-		{"cert", "cert needs a command: init, issue, rotate; see keyval cert -h"},
+		{"cert", "cert needs a command: init, issue, rotate, ca; see keyval cert -h"},
 		{"cert isue ca", `unknown command "cert isue" (did you mean issue?)`},
 		{"cert init", "no directory: use keyval cert init [flags] DIR"},
 		{"cert init ca", "never overwritten"},
@@ -50,6 +50,8 @@ func TestCertCommands(t *testing.T) {
 		{"cert issue -host node2 nowhere", "create one with keyval cert init nowhere"},
 		{"cert issue -host node2:12000 ca", "expected a host without a port"},
 		{"cert issue -host node2,,x ca", `"" is not a host`},
+		{"cert ca", "no data directory: use keyval cert ca [flags] DIR"},
+		{"cert ca renewed", "does not belong to a secured cluster"},
 		{"cert rotate", "no data directory: use keyval cert rotate [flags] DIR"},
 		{"cert rotate ca", "does not belong to a secured cluster"},
 	} {

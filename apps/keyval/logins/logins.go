@@ -90,6 +90,14 @@ func Refresh(path string, l client.Login) error {
 	})
 }
 
+// makePrivate undoes what Kubernetes does to a private file when it applies a pod's fsGroup. The image
+// has no chmod.
+func makePrivate(path string) {
+	if info, err := os.Stat(path); err == nil && info.Mode() == 0o660 && fileowner.ID(info) == os.Geteuid() {
+		_ = os.Chmod(path, 0o600) // otherwise, reading the file reports its mode
+	}
+}
+
 // change updates the file atomically, under a lock that serializes concurrent updates.
 func change(path string, to func([]client.Login) []client.Login) (err error) {
 	path, err = client.LoginFile(path)
@@ -112,6 +120,7 @@ func change(path string, to func([]client.Login) []client.Login) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+	makePrivate(path)
 	all, err := client.ReadLogins(path)
 	if err != nil && !errors.Is(err, client.ErrNoLogin) {
 		return err

@@ -131,3 +131,21 @@ func TestRefresh(t *testing.T) {
 	}
 	refresh(login("1", "older", "https://c"), "https://a", "https://b")
 }
+
+func TestSaveRepairsModeFromFSGroup(t *testing.T) {
+	if os.PathSeparator != '/' {
+		t.Skip("files have no group here")
+	}
+	file := filepath.Join(t.TempDir(), "login.json")
+	keep(t, file, login("a", "first", "https://a"))
+	if err := os.Chmod(file, 0o660); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.ReadLogins(file); err == nil || !strings.Contains(err.Error(), "or keyval login") {
+		t.Errorf("got %v, want the advice to log in", err)
+	}
+	keep(t, file, login("b", "second", "https://b"))
+	if got, want := tokens(t, file), []string{"second", "first"}; !slices.Equal(got, want) {
+		t.Errorf("got the tokens %q, want %q", got, want)
+	}
+}

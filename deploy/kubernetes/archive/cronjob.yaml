@@ -19,6 +19,7 @@ spec:
             runAsUser: 65532
             runAsGroup: 65532
             fsGroup: 65532
+            fsGroupChangePolicy: OnRootMismatch
             seccompProfile:
               type: RuntimeDefault
           containers:
@@ -39,7 +40,7 @@ spec:
               resources:
                 # As much as a node, because it holds a copy of the data.
                 limits:
-                  memory: 1Gi
+                  memory: 2Gi
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true

@@ -6,12 +6,10 @@ spec:
   serviceName: keyval-peers
   replicas: 3
   # New nodes wait for each other to form a cluster, so they must start in parallel.
-  # Updates still replace one node at a time, and wait until each is ready.
+  # Updates replace one node at a time, but begin even if another is down: check first.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # Lets the other nodes learn a node's new address before the next one stops.
-  minReadySeconds: 5
   # Deleting or shrinking the StatefulSet by mistake loses no data.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -26,7 +24,7 @@ spec:
     spec:
       # Covers preStop, plus 30 seconds for the node to finish its requests and transfer
       # leadership.
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 70
       automountServiceAccountToken: false
       # Variables that Kubernetes derives from services, such as KEYVAL_PORT, are not keyval settings.
       enableServiceLinks: false
@@ -92,14 +90,17 @@ spec:
             # The volume needs room for a second copy of the data.
             # - name: KEYVAL_AUTO_REJOIN
             #   value: "true"
-            # A quarter of the memory limit. It applies to a new cluster; change that of a
+            # It must fit the memory limit. It applies to a new cluster; change that of a
             # running one with keyval settings quota_bytes=SIZE.
             - name: KEYVAL_INITIAL_QUOTA
               value: 256MiB
-            # The names by which clients reach a secured cluster through the service, and browsers
+            # The names by which clients reach a secured cluster's service and pods, and browsers
             # reach an open one. For an ingress, add its host as KEYVAL_ALLOWED_HOSTS.
             - name: KEYVAL_CERT_HOSTS
-              value: keyval,keyval.$(POD_NAMESPACE),keyval.$(POD_NAMESPACE).svc,keyval.$(POD_NAMESPACE).svc.cluster.local
+              value: "\
+                keyval,keyval.$(POD_NAMESPACE),keyval.$(POD_NAMESPACE).svc,keyval.$(POD_NAMESPACE).svc.cluster.local,\
+                $(POD_NAME).keyval-peers,$(POD_NAME).keyval-peers.$(POD_NAMESPACE),\
+                $(POD_NAME).keyval-peers.$(POD_NAMESPACE).svc.cluster.local"
             # A subdirectory of the volume, so that the node owns it and can keep it private.
             - name: KEYVAL_DIR
               value: /var/lib/keyval/node
@@ -132,17 +133,18 @@ spec:
             failureThreshold: 2
           lifecycle:
             preStop:
-              # Keep serving until no more traffic is routed here.
+              # Keep serving until DNS caches have the new address of the pod that was replaced
+              # before this one. Drains and parallel StatefulSets do not wait for minReadySeconds.
               sleep:
-                seconds: 5
-          # All keys are in memory: allow four times the quota. There is no CPU limit,
-          # because a throttled node loses leadership.
+                seconds: 30
+          # All keys are in memory: allow five times the quota, plus 512 MiB. There is no CPU
+          # limit, because a throttled node loses leadership.
           resources:
             requests:
               cpu: 500m
-              memory: 1Gi
+              memory: 2Gi
             limits:
-              memory: 1Gi
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,0 +1,1 @@
+../prometheus/keyval.rules.yml

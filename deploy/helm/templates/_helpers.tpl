@@ -1,0 +1,59 @@
+{{/* The name of the StatefulSet and the service, and the prefix of all other names. */}}
+{{- define "keyval.name" -}}
+{{ .Release.Name }}{{ if not (contains .Chart.Name .Release.Name) }}-{{ .Chart.Name }}{{ end }}
+{{- end }}
+
+{{- define "keyval.selector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
+{{- end }}
+
+{{/* An object's metadata besides its name. */}}
+{{- define "keyval.metadata" -}}
+namespace: {{ quote .Release.Namespace }}
+labels:
+  {{- include "keyval.selector" . | nindent 2 }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* The number of nodes that bootstrap the cluster. Scaling beyond it restarts no node. */}}
+{{- define "keyval.founders" -}}
+{{ min 3 .Values.replicas }}
+{{- end }}
+
+{{/* The addresses of those nodes. */}}
+{{- define "keyval.endpoints" -}}
+{{- $name := include "keyval.name" . -}}
+{{- range include "keyval.founders" . | int | until -}}
+{{ if . }},{{ end }}{{ $name }}-{{ . }}.{{ $name }}-peers.$(POD_NAMESPACE).svc:11000
+{{- end }}
+{{- end }}
+
+{{/* The fields that all pods share. */}}
+{{- define "keyval.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- if $value }}
+{{ $field }}: {{- toYaml $value | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers share. */}}
+{{- define "keyval.container" -}}
+image: "{{ .Values.image.repository }}{{ with .Values.image.tag | default .Chart.AppVersion }}:{{ . }}{{ end }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{/* The bytes in a size such as 1.5Gi, 2G or 256MiB. */}}
+{{- define "keyval.bytes" -}}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 0x100000 "Gi" 0x40000000 "Ti" 0x10000000000 -}}
+{{ mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[MGT]i?" .)) | int64 }}
+{{- end }}

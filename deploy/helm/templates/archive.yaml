@@ -1,0 +1,80 @@
+{{- $archive := .Values.archive }}
+{{- if $archive.enabled }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ include "keyval.name" . }}-archive
+  {{- include "keyval.metadata" . | nindent 2 }}
+spec:
+  replicas: 1
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ .Chart.Name }}-archive
+      app.kubernetes.io/instance: {{ quote .Release.Name }}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: {{ .Chart.Name }}-archive
+        app.kubernetes.io/instance: {{ quote .Release.Name }}
+    spec:
+      terminationGracePeriodSeconds: 30
+      {{- include "keyval.pod" . | nindent 6 }}
+      {{- with $archive.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      containers:
+        - name: archiver
+          {{- include "keyval.container" . | nindent 10 }}
+          args: [archive, run, {{ with $archive.keep }}-keep, {{ . }}, {{ end }}-recipient, $(RECIPIENT), $(ARCHIVE)]
+          {{- include "keyval.archiveEnv" . | nindent 10 }}
+          resources: {{- toYaml $archive.resources | nindent 12 }}
+          volumeMounts:
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: tmp
+          emptyDir: {}
+{{- if $archive.verify.enabled }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "keyval.name" . }}-archive-verify
+  {{- include "keyval.metadata" . | nindent 2 }}
+spec:
+  schedule: {{ quote $archive.verify.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      activeDeadlineSeconds: 21600
+      template:
+        spec:
+          restartPolicy: Never
+          {{- include "keyval.pod" . | nindent 10 }}
+          {{- with $archive.serviceAccountName }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
+          containers:
+            - name: verify
+              {{- include "keyval.container" . | nindent 14 }}
+              args: [archive, verify, -identity, /etc/keyval/archive/key, $(ARCHIVE)]
+              {{- include "keyval.archiveEnv" . | nindent 14 }}
+              {{- with (.Values.resources.limits).memory }}
+              resources:
+                limits:
+                  memory: {{ . }}
+              {{- end }}
+              volumeMounts:
+                - name: key
+                  mountPath: /etc/keyval/archive
+                  readOnly: true
+          volumes:
+            - name: key
+              secret:
+                secretName: {{ quote $archive.verify.existingSecret }}
+                defaultMode: 0440
+{{- end }}
+{{- end }}

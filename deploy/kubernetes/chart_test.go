@@ -1,0 +1,204 @@
+//go:build long
+
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/kustomize/api/provider"
+	"sigs.k8s.io/kustomize/api/resource"
+	"sigs.k8s.io/yaml"
+)
+
+// helm runs a command that needs no cluster.
+func helm(t *testing.T, line string) (string, error) {
+	t.Helper()
+	const program = "../../bin/tools/helm/bin/helm"
+	if _, err := os.Stat(program); err != nil {
+		t.Skipf("run make tools-helm: %v", err)
+	}
+	cmd := exec.Command(program, strings.Fields(line+" --kube-version=1.30.0")...)
+	cmd.Env = []string{"HOME=" + t.TempDir()}
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%w: %s%s", err, out, exit.Stderr)
+	}
+	return string(out), err
+}
+
+// render returns the objects of a release.
+func render(t *testing.T, release, flags string) []*resource.Resource {
+	t.Helper()
+	text, err := helm(t, "template "+release+" ../helm "+flags)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := provider.NewDefaultDepProvider().GetResourceFactory().SliceFromBytes([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// fields returns the scalars and empty maps of all objects by their paths, such as
+// "Service/keyval.spec.ports.0.name".
+func fields(t *testing.T, all []*resource.Resource) map[string]string {
+	t.Helper()
+	found := map[string]string{}
+	var walk func(path string, v any)
+	walk = func(path string, v any) {
+		if list, ok := v.([]any); ok {
+			for i, item := range list {
+				walk(fmt.Sprint(path, ".", i), item)
+			}
+		} else if object, _ := v.(map[string]any); len(object) > 0 {
+			for key, value := range object {
+				walk(path+"."+key, value)
+			}
+		} else {
+			found[path] = fmt.Sprint(v)
+		}
+	}
+	for _, r := range all {
+		object, err := r.Map()
+		if err != nil {
+			t.Fatal(err)
+		}
+		walk(r.GetKind()+"/"+r.GetName(), object)
+	}
+	return found
+}
+
+func TestChartAgreesWithKustomize(t *testing.T) {
+	for dirs, values := range map[string]string{
+		"open":             "secure=false",
+		"secured archive":  "existingSecret=keyval-join,archive.enabled=true",
+		"testdata/metrics": "existingSecret=keyval-join,podMonitor.enabled=true",
+	} {
+		t.Run(dirs, func(t *testing.T) {
+			want := map[string]string{}
+			for dir := range strings.FieldsSeq(dirs) {
+				maps.Copy(want, fields(t, kustomize(t, dir)))
+			}
+			all := render(t, "keyval", "--set "+values)
+			for _, r := range all {
+				if err := errors.Join(r.SetLabels(nil), r.SetNamespace("")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			got := fields(t, all)
+			// The chart tells releases apart, and has a PodMonitor in place of annotations.
+			ignored := []string{"app.kubernetes.io/instance", "PodMonitor/", "prometheus.io/"}
+			paths := maps.Clone(got)
+			maps.Copy(paths, want)
+			for path := range paths {
+				if got[path] != want[path] && !slices.ContainsFunc(ignored, func(s string) bool { return strings.Contains(path, s) }) {
+					t.Errorf("%s is %q in the chart, and %q with kustomize", path, got[path], want[path])
+				}
+			}
+		})
+	}
+}
+
+func TestChartAppliesValues(t *testing.T) {
+	if _, err := helm(t, "lint ../helm --strict -f testdata/values.yaml"); err != nil {
+		t.Error(err)
+	}
+	all := render(t, "shop", "-n stores -f testdata/values.yaml")
+	m := decode(t, all)
+	m.checkReferences(t)
+	const (
+		set      = "StatefulSet/shop-keyval.spec."
+		node     = set + "template.spec."
+		archiver = "Deployment/shop-keyval-archive.spec.template.spec."
+		verify   = "CronJob/shop-keyval-archive-verify.spec.jobTemplate.spec.template.spec."
+	)
+	got := fields(t, all)
+	for _, e := range m.set.Spec.Template.Spec.Containers[0].Env {
+		got[e.Name] = e.Value
+	}
+	for _, want := range [][2]string{
+		{set + "replicas", "5"},
+		{set + "volumeClaimTemplates.0.spec.storageClassName", "fast"},
+		{set + "volumeClaimTemplates.0.spec.resources.requests.storage", "50Gi"},
+		{set + "template.metadata.annotations.team", "shop"},
+		{node + "containers.0.image", "registry.example:5000/keyval:1.2.3"},
+		{node + "imagePullSecrets.0.name", "registry"},
+		{node + "nodeSelector.disk", "ssd"},
+		{node + "tolerations.0.key", "stores"},
+		{node + "priorityClassName", "high"},
+		{node + "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution.0.topologyKey", "rack"},
+		{node + "topologySpreadConstraints.0.topologyKey", "room"},
+		{node + "securityContext.runAsUser", ""},
+		{node + "volumes.0.secret.secretName", "shop-keyval-join"},
+		{"KEYVAL_BOOTSTRAP_EXPECT", "3"},
+		{"KEYVAL_LOG_STORE", "pebble"},
+		{"KEYVAL_INITIAL_QUOTA", "1.5GiB"},
+		{"KEYVAL_AUTO_REJOIN", "true"},
+		{"KEYVAL_MAX_WATCHES", "2000000"},
+		{"KEYVAL_LOG_FORMAT", "json"},
+		{archiver + "containers.0.args.3", "30d"},
+		{archiver + "containers.0.envFrom.0.secretRef.name", "bucket"},
+		{archiver + "serviceAccountName", "backups"},
+		{verify + "serviceAccountName", "backups"},
+		{verify + "containers.0.resources.limits.memory", "8Gi"},
+		{verify + "volumes.0.secret.secretName", "key"},
+		{"NetworkPolicy/shop-keyval.spec.ingress.0.from.1.ipBlock.cidr", "10.1.0.0/16"},
+		{"Secret/shop-keyval-join.metadata.namespace", "stores"},
+		{"Secret/shop-keyval-join.metadata.annotations.helm.sh/resource-policy", "keep"},
+		{"PodMonitor/shop-keyval.metadata.labels.release", "prometheus"},
+		{"PodMonitor/shop-keyval.spec.selector.matchLabels.app.kubernetes.io/instance", "shop"},
+		{"PrometheusRule/shop-keyval.metadata.labels.role", "alerts"},
+	} {
+		if got[want[0]] != want[1] {
+			t.Errorf("%s: got %q, want %q", want[0], got[want[0]], want[1])
+		}
+	}
+	if hosts, want := got["KEYVAL_CERT_HOSTS"], ".shop-keyval-peers.$(POD_NAMESPACE).svc.corp.example,kv.example"; !strings.HasSuffix(hosts, want) {
+		t.Errorf("got the hosts %s, want them to end with %s", hosts, want)
+	}
+	var rules any
+	text, err := os.ReadFile("../prometheus/keyval.rules.yml")
+	if err := errors.Join(err, yaml.Unmarshal(text, &rules)); err != nil || !reflect.DeepEqual(m.rules["spec"], rules) {
+		t.Errorf("the PrometheusRule differs from keyval.rules.yml (%v)", err)
+	}
+}
+
+func TestChartRejectsWrongValues(t *testing.T) {
+	const valid = "keyval --set existingSecret=join,"
+	for _, c := range []struct{ args, want string }{
+		{"shop -n stores", "kubectl -n stores create secret generic shop-keyval-join --from-file=token=join.token"},
+		{"shop --is-upgrade", "as at the installation"},
+		{"keyval --set joinToken=hunter2", "--set-file joinToken=join.token"},
+		{"1st --set secure=false", "choose another release name"},
+		{strings.Repeat("x", 31) + " --set secure=false", "choose another release name"},
+		{valid + "joinToken=hunter2", "set only one"},
+		{valid + "secure=false", "secure=false conflicts"},
+		{valid + "secure=null", "missing property"},
+		{valid + "replicas=2", "/replicas"},
+		{valid + "replicaCount=5", "replicaCount"},
+		{valid + "image.repository=registry.example/keyval:1.0", "/image/repository"},
+		{valid + "storage.size=10GB", "/storage/size"},
+		{valid + "logStore=inmem", "/logStore"},
+		{valid + "quota=100MB", "/quota"},
+		{valid + "quota=308MiB", "needs 2052Mi"},
+		{valid + "resources.limits.memory=2048m", "/resources/limits/memory"},
+		{valid + "resources.requests.memory=3G", "exceeds resources.limits.memory"},
+		{valid + "env.KEYVAL_DIR=/tmp", "the chart sets it"},
+		{valid + "env.KEYVAL_INMEM=true", "use the value logStore"},
+		{valid + "archive.enable=true", "/archive"},
+	} {
+		_, err := helm(t, "template ../helm --name-template "+c.args)
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want an error with %q and no secret", c.args, err, c.want)
+		}
+	}
+}
