@@ -271,7 +271,7 @@ func (s *session) printChanges(changes []api.Change, restores []api.Restore, pat
 			continue
 		}
 		if c := &changes[0]; patch {
-			patches = append(patches, changeHeading(c)+"\n"+unifiedDiff(c.Key, side{c.Before, c.Approximate}, side{kv: c.After}))
+			patches = append(patches, changeHeading(c)+"\n"+unifiedDiff(c.Key, side{kv: c.Before, unknown: c.Approximate}, side{kv: c.After}))
 		} else {
 			rows = append(rows, changeRow(c))
 		}
@@ -399,7 +399,7 @@ func diffCommand() *command {
 				return err
 			}
 			incomplete, err := s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {
-				return unifiedDiff(d.Key, side{d.Before, d.Unknown}, side{kv: d.After})
+				return unifiedDiff(d.Key, side{kv: d.Before, unknown: d.Unknown}, side{kv: d.After})
 			})
 			if incomplete {
 				s.note("warning: %s", missingDeletions)

@@ -7,7 +7,6 @@ package clientcmd
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -77,12 +76,15 @@ func (i *importer) compareHashes(ctx context.Context, options []client.ReadOptio
 	readers.SetLimit(compareReaders)
 	for n, key := range keys {
 		readers.Go(func() error {
-			kv, err := i.Get(ctx, key, options...)
-			if errors.Is(err, client.ErrNotFound) {
-				return nil
+			for page, err := range i.List(ctx, client.Key(key), options...) { // Get omits the lease
+				if err != nil {
+					return err
+				}
+				for _, kv := range page.Items {
+					found[n].exists, found[n].same = true, kv.Lease == "" && sha256.Sum256(kv.Value) == i.hashes.byKey[key]
+				}
 			}
-			found[n].exists, found[n].same = true, kv.Lease == "" && sha256.Sum256(kv.Value) == i.hashes.byKey[key]
-			return err
+			return nil
 		})
 	}
 	if err := readers.Wait(); err != nil {

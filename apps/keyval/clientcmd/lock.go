@@ -68,7 +68,7 @@ func lockCommand() *command {
 func ttlSetting(to *time.Duration) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "ttl", Arg: "TIME", NoEnv: true,
-		Usage: "how long the lock outlives this process if it dies, in whole seconds. Below 10s, the lock may be lost during a leader election",
+		Usage: "how long the lock outlives this process if it dies, in whole seconds. Below 5s, the lock may be lost while a frozen leader is replaced",
 		// Cap the TTL: a mistaken value of years would block other clients for that long.
 		Default: recipes.DefaultTTL.String(), Parse: cmdline.Duration(to, time.Second, 24*time.Hour),
 	}

@@ -17,6 +17,8 @@ func TestAPIRules(t *testing.T) { walk(t, "docs/reference/api.md", install, node
 
 func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md", install, node0) }
 
+func TestConfigFiles(t *testing.T) { walk(t, "docs/config-files.md", install, node0) }
+
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
 func TestArchive(t *testing.T) { walk(t, "docs/archive.md", install, node0) }
