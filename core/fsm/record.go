@@ -82,10 +82,10 @@ func keyValueOf(k *snapshotpb.Key) KeyValue {
 type record string
 
 func newRecord(key []byte, f fields) record {
-	return record(stringOf(appendRecord(make([]byte, 0, recordSize(key, f)), key, f)))
+	return record(stringOf(appendRecord(make([]byte, 0, recordLen(key, f)), key, f)))
 }
 
-func recordSize(key []byte, f fields) int {
+func recordLen(key []byte, f fields) int {
 	return uvarintLen(uint64(len(key))) + len(key) + uvarintLen(f.create) + uvarintLen(f.mod) +
 		uvarintLen(f.version) + uvarintLen(f.lease) + len(f.value)
 }
