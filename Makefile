@@ -470,7 +470,7 @@ DEPLOY_TOOLS := $(CURDIR)/bin/tools/deploy
 .PHONY: tools-deploy
 tools-deploy: ## install actionlint and docker-compose from conda-forge: needs micromamba
 	@[ -x $(DEPLOY_TOOLS)/bin/actionlint ] && [ -x $(DEPLOY_TOOLS)/bin/docker-compose ] || \
-		micromamba create -q -y -p $(DEPLOY_TOOLS) --override-channels -c conda-forge actionlint docker-compose
+		micromamba create -q -y -p $(DEPLOY_TOOLS) --override-channels -c conda-forge actionlint==1.7.12 docker-compose==5.5.1
 
 .PHONY: tools-prometheus
 tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests
@@ -487,7 +487,7 @@ KUBERNETES := 1.34.3
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
-HELM_VERSION := XXX
+HELM_VERSION := 4.2.0
 
 .PHONY: tools-helm
 tools-helm: ## install Helm from conda-forge, for the chart's tests: needs micromamba

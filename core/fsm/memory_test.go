@@ -89,7 +89,8 @@ func TestDrainFreesWhatItHasWritten(t *testing.T) {
 			flushHistory(t, s)
 		}
 		want, sn, blocks := snapshotOf(t, s), s.Snapshot(), 0
-		written := weak.Make(s.addressOf(numbered(5)))
+		// The pin shares its last block of the history with the changes of the first keys.
+		written := weak.Make(s.addressOf(numbered(blockChanges + 5)))
 		var got bytes.Buffer
 		_, err := sn.Drain(writerFunc(func(b []byte) (int, error) {
 			if blocks++; blocks == test.changeAt {

@@ -422,7 +422,7 @@ func TestJournalSearchMatchesScan(t *testing.T) {
 	s, r := forgetful(t, 1<<20), rand.New(rand.NewPCG(1, 1))
 	skipped := 0
 	for range 200 {
-		s.churn(r, 500, 50)
+		s.churn(r, 500, 100)
 		for _, q := range s.journal.classes {
 			if q.len == 0 {
 				continue

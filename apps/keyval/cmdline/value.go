@@ -83,7 +83,7 @@ func Time(s string) (time.Duration, error) {
 	}
 	const most = uint64(math.MaxInt64 / time.Second)
 	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil && !errors.Is(err, strconv.ErrRange) {
+	if err != nil && (s == "" || strings.Trim(s, "0123456789") != "") {
 		return 0, errors.New("expected a number and a unit, such as 500ms, 1s or 2m, or whole seconds")
 	}
 	return time.Duration(min(n, most)) * time.Second, nil //nolint:gosec // most fits
