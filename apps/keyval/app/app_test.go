@@ -241,7 +241,10 @@ func TestEverySetting(t *testing.T) {
 		if s.Default == "" {
 			continue
 		}
-		if got := invoke(nil, "-"+s.Name+"="+s.Default, "./d"); got.cfg == nil || !reflect.DeepEqual(*got.cfg, defaults()) {
+		// Even at their defaults, these keep snapshots from following the size of the state.
+		fixes := s.Name == "snapshot-interval" || s.Name == "snapshot-threshold" || s.Name == "trailing-logs"
+		got = invoke(nil, "-"+s.Name+"="+s.Default, "./d")
+		if got.cfg == nil || got.cfg.Raft != defaults().Raft || reflect.DeepEqual(*got.cfg, defaults()) == fixes {
 			t.Errorf("-%s=%s, which is the default: got %+v", s.Name, s.Default, got)
 		}
 	}

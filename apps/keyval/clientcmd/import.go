@@ -31,7 +31,7 @@ fit, import asks for -format. The input may be compressed with gzip or zstd, and
 Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
 they would become permanent. If an import fails or is interrupted, run the same command again to finish it.
 
-With -prefix, import compares the file with the keys under the prefix, and writes only the differences.
+With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
 It writes up to max_operations keys and 4MiB at one revision, and warns if there are more. It lists the
 keys that it added or changed and those that the file lacks, and prints the command that undoes it. Only
 -dry-run shows values. See docs/config-files.md.

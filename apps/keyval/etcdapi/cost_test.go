@@ -44,7 +44,7 @@ var costCalls = []struct {
 	{request: `GET /key/anna/1?at_revision=OLD`},
 	{request: `GET /key/anna/1?at_revision=PAST`},
 	{request: `GET /keys?prefix=anna/`},
-	{request: `GET /keys?prefix=anna&delimiter=/`},
+	{request: `GET /keys?prefix=anna/&delimiter=/&keys_only=true`},
 	{request: `GET /keys?prefix=anna/&newest_before=OLD`},
 	{request: `GET /keys?prefix=anna/&rev=OLD&limit=2`},
 	{request: `GET /keys?prefix=anna/&rev=OLD&count_only=true`},
@@ -206,7 +206,7 @@ func (c *costTrial) do(request string) {
 	r, w := httptest.NewRequestWithContext(c.t.Context(), parts[0], "http://localhost"+parts[1], strings.NewReader(parts[2])), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+c.token)
 	if c.at.server.Handler(c.at.server.HTTP).ServeHTTP(w, r); w.Code >= 300 || strings.Contains(w.Body.String(), `"error"`) {
-		c.t.Fatalf("%s: got %d %s", request, w.Code, w.Body)
+		c.t.Errorf("%s: got %d %s", request, w.Code, w.Body)
 	}
 }
 
