@@ -45,7 +45,7 @@ var costCalls = []struct {
 	{request: `GET /key/anna/1?at_revision=PAST`},
 	{request: `GET /keys?prefix=anna/`},
 	{request: `GET /keys?prefix=anna/&delimiter=/&keys_only=true`},
-	{request: `GET /keys?prefix=anna/&newest_before=OLD`},
+	{request: `GET /keys?prefix=anna/&newest_before=OLD&keys_only=true`},
 	{request: `GET /keys?prefix=anna/&rev=OLD&limit=2`},
 	{request: `GET /keys?prefix=anna/&rev=OLD&count_only=true`},
 	{request: `GET /keys?prefix=anna/&at_revision=PAST`},
@@ -165,6 +165,7 @@ func newCostTrial(t *testing.T, scale int) *costTrial {
 	c.past = c.fill("anna/", 5, 0)
 	c.fill("adam/", 500*scale, 0)
 	c.change(command.Compact(c.fill("anna/", 4, 0)))
+	c.fill("anna/", 1, 0) // etcd's API reads this revision as OLD
 	c.old = c.fill("anna/", 3, 0)
 	for i := range uint64(scale) {
 		var others []*commandpb.Command
