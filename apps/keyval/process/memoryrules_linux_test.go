@@ -155,7 +155,7 @@ func (c *fullCluster) install(nth int) {
 		var all api.Timeline
 		err := away.getJSON("/timeline", &all)
 		if err == nil && !slices.ContainsFunc(all.Events, func(e api.TimelineEvent) bool {
-			return e.Kind == api.KindSnapshotInstalled && e.Node == away.id && !e.Time.Before(returned)
+			return e.Kind == api.KindSnapshotInstalled && e.Node == away.id && !e.At.Before(returned)
 		}) {
 			err = errors.New("it has not")
 		}
