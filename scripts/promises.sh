@@ -15,6 +15,13 @@ broken=0
 # These are the newest versions that the program writes and reads, so they increase.
 allowed='\(command.Version\|datadir.Format\): value changed'
 
+# These accept every request that they accepted before: a body of any bytes, and a number in a query.
+cat >"$old/compatible" <<'END'
+PUT /key/{key} added a schema to the media type `application/octet-stream` of the request body
+POST /stream added a schema to the media type `application/vnd.keyval.stream` of the request body
+GET /watch for the `query` request parameter `since`, the `type` was changed from `string` to `string, integer`
+END
+
 # A type that moved to another module leaves an alias, which is the same type for its
 # users. apidiff compares where types are declared, so a line that reports only that is
 # ignored. The moved type itself is compared with its old form in its new module.
@@ -69,7 +76,7 @@ for commit in "$@"; do
 		fi
 	done
 
-	"$tools/oasdiff" breaking --fail-on WARN "$old/$commit/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
+	"$tools/oasdiff" breaking --fail-on WARN --err-ignore "$old/compatible" "$old/$commit/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
 
 	(cd "$old/$commit" && "$go" build -o "$old/then" "$package")
 	command_lines "$old/then" >"$old/had"

@@ -108,7 +108,7 @@ func commands(f fence) (all []command, err error) {
 		output, isOutput := strings.CutPrefix(line, prints)
 		switch {
 		case quoting:
-			all[len(all)-1].text += "\n" + line
+			all[len(all)-1].text += "\n" + f.lines[i] // with its indentation
 		case line == "" && !continued:
 		case isOutput && len(all) == 0:
 			return nil, fmt.Errorf("line %d: output before any command", f.line+i)
