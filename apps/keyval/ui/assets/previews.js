@@ -33,15 +33,16 @@ export async function loadPreviews(entries, folder, known, signal) {
     if (item && !all.has(item.key)) all.set(item.key, { revision: item.revision, ...describe(item.value) })
   }
   const addChanges = async (/** @type {Entry[]} */ some, /** @type {number} */ limit) => {
-    const range = { from: some[0].key, to: `${some[some.length - 1].key}\0` }
     // Without the history, a preview still has its revision.
-    for (const change of await changesUntil(range, Math.max(...some.map((e) => e.revision)), limit, signal).catch(() => [])) {
+    for (const change of await changesUntil(rangeOf(some), Math.max(...some.map((e) => e.revision)), limit, signal).catch(() => [])) {
       const preview = all.get(change.key)
       if (preview?.revision === change.revision) preview.change = change
     }
   }
   if (folder !== null && stale.length > 2) {
-    for (const item of await listValues(folder, entries.length, signal)) addValue(item)
+    for (const run of runsOfKeys(entries).filter((keys) => keys.some((e) => !all.has(e.key))).slice(0, singleReads)) {
+      for (const item of await listValues(rangeOf(run), run.length, signal)) addValue(item)
+    }
     await addChanges(stale, 500)
   }
   for (const entry of stale.filter((e) => !all.get(e.key)?.change).slice(0, singleReads)) {
@@ -49,6 +50,23 @@ export async function loadPreviews(entries, folder, known, signal) {
     await addChanges([entry], 1)
   }
   return all
+}
+
+/** @param {Entry[]} keys sorted */
+const rangeOf = (keys) => ({ from: keys[0].key, to: `${keys[keys.length - 1].key}\0` })
+
+/**
+ * Splits a listing at its folders, whose values must not be read.
+ * @param {Entry[]} entries
+ */
+function runsOfKeys(entries) {
+  /** @type {Entry[][]} */
+  const runs = [[]]
+  for (const entry of entries) {
+    if (entry.folder) runs.push([])
+    else runs[runs.length - 1].push(entry)
+  }
+  return runs
 }
 
 /** @param {Bytes} value */

@@ -37,13 +37,13 @@ export async function listFolder(prefix, limit, signal) {
 const entryOf = (wire) => ({ folder: wire.version === 0, key: fromWire(wire.key, wire.encoding), revision: wire.mod_revision })
 
 /**
- * Like listFolder, with values. Large values end the list early.
- * @param {Bytes} prefix
+ * Lists keys with their values. Large values end the list early.
+ * @param {Range} range
  * @param {number} limit
  * @param {AbortSignal} signal
  * @returns {Promise<Item[]>}
  */
-export const listValues = async (prefix, limit, signal) => (await call(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}`, { signal })).items.map(itemOf)
+export const listValues = async (range, limit, signal) => (await call(`/keys?${query(range)}&limit=${limit}`, { signal })).items.map(itemOf)
 
 /**
  * @param {Range} range
