@@ -101,13 +101,19 @@ func failoverSummary(f *results) string {
 		for _, c := range stores {
 			s := selection{r.what, r.parts + " " + c.parts}
 			if gaps := f.sample(s, "gap-ms"); len(gaps) > 0 {
-				text += fmt.Sprintf(" %s ms, %.3g failed", strings.TrimSuffix(number(gaps.median()), ".0"), f.sample(s, "failed-calls").median())
+				text += fmt.Sprintf(" %s ms, %s failed", shortNumber(gaps.median()), shortNumber(f.sample(s, "failed-calls").median()))
 			}
 			text += " |"
 		}
 		text += "\n"
 	}
 	return text
+}
+
+// shortNumber is like number, without zeros at the end of a fraction.
+func shortNumber(v float64) string {
+	whole, fraction, _ := strings.Cut(number(v), ".")
+	return strings.TrimSuffix(whole+"."+strings.TrimRight(fraction, "0"), ".")
 }
 
 // fill returns the text of a file with each part between its <!-- NAME --> and <!-- end -->.
