@@ -24,7 +24,7 @@ var checkedStores = []struct {
 }{
 	{"bolt", "", "raft.db", boltstore.Open},
 	{"wal", "segment=64KiB", "*.wal", walstore.Open},
-	{"pebble", "memtable=1MiB", "pebble/*.log", pebblestore.Open},
+	{"pebble", "", "pebble/*.log", pebblestore.Open},
 }
 
 // openChecked opens a store in a new directory, and returns that.

@@ -7,7 +7,7 @@
 //
 // Settings, as in -log-store=pebble:memtable=32MiB,cache=16MiB:
 //
-//   - memtable=SIZE (default 4MiB): how much is held in memory before it is written to a
+//   - memtable=SIZE (default 1MiB): how much is held in memory before it is written to a
 //     table. pebble keeps up to four write-ahead logs of that size for reuse, regardless
 //     of the log's size. Keep it above twice the size of an append, or each one costs a
 //     table, a new write-ahead log and their syncs.

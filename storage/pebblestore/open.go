@@ -26,9 +26,8 @@ const (
 	treeName  = "pebble"
 	draftName = "pebble.new"
 
-	// A batch of over half a memtable gets a table and a write-ahead log of its own. This size keeps
-	// that from happening to values of up to 1 MiB.
-	defaultMemtable = 4 << 20
+	// A larger memtable suits large entries, but slows down small ones.
+	defaultMemtable = 1 << 20
 	defaultCache    = 8 << 20
 
 	// retryPause slows the retries of background work whose files are gone or damaged, until the store is closed.

@@ -22,8 +22,8 @@ func TestSpaceIsReclaimed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			s := openStore(t, dir, logstore.Options{Arg: "memtable=1MiB"}) // the write-ahead logs stay small
-			random := rand.NewChaCha8([32]byte{})                          // incompressible data
+			s := openStore(t, dir, logstore.Options{})
+			random := rand.NewChaCha8([32]byte{}) // incompressible data
 			for next := uint64(1); next <= most; {
 				logs := make([]*raft.Log, 50)
 				for i := range logs {
@@ -65,7 +65,7 @@ func storeLarge(t *testing.T, s *Store, first, last uint64) {
 }
 
 func TestLargeEntriesShareTables(t *testing.T) {
-	s := openStore(t, t.TempDir(), logstore.Options{})
+	s := openStore(t, t.TempDir(), logstore.Options{Arg: "memtable=4MiB"})
 	storeLarge(t, s, 1, 20)
 	if got := s.db.Metrics().Flush.Count; got > 10 {
 		t.Errorf("20 entries took %d flushes, want at most 10", got)
@@ -73,7 +73,7 @@ func TestLargeEntriesShareTables(t *testing.T) {
 }
 
 func TestTruncationDoesNotRewriteTheLog(t *testing.T) {
-	s := openStore(t, t.TempDir(), logstore.Options{})
+	s := openStore(t, t.TempDir(), logstore.Options{Arg: "memtable=4MiB"})
 	s.reclaimer.close() // the test takes its place
 	for first := uint64(1); first <= 40; first += 2 {
 		storeLarge(t, s, first, first+1)
@@ -95,7 +95,7 @@ func TestTruncationDoesNotRewriteTheLog(t *testing.T) {
 	for _, level := range s.db.Metrics().Levels {
 		rewritten += level.TableBytesCompacted
 	}
-	if rewritten > defaultMemtable {
+	if rewritten > 4<<20 {
 		t.Errorf("compactions rewrote %d bytes, want at most a memtable", rewritten)
 	}
 }
