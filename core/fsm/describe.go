@@ -81,7 +81,7 @@ func (d *Description) read(r io.Reader, visit func(kind byte, raw []byte) error)
 
 // leaseMemory is what a lease takes with the set of its keys, and with the leader's timer. The quota
 // counts only leaseBytes of that.
-const leaseMemory = 256
+const leaseMemory = 320
 
 // Footprint estimates the memory that the state takes with its history, but without its [Upload].
 func (s *State) Footprint() uint64 {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -349,21 +348,15 @@ func BenchmarkJournal(b *testing.B) {
 // its own, and reports the heap with and without the journal.
 func BenchmarkMemoryOfTimes(b *testing.B) {
 	const keys = 1_000_000
-	heap := func() float64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return float64(m.HeapAlloc)
-	}
 	for _, version := range []uint32{version7, newest} {
 		b.Run(fmt.Sprintf("version=%d", version), func(b *testing.B) {
 			for b.Loop() {
-				before, s, value := heap(), New(), make([]byte, 32)
+				before, s, value := liveHeap(), New(), make([]byte, 32)
 				for i := range uint64(keys) {
 					put := command.Write(command.Put(fmt.Appendf(nil, "key/%012d", i), value))
 					s.ApplyEntry(Entry{Index: i + 1, Version: version, Time: epoch.Add(time.Duration(i) * time.Millisecond), Commands: []*pb.Command{put}}, nil)
 				}
-				b.ReportMetric((heap()-before)/keys, "B/key")
+				b.ReportMetric((liveHeap()-before)/keys, "B/key")
 				b.ReportMetric(float64(s.JournalSize())/keys, "journal-B/key")
 			}
 		})

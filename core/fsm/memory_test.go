@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"testing"
+	"time"
 	"unsafe"
 	"weak"
 
@@ -140,5 +141,34 @@ func TestLargePinIsUrgent(t *testing.T) {
 		if sn.Urgent() != test.want || view.Urgent() != test.want {
 			t.Errorf("%s: got %t for a snapshot and %t for a view, want %t", test.name, sn.Urgent(), view.Urgent(), test.want)
 		}
+	}
+}
+
+func liveHeap() float64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // empties the pools
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
+}
+
+// The check before a restore relies on the footprint, and the quota counts only a part of each lease.
+func TestFootprintCoversLeases(t *testing.T) {
+	const leases, timer = 20_000, 100 // the leader's timer takes that many bytes, outside the state
+	before, s := liveHeap(), withoutPast(t)
+	var grants []*pb.Command
+	for i := range leases {
+		id := uint64(i)*7919%leases + 1<<40
+		grants = append(grants, command.GrantLeaseWithID(id, time.Hour), command.Write(command.PutLeased([]byte(numbered(i)), nil, id)))
+	}
+	for _, r := range s.ApplyEntry(Entry{Index: s.index + 1, Term: s.term, Version: command.Version, Commands: grants}, nil) {
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+	}
+	flushHistory(t, s)
+	used := (liveHeap()-before)/leases + timer
+	if got := float64(s.Footprint()) / leases; got < used {
+		t.Errorf("got a footprint of %.0f bytes for a lease and its key, want at least the %.0f that they use", got, used)
 	}
 }
