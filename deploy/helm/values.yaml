@@ -20,7 +20,8 @@ existingSecret: ""
 certHosts: []
 clusterDomain: cluster.local
 
-# Each node's volume. Kubernetes refuses to change these after the installation.
+# Each node's volume: allow four times the quota, plus 1 GiB. Kubernetes refuses to change these
+# after the installation.
 storage:
   size: 10Gi
   # The default is the cluster's default class.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/kustomize/api/provider"
 	"sigs.k8s.io/kustomize/api/resource"
 	"sigs.k8s.io/yaml"
@@ -25,7 +26,7 @@ func helm(t *testing.T, line string) (string, error) {
 	if _, err := os.Stat(program); err != nil {
 		t.Skipf("run make tools-helm: %v", err)
 	}
-	cmd := exec.Command(program, strings.Fields(line+" --kube-version=1.30.0")...)
+	cmd := exec.Command(program, strings.Fields(line)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -37,7 +38,7 @@ func helm(t *testing.T, line string) (string, error) {
 // render returns the objects of a release.
 func render(t *testing.T, release, flags string) []*resource.Resource {
 	t.Helper()
-	text, err := helm(t, "template "+release+" ../helm "+flags)
+	text, err := helm(t, "template "+release+" ../helm --kube-version=1.30.0 "+flags)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,6 +130,7 @@ func TestChartAppliesValues(t *testing.T) {
 		{set + "replicas", "5"},
 		{set + "volumeClaimTemplates.0.spec.storageClassName", "fast"},
 		{set + "volumeClaimTemplates.0.spec.resources.requests.storage", "50Gi"},
+		{set + "template.metadata.labels.app.kubernetes.io/name", "keyval-shop"}, // the job, which the alerts match
 		{set + "template.metadata.annotations.team", "shop"},
 		{node + "containers.0.image", "registry.example:5000/keyval:1.2.3"},
 		{node + "imagePullSecrets.0.name", "registry"},
@@ -172,6 +174,37 @@ func TestChartAppliesValues(t *testing.T) {
 	}
 }
 
+// A service must not lead to the nodes of another cluster in its namespace.
+func TestChartKeepsClustersApart(t *testing.T) {
+	clusters := []*manifests{read(t, "open")}
+	for _, release := range []string{"shop", "keyval-shop"} {
+		clusters = append(clusters, decode(t, render(t, release, "--set secure=false")))
+	}
+	for _, m := range clusters {
+		for _, other := range clusters {
+			for _, s := range other.services {
+				if other != m && labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(m.set.Spec.Template.Labels)) {
+					t.Errorf("the service %s selects the pods of %s", s.Name, m.set.Name)
+				}
+			}
+		}
+	}
+}
+
+func TestChartNotes(t *testing.T) {
+	const keyval = "  kubectl -n stores exec shop-keyval-0 -- keyval "
+	out, err := helm(t, "install shop ../helm --dry-run=client -n stores --set existingSecret=join,replicas=5")
+	_, notes, _ := strings.Cut(out, "\nNOTES:")
+	for _, want := range []string{
+		"rollout status statefulset/shop-keyval --timeout=30s &&\n  " + keyval + "status -all\n",
+		"For replicas=3:\n\n" + keyval + "members remove shop-keyval-4\n" + keyval + "members remove shop-keyval-3\n\n",
+	} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("got %s, %v, want notes with\n%s", notes, err, want)
+		}
+	}
+}
+
 func TestChartRejectsWrongValues(t *testing.T) {
 	const valid = "keyval --set existingSecret=join,"
 	for _, c := range []struct{ args, want string }{
@@ -195,6 +228,11 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		{valid + "env.KEYVAL_DIR=/tmp", "the chart sets it"},
 		{valid + "env.KEYVAL_INMEM=true", "use the value logStore"},
 		{valid + "archive.enable=true", "/archive"},
+		{valid + "archive.keep=30", "/archive/keep"},
+		{valid + "archive.verify.schedule=daily", "/archive/verify/schedule"},
+		{valid + "certHosts={kv.example:443}", "/certHosts"},
+		{valid + "podMonitor.enabled=true --set-json networkPolicy.scrapers=[]", "/networkPolicy/scrapers"},
+		{valid + "networkPolicy.extraClients[0].namespace=shop", "namespace"},
 	} {
 		_, err := helm(t, "template ../helm --name-template "+c.args)
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {

@@ -3,8 +3,16 @@
 {{ .Release.Name }}{{ if not (contains .Chart.Name .Release.Name) }}-{{ .Chart.Name }}{{ end }}
 {{- end }}
 
+{{/*
+The label app.kubernetes.io/name. The kustomize folders select by this label alone, so a release beside
+them must not share it. The alerts need it to begin with keyval.
+*/}}
+{{- define "keyval.app" -}}
+keyval{{ if ne .Release.Name "keyval" }}-{{ .Release.Name }}{{ end }}{{ if ne .Chart.Name "keyval" }}-{{ .Chart.Name }}{{ end }}
+{{- end }}
+
 {{- define "keyval.selector" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/name: {{ include "keyval.app" . }}
 app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 

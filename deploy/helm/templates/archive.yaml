@@ -11,12 +11,12 @@ spec:
     type: Recreate
   selector:
     matchLabels:
-      app.kubernetes.io/name: {{ .Chart.Name }}-archive
+      app.kubernetes.io/name: {{ include "keyval.app" . }}-archive
       app.kubernetes.io/instance: {{ quote .Release.Name }}
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: {{ .Chart.Name }}-archive
+        app.kubernetes.io/name: {{ include "keyval.app" . }}-archive
         app.kubernetes.io/instance: {{ quote .Release.Name }}
     spec:
       terminationGracePeriodSeconds: 30
