@@ -50,6 +50,11 @@ func TestControllersRunChart(t *testing.T) {
 	w.awaitSame("Uninstall")
 	w.check()
 	r.verifyArchive()
+
+	r.must(helm.block("Uninstall", "bash") + helm.block("Uninstall", "text"))
+	if left := r.must("kubectl get pvc -o name"); left != "" {
+		t.Errorf("got the claims %s, want none", left)
+	}
 }
 
 // A release with another name and other values grows from one node to three. Its notes work.

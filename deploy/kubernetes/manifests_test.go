@@ -3,7 +3,10 @@
 package kubernetes
 
 import (
+	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,6 +98,33 @@ func (m *manifests) place(what string) any {
 	return nil
 }
 
+// codeBlocks returns the code in a language below a heading of the manual.
+func codeBlocks(t *testing.T, page, heading, language string) (all []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		all = append(all, m[1])
+	}
+	if all == nil {
+		t.Fatalf("%s has no %s under %q", page, language, heading)
+	}
+	return all
+}
+
+// repairPod returns the manual's repair.yaml.
+func repairPod(t *testing.T) (pod corev1.Pod) {
+	t.Helper()
+	if err := yaml.UnmarshalStrict([]byte(codeBlocks(t, "kubernetes.md", "Rejoin a node", "yaml")[0]), &pod); err != nil {
+		t.Fatal(err)
+	}
+	return pod
+}
+
 // Every reference between objects resolves. The API itself does not check that.
 func TestManifestReferencesResolve(t *testing.T) {
 	for _, dir := range []string{"open", "secured", "testdata/metrics"} {
@@ -156,16 +186,41 @@ func TestStoppingNodeOutlastsDNSCaches(t *testing.T) {
 	}
 }
 
-// This checks the settings that the simulated pods do not enforce.
-func TestNodesHaveNoPrivileges(t *testing.T) {
-	for _, dir := range []string{"open", "secured"} {
-		pod := read(t, dir).set.Spec.Template.Spec
-		c := pod.Containers[0].SecurityContext
-		if !*pod.SecurityContext.RunAsNonRoot || *c.AllowPrivilegeEscalation || c.Privileged != nil ||
-			!slices.Equal(c.Capabilities.Drop, []corev1.Capability{"ALL"}) || c.Capabilities.Add != nil ||
-			pod.SecurityContext.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault ||
-			*pod.AutomountServiceAccountToken || pod.HostNetwork || pod.HostPID {
-			t.Errorf("%s: nodes may do more than they need: %+v, %+v", dir, pod.SecurityContext, c)
+// Kubernetes begins a rollout even if a pod is down.
+func TestUpgradesCheckAllMembersFirst(t *testing.T) {
+	const check = "kubectl rollout status statefulset/keyval --timeout=30s &&\n  kubectl exec keyval-0 -- keyval status -all &&\n"
+	for _, page := range []string{"kubernetes.md", "helm.md"} {
+		for _, script := range codeBlocks(t, page, "Upgrade", "bash") {
+			if !strings.HasPrefix(script, check) {
+				t.Errorf("%s: got\n%swant it to begin with\n%s", page, script, check)
+			}
 		}
+	}
+}
+
+// This checks the settings that a restricted namespace requires, and the simulated pods do not enforce.
+func TestPodsHaveNoPrivileges(t *testing.T) {
+	archive := read(t, "archive")
+	for name, pod := range map[string]corev1.PodSpec{
+		"open":           read(t, "open").set.Spec.Template.Spec,
+		"secured":        read(t, "secured").set.Spec.Template.Spec,
+		"backup":         read(t, "backup").backup.Spec.JobTemplate.Spec.Template.Spec,
+		"backup-secured": read(t, "backup-secured").backup.Spec.JobTemplate.Spec.Template.Spec,
+		"archiver":       archive.archiver.Spec.Template.Spec,
+		"verification":   archive.backup.Spec.JobTemplate.Spec.Template.Spec,
+		"repair":         repairPod(t).Spec,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !*pod.SecurityContext.RunAsNonRoot || pod.SecurityContext.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault ||
+				*pod.AutomountServiceAccountToken || pod.HostNetwork || pod.HostPID {
+				t.Errorf("the pod may do more than it needs: %+v", pod)
+			}
+			for _, one := range slices.Concat(pod.InitContainers, pod.Containers) {
+				c := one.SecurityContext
+				if *c.AllowPrivilegeEscalation || c.Privileged != nil || !slices.Equal(c.Capabilities.Drop, []corev1.Capability{"ALL"}) || c.Capabilities.Add != nil {
+					t.Errorf("the container %s may do more than it needs: %+v", one.Name, c)
+				}
+			}
+		})
 	}
 }

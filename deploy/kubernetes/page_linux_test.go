@@ -18,7 +18,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 )
 
 // A reader follows a page of the manual. Without a control plane, it has a kubectl that implements only
@@ -37,31 +36,9 @@ type reader struct {
 	repaired string     // its log
 }
 
-// section returns the text below a heading.
-func (r *reader) section(heading string) string {
+func (r *reader) blocks(heading, language string) []string {
 	r.c.t.Helper()
-	page, err := os.ReadFile("../../docs/" + cmp.Or(r.page, "kubernetes.md"))
-	if err != nil {
-		r.c.t.Fatal(err)
-	}
-	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
-	if !found {
-		r.c.t.Fatalf("the page has no %q", heading)
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	return section
-}
-
-// blocks returns the code in a language below a heading.
-func (r *reader) blocks(heading, language string) (all []string) {
-	r.c.t.Helper()
-	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(r.section(heading), -1) {
-		all = append(all, m[1])
-	}
-	if all == nil {
-		r.c.t.Fatalf("%q has no %s", heading, language)
-	}
-	return all
+	return codeBlocks(r.c.t, cmp.Or(r.page, "kubernetes.md"), heading, language)
 }
 
 func (r *reader) block(heading, language string) string { return r.blocks(heading, language)[0] }
@@ -69,15 +46,6 @@ func (r *reader) block(heading, language string) string { return r.blocks(headin
 func (r *reader) save(name, text string) {
 	r.c.t.Helper()
 	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600); err != nil {
-		r.c.t.Fatal(err)
-	}
-}
-
-// saveRepairPod saves the page's repair.yaml.
-func (r *reader) saveRepairPod() {
-	r.c.t.Helper()
-	text := strings.ReplaceAll(r.block("Rejoin a node", "yaml"), "registry.example/keyval:VERSION", imageName)
-	if err := yaml.UnmarshalStrict([]byte(text), &r.repair); err != nil {
 		r.c.t.Fatal(err)
 	}
 }

@@ -68,7 +68,8 @@ func TestPage(t *testing.T) {
 	}
 	r.checkBackups()
 
-	r.saveRepairPod()
+	r.repair = repairPod(t)
+	r.repair.Spec.Containers[0].Image = imageName
 	if err := r.run("kubectl exec keyval-0 -- keyval members remove keyval-2"); err != nil {
 		t.Fatal(err)
 	}
