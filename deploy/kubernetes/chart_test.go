@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -156,6 +157,9 @@ func TestChartAppliesValues(t *testing.T) {
 		{"NetworkPolicy/shop-keyval.spec.ingress.0.from.1.ipBlock.cidr", "10.1.0.0/16"},
 		{"Secret/shop-keyval-join.metadata.namespace", "stores"},
 		{"Secret/shop-keyval-join.metadata.annotations.helm.sh/resource-policy", "keep"},
+		{"Secret/shop-keyval-join.data.token", base64.StdEncoding.EncodeToString([]byte(strings.Repeat("a", 52) + ".example"))},
+		{"PodMonitor/shop-keyval.spec.jobLabel", "app.kubernetes.io/name"},
+		{"PodMonitor/shop-keyval.spec.podMetricsEndpoints.0.port", "metrics"},
 		{"PodMonitor/shop-keyval.metadata.labels.release", "prometheus"},
 		{"PodMonitor/shop-keyval.spec.selector.matchLabels.app.kubernetes.io/instance", "shop"},
 		{"PrometheusRule/shop-keyval.metadata.labels.role", "alerts"},

@@ -87,6 +87,9 @@ func TestPackage(t *testing.T) {
 			s.await(single, "ls /var/log/keyval/audit.log && "+ready)
 			s.replacePackage(m, "new", m.reinstall)
 
+			// The removal also stops a backup that hangs.
+			s.do(single, "echo 'sleep 1h' >/opt/upload && systemctl start --no-block keyval-backup")
+			s.await(single, "pgrep -u keyval sleep")
 			s.do(single, s.documented(m.remove)+" "+m.flags, "...the data is still in /var/lib/keyval...")
 			s.do(single, "! pgrep -u keyval && test ! -e /usr/bin/keyval && find /etc/systemd -name 'keyval*'", "")
 			s.do(single, "ls /var/lib/keyval/keyval.json && grep ^KEYVAL_AUDIT_LOG /etc/keyval.env*")
@@ -96,13 +99,16 @@ func TestPackage(t *testing.T) {
 				s.do(single, s.documented("sudo apt purge keyval")+" -y", "...deleted the data in /var/lib/keyval...")
 				s.do(single, "ls -A /var/lib/keyval && find /etc -name 'keyval*'", "")
 				s.do(single, "ls /var/log/keyval/audit.log /var/lib/keyval-backup/*.backup /var/lib/keyval-archive/*")
+
+				s.do(single, "umount /var/lib/keyval && rmdir /var/lib/keyval && ln -s /opt /var/lib/keyval")
+				s.do(single, "dpkg -i /share/new/*.deb && dpkg --purge keyval && ls /opt/upload", "...the data is still in /opt...")
 			}
 		})
 	}
 }
 
 // checkSandboxes runs a script under the unit of each backup service. It must have a home and the files
-// that were given to keyval, but none of the node's.
+// that were given to keyval, but none of the node's. A job must survive SIGHUP; the archiver ignores it by itself.
 func (s *session) checkSandboxes() {
 	s.t.Helper()
 	s.do(single, `set -e
@@ -112,12 +118,13 @@ ls $secrets
 install -m 600 -o keyval /dev/null /opt/by-user
 install -m 640 -g keyval /dev/null /opt/by-group
 cat >/opt/check <<END
+test \$1 = keyval-archive || kill -HUP 0
 test -w ~
 cat /opt/by-user /opt/by-group
 for file in $secrets; do if head -c 0 \$file; then echo "can read \$file"; exit 1; fi; done
 END
 for unit in keyval-backup keyval-archive keyval-archive-verify; do
-	sed '/^Restart=/d; s/^Type=.*/Type=oneshot/; s|^ExecStart=.*|ExecStart=/bin/sh -e /opt/check|' \
+	sed -E "/^Restart=/d; s/^Type=.*/Type=oneshot/; s|^(ExecStart=(\S*nohup )?).*|\1/bin/sh -e /opt/check $unit|" \
 		/usr/lib/systemd/system/$unit.service >/run/systemd/system/$unit-check.service
 	systemctl start $unit-check
 done`)
