@@ -17,16 +17,22 @@ if ! getent passwd keyval >/dev/null; then
 	useradd --system --gid keyval --no-create-home --home-dir /var/lib/keyval --shell /usr/sbin/nologin keyval
 fi
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
-# systemd hides this directory from the archiver only if it exists when the archiver starts.
-exists /var/lib/keyval || install -d -m 700 -o keyval -g keyval /var/lib/keyval
+# systemd hides these directories from the archiver only if they exist when it starts.
+for dir in /var/lib/keyval /var/log/keyval; do
+	exists $dir || install -d -m 700 -o keyval -g keyval $dir
+done
 # If the settings were conffiles, dpkg would interrupt an upgrade to ask about a changed comment.
 for name in keyval.env keyval-backup.env keyval-archive.env; do
 	exists /etc/$name || install -m 600 /usr/share/keyval/$name /etc
 done
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	# Restart only this node: the operator decides the order of a rolling upgrade.
-	[ -z "$upgraded" ] || systemctl try-restart keyval.service keyval-archive.service
+	if [ -n "$upgraded" ]; then
+		# A stopping archiver needs the node, to fetch the newest entries.
+		systemctl try-restart keyval-archive.service
+		# Restart only this node: the operator decides the order of a rolling upgrade.
+		systemctl try-restart keyval.service
+	fi
 fi
 # Do not start on first install: the node would bootstrap its own cluster and could not join another.
 if [ -z "$upgraded" ]; then

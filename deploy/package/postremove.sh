@@ -20,13 +20,16 @@ purge)
 		# Its target may hold other files too.
 		echo "keyval: /var/lib/keyval was a link: the data is still in $(readlink -m /var/lib/keyval)"
 		rm /var/lib/keyval
-	elif [ -d /var/lib/keyval ]; then
+	elif has_data; then
 		# A mount point cannot be removed, so only a remaining file is a failure.
 		if ! errors=$(rm -rf /var/lib/keyval 2>&1) && [ -n "$(find /var/lib/keyval ! -type d)" ]; then
 			echo "$errors" >&2
 			exit 1
 		fi
 		echo "keyval: deleted the data in /var/lib/keyval"
+	else
+		rmdir /var/lib/keyval 2>/dev/null || true
+		echo "keyval: /var/lib/keyval had no data; data in any other directory remains"
 	fi
 	# An audit log may have to outlive the data.
 	if [ -d /var/log/keyval ] && ! rmdir /var/log/keyval 2>/dev/null; then

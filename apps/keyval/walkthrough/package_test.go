@@ -25,7 +25,7 @@ type packageManager struct {
 }
 
 var packageManagers = map[string]packageManager{
-	"deb": {"sudo apt install ./keyval_*_amd64.deb", "sudo apt remove keyval", "-y", "--reinstall", "--allow-downgrades"},
+	"deb": {"sudo apt install ./keyval_*_amd64.deb", "sudo apt remove keyval", "-y", "--reinstall", "--allow-downgrades -o Dpkg::Options::=--force-confold"},
 	// On Debian, rpm does not know what is installed.
 	"rpm": {"sudo rpm -U keyval-*.x86_64.rpm", "sudo rpm -e keyval", "--nodeps", "--replacepkgs", "--oldpackage"},
 }
@@ -70,7 +70,7 @@ func TestPackage(t *testing.T) {
 			s.installFrom(m, "new", "", "...systemctl enable --now keyval...")
 			s.do(single, "systemctl show -P ActiveState keyval", "inactive")
 			s.do(single, "systemd-analyze verify --man=no /usr/lib/systemd/system/keyval*", "")
-			s.do(single, "stat -c %a /etc/keyval*.env /var/lib/keyval", "600", "600", "600", "700")
+			s.do(single, "stat -c %a /etc/keyval*.env /var/{lib,log}/keyval", "600", "600", "600", "700", "700")
 			s.do(single, "ls /usr/share/{man/man1/keyval.1.gz,doc/keyval/copyright,bash-completion/completions/keyval}")
 			s.do(single, s.documented("sudo systemctl enable --now keyval")+" && "+ready)
 			s.do(single, "keyval put shop/currency EUR")
@@ -86,11 +86,12 @@ func TestPackage(t *testing.T) {
 			s.do(single, "systemctl kill --kill-who=main -s KILL keyval")
 			s.await(single, "ls /var/log/keyval/audit.log && "+ready)
 			s.replacePackage(m, "new", m.reinstall)
+			s.await(single, `journalctl -o cat | grep -E '^Stopping keyval(-archive)?\.service' | head -n 1 | grep archive`)
 
 			// The removal also stops a backup that hangs.
 			s.do(single, "echo 'sleep 1h' >/opt/upload && systemctl start --no-block keyval-backup")
 			s.await(single, "pgrep -u keyval sleep")
-			s.do(single, s.documented(m.remove)+" "+m.flags, "...the data is still in /var/lib/keyval...")
+			s.do(single, s.documented(m.remove)+" "+m.flags, "...enable them again...", "...the data is still in /var/lib/keyval...")
 			s.do(single, "! pgrep -u keyval && test ! -e /usr/bin/keyval && find /etc/systemd -name 'keyval*'", "")
 			s.do(single, "ls /var/lib/keyval/keyval.json && grep ^KEYVAL_AUDIT_LOG /etc/keyval.env*")
 			if name == "deb" {
@@ -100,8 +101,9 @@ func TestPackage(t *testing.T) {
 				s.do(single, "ls -A /var/lib/keyval && find /etc -name 'keyval*'", "")
 				s.do(single, "ls /var/log/keyval/audit.log /var/lib/keyval-backup/*.backup /var/lib/keyval-archive/*")
 
-				s.do(single, "umount /var/lib/keyval && rmdir /var/lib/keyval && ln -s /opt /var/lib/keyval")
-				s.do(single, "dpkg -i /share/new/*.deb && dpkg --purge keyval && ls /opt/upload", "...the data is still in /opt...")
+				const purge = "dpkg -i /share/new/*.deb && dpkg --purge keyval"
+				s.do(single, "umount /var/lib/keyval && "+purge, "...had no data...")
+				s.do(single, "ln -sT /opt /var/lib/keyval && "+purge+" && ls /opt/upload", "...the data is still in /opt...")
 			}
 		})
 	}
@@ -113,7 +115,8 @@ func (s *session) checkSandboxes() {
 	s.t.Helper()
 	s.do(single, `set -e
 node=/proc/$(systemctl show -P MainPID keyval)
-secrets="/var/lib/keyval/keyval.json $node/root/var/lib/keyval/keyval.json $node/environ"
+secrets="/var/lib/keyval/keyval.json $node/root/var/lib/keyval/keyval.json $node/environ /var/log/keyval/old.log"
+install -m 600 -o keyval /dev/null /var/log/keyval/old.log
 ls $secrets
 install -m 600 -o keyval /dev/null /opt/by-user
 install -m 640 -g keyval /dev/null /opt/by-group
@@ -168,4 +171,11 @@ END`)
 			s.checkSandboxes()
 		})
 	}
+	t.Run("machine that never had the old package", func(t *testing.T) {
+		s, m := bootInstalled(t, 1), packageManagers["deb"]
+		s.share(*oldPackages, "old")
+		s.do(single, "echo KEYVAL_ID=node7 >>/etc/keyval.env")
+		s.installFrom(m, "old", m.downgrade)
+		s.do(single, "grep node7 /etc/keyval.env")
+	})
 }
