@@ -226,6 +226,9 @@ func securityFolder(c *cli.Context) (authority.Folder, error) {
 		if _, err := datadir.Inspect(dir); errors.Is(err, os.ErrPermission) {
 			return "", cmdline.Usagef("%w", err)
 		}
+		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+			return "", cmdline.Usagef("%s does not exist: specify a member's data directory", dir)
+		}
 		return "", cmdline.Usagef("%s does not belong to a secured cluster: specify a member's data directory", dir)
 	}
 	return f, nil

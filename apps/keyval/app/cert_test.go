@@ -51,6 +51,7 @@ func TestCertCommands(t *testing.T) {
 		{"cert issue -host node2:12000 ca", "expected a host without a port"},
 		{"cert issue -host node2,,x ca", `"" is not a host`},
 		{"cert ca", "no data directory: use keyval cert ca [flags] DIR"},
+		{"cert ca missing", "missing does not exist"},
 		{"cert ca renewed", "does not belong to a secured cluster"},
 		{"cert rotate", "no data directory: use keyval cert rotate [flags] DIR"},
 		{"cert rotate ca", "does not belong to a secured cluster"},

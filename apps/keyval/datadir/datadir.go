@@ -207,7 +207,7 @@ func (d *Dir) explain(what string, err error) error {
 	}
 	fix := ""
 	if errors.Is(err, fs.ErrPermission) {
-		fix = ": make the user that runs keyval the owner of the directory and its contents, or use another directory"
+		fix = ": for a service's directory, use sudo -u USER; otherwise make the user that runs keyval the owner of the directory and its contents, or use another directory"
 	}
 	if errors.Is(err, syscall.EROFS) {
 		fix = ": use a writable directory; with the systemd unit add this one to ReadWritePaths, and in a container mount a volume"
