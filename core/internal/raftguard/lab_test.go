@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +75,7 @@ type node struct {
 	*raft.Raft
 	id      string
 	state   *register
+	freed   atomic.Uint64 // of setup.state
 	stop    func() error
 	guarded *Raft // nil if hashicorp/raft runs unmodified
 }
@@ -139,7 +141,7 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 			Raft: c, Address: wire.LocalAddr(), FSM: n.state, Store: s.store, Snapshots: s.snapshots,
 			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions, MayVote: s.mayVote,
 			Verify: func(r io.Reader) error { return new(register).read(r) }, OnLeaderCommit: func(uint64, uint64, time.Time) {},
-			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return s.state }, Yields: func() bool { return false },
+			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return s.state - n.freed.Load() }, Yields: func() bool { return false },
 			ScaleSnapshots: s.state > 0,
 		})
 		err = r.Start(l.Context())

@@ -52,7 +52,8 @@ type logSize struct {
 	due        uint64 // new bytes that make another snapshot due; 0 for no limit
 	overdue    chan struct{}
 
-	mean atomic.Uint64 // of the data in entries before the first mark; 0 until it is needed
+	mean    atomic.Uint64 // of the data in entries before the first mark; 0 until it is needed
+	awaited atomic.Uint64 // the highest scaled threshold since the newest snapshot; the state may have shrunk
 }
 
 func (s *logSize) add(logs []*raft.Log) {
@@ -262,8 +263,11 @@ func (s *sizedSink) Close() error {
 // further apart, or fewer if the entries are large. The remaining log reaches back to the previous
 // snapshot, in case the new one is damaged.
 func (r *Raft) limitTrailingLogs(index uint64) {
-	due, keep := r.snapshotBytes(), max(r.config.Raft.TrailingLogs, r.scaledThreshold()*5/4)
-	if behind, large := r.size.cover(index, due+due/4); large && due > 0 {
+	due, keep := r.snapshotBytes(), r.config.Raft.TrailingLogs
+	behind, large := r.size.cover(index, due+due/4)
+	// The size of entries from before the start is unknown, so only the configured number of those stays.
+	keep = max(keep, min(max(r.scaledThreshold(), r.size.awaited.Swap(0))*5/4, keep+r.LastIndex()-behind))
+	if large && due > 0 {
 		keep = min(keep, r.LastIndex()-behind)
 	}
 	if err := r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = keep }); err != nil {

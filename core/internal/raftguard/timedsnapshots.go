@@ -27,8 +27,12 @@ func (r *Raft) scaledThreshold() uint64 {
 
 // scaleThreshold keeps Raft's threshold in proportion to the state, until Raft stops.
 func (r *Raft) scaleThreshold() {
-	for await.Sleep(r.ctx, r.config.Raft.SnapshotInterval/4) {
-		entries := max(r.config.Raft.SnapshotThreshold, r.scaledThreshold())
+	for running := true; running; running = await.Sleep(r.ctx, r.config.Raft.SnapshotInterval/4) {
+		scaled := r.scaledThreshold()
+		if scaled > r.size.awaited.Load() {
+			r.size.awaited.Store(scaled)
+		}
+		entries := max(r.config.Raft.SnapshotThreshold, scaled)
 		if err := r.reload(func(c *raft.ReloadableConfig) { c.SnapshotThreshold = entries }); err != nil {
 			r.config.Logger.Warn("failed to adapt the snapshot threshold to the size of the state", "error", err)
 		}
