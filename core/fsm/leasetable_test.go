@@ -34,8 +34,24 @@ func TestLeaseTableMatchesModel(t *testing.T) {
 		if !slices.Equal(got, want) || table.count != len(model) {
 			t.Fatalf("got %v of %d, want %v of %d", got, table.count, want, len(model))
 		}
+		if len(want) > 0 && table.highestID() != slices.Max(want) {
+			t.Errorf("got the highest id %d, want %d", table.highestID(), slices.Max(want))
+		}
 		if len(table.pages) > 1+table.count/(pageLeases/4) || slices.ContainsFunc(table.pages, func(p []lease) bool { return cap(p) > pageLeases }) {
 			t.Errorf("%d leases take %d pages, or one is too large", table.count, len(table.pages))
 		}
+	}
+}
+
+func TestKeysOfLeaseShrink(t *testing.T) {
+	l := leases{keys: map[uint64][]slot{}}
+	for at := range slot(100) {
+		l.attach(at, 1)
+	}
+	for at := range slot(98) {
+		l.detach(at+1, 1)
+	}
+	if got := l.keys[1]; !slices.Equal(got, []slot{0, 99}) || cap(got) > 16 {
+		t.Errorf("got %v with a capacity of %d, want 0 and 99 with at most 16", got, cap(got))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -262,6 +263,29 @@ func TestPurgeShortensTheLogBeforeScrubbing(t *testing.T) {
 					t.Errorf("Scrub copied %d entries, want only the last", got)
 				}
 			})
+		})
+	}
+}
+
+// Timed snapshots of a large state wait for more entries, unless they are configured. A purge never waits.
+func TestLargeStateDelaysOnlyTimedSnapshots(t *testing.T) {
+	const threshold = 8192
+	for _, timing := range []Timing{{}, {SnapshotThreshold: threshold}, {SnapshotInterval: time.Minute}, {TrailingLogs: 100}} {
+		bubble(t, func(t *testing.T, net *network) {
+			cfg := net.config("n0")
+			cfg.Bootstrap, cfg.Timing = true, timing
+			n := net.start(cfg)
+			for _, key := range "abcdefghi" {
+				net.put(net.leader(), string(key), strings.Repeat("v", 1<<20))
+			}
+			time.Sleep(time.Minute)
+			scales := timing == Timing{}
+			if got := n.Status().SnapshotAfter; got > threshold != scales {
+				t.Errorf("%+v: a snapshot is due after %d entries; want more than %d: %t", timing, got, threshold, scales)
+			}
+			if scales {
+				net.awaitPurged(n, net.purge("a"))
+			}
 		})
 	}
 }

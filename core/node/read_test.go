@@ -252,6 +252,22 @@ func TestNewLeaderWaitsForItsFirstCommand(t *testing.T) {
 	})
 }
 
+// A sole voter needs no round, but after a restart it leads before it has applied its log.
+func TestReadIndexOfRestartedSoleVoter(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		n := net.cluster(1)[0]
+		net.put(n, "k", "v")
+		cfg, written := n.cfg, n.applied().index
+		net.kill(n)
+		cfg.Bootstrap, cfg.Store = false, slowStore{cfg.Store, 200 * time.Millisecond}
+		n = net.start(cfg)
+		net.await("the node to lead", n.leadsAlone)
+		if index, err := n.ReadIndex(t.Context()); index < written {
+			t.Errorf("got %d, %v, want at least %d", index, err, written)
+		}
+	})
+}
+
 // The target of a leadership transfer does not wait for the lease to end.
 func TestLeaseEndsWithAHandOver(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {

@@ -47,3 +47,19 @@ func TestCallsShareOneLeaderCheck(t *testing.T) {
 		}
 	})
 }
+
+// A new call proves that there was a leader between two checks.
+func TestNewCallRestartsLeaderCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var n askedNode
+		n.lost.Store(true)
+		c, ended := leaderCheck{node: &n}, make(chan struct{})
+		c.afterLost(func() {})
+		time.Sleep(maxLeaderMisses*leaderCheckInterval - time.Millisecond)
+		n.asked.Store(0)
+		c.afterLost(func() { close(ended) })
+		if <-ended; n.asked.Load() != maxLeaderMisses {
+			t.Errorf("the call has ended after %d checks, want %d", n.asked.Load(), maxLeaderMisses)
+		}
+	})
+}
