@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
@@ -369,5 +370,12 @@ func TestRenewalAtTheLastMoment(t *testing.T) {
 		}
 		time.Sleep(ttl / 2)
 		net.apply(leader, command.KeepLease(id))
+
+		batch := []*pb.Command{command.KeepLease(net.apply(leader, command.GrantLease(time.Hour)).ID), command.KeepLease(id)}
+		net.apply(leader, command.KeepLease(id))
+		time.Sleep(ttl - time.Millisecond)
+		if results, err := leader.ProposeAll(t.Context(), batch); err != nil || results[1].Err != nil {
+			t.Errorf("in a batch: got %+v, %v", results, err)
+		}
 	})
 }

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"io"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -268,4 +272,84 @@ func TestLeaseListingWaitsForMemory(t *testing.T) {
 		return len(r.GetLeases()) == leases
 	})
 	await(t, "the listing has released its memory", func() bool { return n.server.HTTP.ReserveMemory(t.Context(), math.MaxInt) })
+}
+
+// renewBatch serves renewals as if they had arrived together on a stream with ctx.
+func renewBatch(ctx context.Context, n *virtualNode, ids ...int64) (ttls []int64, late bool, err error) {
+	var batch []*renewal
+	for _, id := range ids {
+		batch = append(batch, &renewal{request: &pb.LeaseKeepAliveRequest{ID: id}, done: make(chan struct{})})
+	}
+	ctx = withCarrier(httptest.NewRequestWithContext(ctx, http.MethodPost, renewCall, nil))
+	ctx, giveUp := context.WithCancel(withCaller(ctx, n.server.newCaller(ctx)))
+	defer giveUp()
+	n.server.keepAll(ctx, batch, giveUp)
+	for _, r := range batch {
+		if r.err != nil {
+			return ttls, ctx.Err() != nil, r.err
+		}
+		ttls = append(ttls, r.answer.TTL)
+	}
+	return ttls, false, nil
+}
+
+func TestBatchOfRenewals(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+		leader := w.leader()
+		grant(t, leader, 1, 600)
+		grant(t, leader, 2, 3)
+		for _, n := range []*virtualNode{leader, w.follower(), leader} {
+			time.Sleep(2 * time.Second)
+			before, _ := leader.FindLease(2)
+			if got, _, err := renewBatch(t.Context(), n, 1, 2); !slices.Equal(got, []int64{600, 3}) {
+				t.Fatalf("at %s: got %v, %v, want 600 and 3", n.ID(), got, err)
+			}
+			if after, _ := leader.FindLease(2); after.Generation != before.Generation {
+				t.Errorf("at %s: the renewal went through the log", n.ID())
+			}
+		}
+		if got, _, err := renewBatch(t.Context(), leader, 1, 9, 2); !slices.Equal(got, []int64{600, 0, 3}) {
+			t.Errorf("with an unknown lease: got %v, %v, want 600, 0 and 3", got, err)
+		}
+		w.isolate(leader)
+		if got, late, err := renewBatch(t.Context(), leader, 1, 2); len(got) > 0 || !late {
+			t.Errorf("without a quorum: got %v, %v, want the stream to end in time for the shorter lease", got, err)
+		}
+	})
+}
+
+func TestBatchOfRenewalsChecksEachOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCostTrial(t, 1)
+		root := must[*pb.AuthenticateResponse](t)(pb.NewAuthClient(c.at.conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "secret"}))
+		asAnna := metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, c.token))
+		c.token = root.Token
+		c.do(`POST /v3/lease/grant {"ID":2,"TTL":60}`)
+		time.Sleep(10 * time.Second)
+		if got, _, err := renewBatch(asAnna, c.at, 1, 2); !slices.Equal(got, []int64{600}) || !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
+			t.Errorf("got %v, %v, want 600 and then a refusal", got, err)
+		}
+		if got, _, err := renewBatch(t.Context(), c.at, 2, 1); len(got) > 0 {
+			t.Errorf("without a token: got %v, %v, want a refusal", got, err)
+		}
+		if l, _ := c.at.FindLease(2); l.Remaining > 50*time.Second {
+			t.Errorf("root's lease has %v left, want at most 50s", l.Remaining)
+		}
+	})
+}
+
+// A batch is one proposal, and waits like any other while writes are held.
+func TestBatchOfRenewalsIsProposedTogether(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
+		n := w.leader()
+		grant(t, n, 1, 600)
+		var proposals atomic.Int64
+		n.server.HoldWrites = func() bool { return proposals.Add(1) > 1 }
+		if got, _, err := renewBatch(t.Context(), n, 1, 1, 1); len(got) != 3 {
+			t.Errorf("with one proposal: got %v, %v, want three answers", got, err)
+		}
+		if got, _, err := renewBatch(t.Context(), n, 1, 1); !errors.Is(err, rpctypes.ErrGRPCTimeout) {
+			t.Errorf("while writes are held: got %v, %v, want a timeout", got, err)
+		}
+	})
 }

@@ -129,45 +129,57 @@ func (t *Timers) revoke(ctx context.Context, due []countdown) bool {
 	return false
 }
 
-// onlyRenews reports whether c only renews a lease, with no answer to remember for idempotency.
-func onlyRenews(c *pb.Command) bool {
-	return c.GetKeepLease() != nil && c.GetSessionId() == 0 && len(c.GetIdempotencyKey()) == 0
+// OnlyRenewals reports whether commands only renew leases, with no answer to remember for idempotency.
+func OnlyRenewals(commands []*pb.Command) bool {
+	return len(commands) > 0 && !slices.ContainsFunc(commands, func(c *pb.Command) bool {
+		return c.GetKeepLease() == nil || c.GetSessionId() != 0 || len(c.GetIdempotencyKey()) > 0
+	})
 }
 
-// Suspend keeps the lease that c renews from expiring until release is called with the
-// proposal's error. If the leader has failed to serve the renewal, the timer restarts all the same,
+// Suspend keeps the leases of some renewals from expiring until release is called with the
+// proposal's error. If the leader has failed to serve a renewal, the timer restarts all the same,
 // so that the client has time to try again.
-func (t *Timers) Suspend(c *pb.Command) (release func(error)) {
-	clocks := &t.countdowns
-	d := clocks.beginRenewal(c.GetKeepLease().GetId())
+func (t *Timers) Suspend(renewals ...*pb.Command) (release func(error)) {
+	suspended := make([]*countdown, len(renewals))
+	for i, c := range renewals {
+		suspended[i] = t.countdowns.beginRenewal(c.GetKeepLease().GetId())
+	}
 	return func(err error) {
-		if d != nil {
-			clocks.endRenewal(d, err != nil && t.raft.State().Authorize(c) == nil)
+		for i, d := range suspended {
+			if d != nil {
+				t.countdowns.endRenewal(d, err != nil && t.raft.State().Authorize(renewals[i]) == nil)
+			}
 		}
 	}
 }
 
-// Renew restarts the timer of a lease without a log entry. A quorum confirms, after the renewal
+// Renew restarts the timers of leases without a log entry. A quorum confirms, after the renewals
 // arrived, that this node is the leader, so any later leader starts its timer after that and with
 // the full TTL: the log counts time only against inherited leases. Once the commits of earlier leaders
 // are applied, none of their revocations is still pending.
 //
-// done is false if c is no renewal, or must go through the log. In that case nothing was changed.
-func (t *Timers) Renew(ctx context.Context, c *pb.Command) (result fsm.Result, done bool, err error) {
-	id, clocks := c.GetKeepLease().GetId(), &t.countdowns
-	if !onlyRenews(c) || !clocks.settled(id) {
-		return fsm.Result{}, false, nil
+// The commands must pass [OnlyRenewals]. done is false if any of them needs the log. The caller then
+// proposes all of them, which takes one entry either way.
+func (t *Timers) Renew(ctx context.Context, renewals ...*pb.Command) (results []fsm.Result, done bool, err error) {
+	for _, c := range renewals {
+		if !t.countdowns.settled(c.GetKeepLease().GetId()) {
+			return nil, false, nil
+		}
 	}
 	if err := t.raft.Confirm(ctx); err != nil {
-		return fsm.Result{}, false, err
+		return nil, false, err
 	}
 	state := t.raft.State()
-	if err := state.Authorize(c); err != nil {
-		return fsm.Result{Revision: state.Revision(), Err: err}, true, nil
+	results = make([]fsm.Result, len(renewals))
+	for i, c := range renewals {
+		if results[i] = (fsm.Result{Revision: state.Revision(), Err: state.Authorize(c)}); results[i].Err != nil {
+			continue
+		}
+		// The timers may be those of an earlier term, or predate an upgrade.
+		id := c.GetKeepLease().GetId()
+		if _, inherited := state.LeaseInherited(id); inherited && logsInherited() || !t.countdowns.renew(id) {
+			return nil, false, nil
+		}
 	}
-	// The timers may be those of an earlier term, or predate an upgrade.
-	if _, inherited := state.LeaseInherited(id); inherited && logsInherited() || !clocks.renew(id) {
-		return fsm.Result{}, false, nil
-	}
-	return fsm.Result{Revision: state.Revision()}, true, nil
+	return results, true, nil
 }

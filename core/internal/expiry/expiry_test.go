@@ -1,7 +1,6 @@
 package expiry
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -147,15 +146,14 @@ func (l *fakeLog) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm
 func (l *fakeLog) renew(id uint64) error {
 	c, sent := command.KeepLease(id), time.Now()
 	release := l.timers.Suspend(c)
-	result, done, err := l.timers.Renew(l.t.Context(), c)
+	results, done, err := l.timers.Renew(l.t.Context(), c)
 	if !done && err == nil {
-		var results []fsm.Result
-		if results, err = l.ProposeAll(l.t.Context(), []*pb.Command{c}); err == nil {
-			result = results[0]
-		}
+		results, err = l.ProposeAll(l.t.Context(), []*pb.Command{c})
 	}
-	release(err)
-	if err = cmp.Or(err, result.Err); err == nil {
+	if release(err); err != nil {
+		return err
+	}
+	if err = results[0].Err; err == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.promised[id] = sent.Add(ttl)
@@ -249,15 +247,18 @@ func (l *fakeLog) wantAllExpire() {
 
 // A leader that cannot confirm that it leads promises nothing: its successor may have revoked the lease.
 func TestRenewalNeedsConfirmation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLog(t)
-		l.failAt = 1
-		l.lead()
-		l.apply(command.GrantLeaseWithID(1, ttl))
-		if _, done, err := l.timers.Renew(t.Context(), command.KeepLease(1)); done || err == nil {
-			t.Errorf("got %t, %v, want an error", done, err)
-		}
-	})
+	c := command.KeepLease(1)
+	for _, renewals := range [][]*pb.Command{{c}, {c, c}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLog(t)
+			l.failAt = 1
+			l.lead()
+			l.apply(command.GrantLeaseWithID(1, ttl))
+			if _, done, err := l.timers.Renew(t.Context(), renewals...); done || err == nil {
+				t.Errorf("%d renewals: got %t, %v, want an error", len(renewals), done, err)
+			}
+		})
+	}
 }
 
 // While a revocation fails, the lease ends and a restore brings it back. The timers learn of a restore
