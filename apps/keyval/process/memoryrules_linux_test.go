@@ -20,9 +20,11 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
+// The defaults test the fixed part of each rule, with the value size that wastes the most memory. make
+// memory-rules tests the factors.
 var (
-	memoryQuota = flag.Uint64("memory.quota", 48, "the quota in TestMemoryRules, in MiB")
-	memoryValue = flag.Int("memory.value", 1000, "the size of the values in TestMemoryRules, in bytes")
+	memoryQuota = flag.Uint64("memory.quota", 8, "the quota in TestMemoryRules, in MiB")
+	memoryValue = flag.Int("memory.value", 33_000, "the size of the values in TestMemoryRules, in bytes")
 )
 
 // streamingMemory is what docs/reference/backups.md allows a command that streams a backup, in addition to
@@ -51,7 +53,7 @@ func TestMemoryRules(t *testing.T) {
 		}
 	}
 	c.members(c.nodes...)
-	c.write(1)
+	c.churn(1)
 	backup := c.command("backup", "-timeout="+patience.String(), "during-writes")
 	c.write(1)
 	if backup.code(t) != 0 {
@@ -111,6 +113,14 @@ func (c *fullCluster) write(nth int) {
 	}
 }
 
+// churn repeats write until it has replaced the history and the journal, which the quota does not count.
+func (c *fullCluster) churn(nth int) {
+	c.t.Helper()
+	for written := uint64(0); written < 100<<20; written += c.quota / uint64(nth) {
+		c.write(nth)
+	}
+}
+
 // cutLogs makes the running nodes replace their logs with a snapshot.
 func (c *fullCluster) cutLogs() {
 	c.t.Helper()
@@ -147,7 +157,7 @@ func (c *fullCluster) install(nth int) {
 	c.cutLogs()
 	away := c.follower()
 	kill9(away)
-	c.write(nth)
+	c.churn(nth)
 	c.cutLogs()
 	returned := time.Now().Truncate(time.Millisecond)
 	away.start()
@@ -178,7 +188,7 @@ func (c *fullCluster) checkCommands() {
 	archiver.code(c.t)
 	changes := 64 << 20 / (*memoryValue + 64) // the default of history_bytes
 	c.checkCommand("restore -dry-run", c.command("restore", "-dry-run", "-timeout="+patience.String(), "full"), uint64(streamingMemory+changes*memoryPerChange))
-	limit := sizing.ForOperation(c.quota)
+	limit := 2*c.quota + 256<<20 // see docs/reference/backups.md
 	for _, line := range []string{"restore -dry-run -archive", "archive verify"} {
 		c.checkCommand(line, c.commandWith(memoryLimit(limit), append(strings.Fields(line), archive, "-timeout="+patience.String())...), limit)
 	}
