@@ -221,7 +221,7 @@ const debugAbout = `FILE is a tar.gz with each node's status, members, metrics a
 keyval doctor. It contains no keys, values or secrets; its README.txt lists the contents.
 
 FILE appears only when it is complete, and only you can read it. Use - to write to standard output.
-Without FILE, the archive goes to keyval-debug-TIME.tar.gz in the current directory, or in a new
+Without FILE, the output goes to keyval-debug-TIME.tar.gz in the current directory, or in a new
 temporary directory if the current one is in a source checkout.
 `
 
@@ -230,11 +230,11 @@ func debugCommand() *command {
 	var dir string
 	var profiled []string
 	cmd := &command{
-		name: "debug", args: "[FILE]", summary: "write a diagnostics archive",
+		name: "debug", args: "[FILE]", summary: "collect diagnostics in a file",
 		about: debugAbout, allowMixedClusters: true,
 		settings: []*cmdline.Setting{
 			{
-				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "data directory of a local node; the archive lists its file names and sizes",
+				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "data directory of a local node, whose file names and sizes are included",
 				Parse: cmdline.Text(&dir, cmdline.CheckFile),
 			},
 			{
@@ -254,7 +254,7 @@ func debugCommand() *command {
 		}
 		switch {
 		case len(s.args) == 0:
-			return s.writeDefaultArchive(ctx, write)
+			return s.writeDefaultFile(ctx, write)
 		case s.namesStdout(s.args[0]):
 			return s.writeBinary(write)
 		}
@@ -266,9 +266,9 @@ func debugCommand() *command {
 	return cmd
 }
 
-// writeDefaultArchive writes the archive of keyval debug under its default name, and says where it
-// is. It avoids a source checkout, where the archive could be committed by accident.
-func (s *session) writeDefaultArchive(ctx context.Context, write func(io.Writer) error) error {
+// writeDefaultFile writes the file of keyval debug under its default name, and says where it
+// is. It avoids a source checkout, where the file could be committed by accident.
+func (s *session) writeDefaultFile(ctx context.Context, write func(io.Writer) error) error {
 	file := "keyval-debug-" + time.Now().Format("20060102-150405") + ".tar.gz"
 	dir, err := os.Getwd()
 	if err != nil {
@@ -285,7 +285,7 @@ func (s *session) writeDefaultArchive(ctx context.Context, write func(io.Writer)
 	if err != nil {
 		return cmdline.Usagef("%s is in a source checkout, and there is no temporary directory (%w): specify a FILE", dir, err)
 	}
-	s.note("%s is in a source checkout, so the archive goes to a temporary directory: specify a FILE to choose another place", dir)
+	s.note("%s is in a source checkout, so the file goes to a temporary directory: specify a FILE to choose another place", dir)
 	file = filepath.Join(temp, file)
 	if err := s.writeFile(ctx, file, write); err != nil {
 		return errors.Join(err, os.Remove(temp))

@@ -32,7 +32,7 @@ type Archive struct {
 }
 
 // archiveHead is the start of the archive's README.txt.
-const archiveHead = `This is a diagnostics archive written by keyval debug.
+const archiveHead = `This is a bundle of diagnostics written by keyval debug.
 
 It contains node IDs, addresses and versions, counts, sizes, times and settings.
 It contains no keys, values, user names, passwords, tokens or private keys,
@@ -43,7 +43,7 @@ neither in plain text nor as hashes.
 // descriptions lists the files that an archive can contain, in order.
 var descriptions = []struct{ pattern, has string }{
 	{"report.json", "the findings of keyval doctor"},
-	{"program.json", "the program that wrote this archive, and its machine"},
+	{"program.json", "the program that collected the diagnostics, and its machine"},
 	{"cluster.json", "the members"},
 	{"settings.json", "the cluster's settings"},
 	{"nodes/*/status.json", "each node's status"},
