@@ -137,18 +137,21 @@ func clusterID(t *testing.T, node server.Config) string {
 // shellWords splits a line like a shell that supports only single quotes.
 func shellWords(t *testing.T, line string) (words []string) {
 	t.Helper()
-	word, quoted, begun := "", false, false
+	var word strings.Builder
+	quoted, begun := false, false
 	for _, r := range line + " " {
 		switch {
 		case r == '\'':
 			quoted, begun = !quoted, true
 		case r == ' ' && !quoted:
 			if begun {
-				words = append(words, word)
+				words = append(words, word.String())
 			}
-			word, begun = "", false
+			word.Reset()
+			begun = false
 		default:
-			word, begun = word+string(r), true
+			word.WriteRune(r)
+			begun = true
 		}
 	}
 	if quoted {

@@ -69,7 +69,7 @@ func (p *prefixImporter) run(ctx context.Context) error {
 		}
 		switch err := p.apply(ctx, limits.settings); {
 		case err == nil:
-			return cmp.Or(p.report(p.undo(ctx)), p.verify(ctx))
+			return cmp.Or(p.report(p.undo(ctx, fmt.Sprint("-expect ", p.written.last))), p.verify(ctx))
 		case p.stored > 0:
 			return p.interrupted(ctx, err)
 		case !isConflict(err):
@@ -228,8 +228,8 @@ func (p *prefixImporter) changedByOthers(ctx context.Context, since uint64, matc
 }
 
 // undo returns the command that reverts what was written, if there is one, and warns if it does more or
-// less than that. Its -expect keeps it from reverting later writes.
-func (p *prefixImporter) undo(ctx context.Context) string {
+// less than that. The flag in guard keeps it from reverting later writes unnoticed.
+func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 	if p.stored == 0 || p.requireHistory(ctx) != nil {
 		return ""
 	}
@@ -244,7 +244,7 @@ func (p *prefixImporter) undo(ctx context.Context) string {
 	} else if len(others) > 0 {
 		p.note("warning: the undo also reverts %s, which another client changed during the import", firstKeyNames(others))
 	}
-	command := fmt.Sprintf("keyval revert -prefix %s -to r%d -expect %d", shellword.Quote(p.prefix), before, p.written.last)
+	command := fmt.Sprintf("keyval revert -prefix %s -to r%d %s", shellword.Quote(p.prefix), before, guard)
 	return strings.Join(append([]string{command}, p.cmd.connectionFlags()...), " ")
 }
 
@@ -255,8 +255,9 @@ func (p *prefixImporter) interrupted(ctx context.Context, err error) error {
 	}
 	err = partlyDone(ctx, err, keyCount(uint64(p.stored))+" stored")
 	p.warnOfLeases(p.writes[:p.stored])
-	if undo := p.undo(ctx); undo != "" {
-		return fmt.Errorf("%w; to undo it, run: %s", err, undo)
+	// -expect would refuse the write that stopped the import, or a transaction that was in flight.
+	if undo := p.undo(ctx, "-dry-run"); undo != "" {
+		return fmt.Errorf("%w; to undo it, begin with: %s", err, undo)
 	}
 	return err
 }

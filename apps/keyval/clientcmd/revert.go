@@ -218,9 +218,9 @@ func revertFailure(err error) error {
 	count, keys := keyCount(uint64(max(0, refused.Count))), keyNames(refused.KeyNames(), refused.Count)
 	switch {
 	case errors.Is(err, client.ErrConflict) && refused.Count == 0:
-		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster was restored or recovered after the expected revision; repeat the dry run")}
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster was restored or recovered after the expected revision; to see what it would change now, use -dry-run in place of -expect")}
 	case errors.Is(err, client.ErrConflict):
-		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
+		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; to see what it would change now, use -dry-run in place of -expect", count, keys)}
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because -to or -expect names a revision that does not exist yet; keyval history lists the revisions")
 	case refused.Code == "value_too_large":

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
 // A reading is a parser for one format.
@@ -24,6 +26,9 @@ func named(what string) func() string { return func() string { return what } }
 // section matches an INI or TOML section header. JSON never has a bare word in brackets at the end
 // of a line.
 var section = regexp.MustCompile(`^\[+[A-Za-z_][^\]\r\n]*\]+[ \t]*[\r\n]`)
+
+// leadingComments matches the comments and blank lines at the start of a .env, INI or TOML file.
+var leadingComments = regexp.MustCompile(`^(?:\s|[#;][^\r\n]*)*`)
 
 // redisScreen matches the start of redis-cli's terminal output for a list or a hash.
 var redisScreen = regexp.MustCompile(`^1[)#] +["(]`)
@@ -45,25 +50,27 @@ func recognise(in *input, o Options) (reading, error) {
 		return reading{}, err
 	}
 	begin := bytes.TrimLeft(sample, " \t\r\n")
+	comments := len(leadingComments.Find(sample))
+	empty := len(begin) == 0 || name == FormatAuto && hasEnvName(o.Name) && comments == len(sample)
 	switch {
 	case name == FormatProperties, name == FormatAuto && strings.HasSuffix(plainName(o.Name), ".properties"):
 		return reading{
 			format: string(FormatProperties), what: named("Java properties"), uniqueKeys: true,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readProperties(in, item) },
 		}, nil
-	case len(begin) == 0 && len(sample) < sampleSize:
+	case empty && len(sample) < sampleSize:
 		return reading{what: named("an empty file"), uniqueKeys: true, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
 		return reading{}, refusef(1, "the text is wrapped in ``` lines: remove them")
 	case bytes.HasPrefix(begin, []byte("//")), bytes.HasPrefix(begin, []byte("/*")):
 		return reading{}, jsonComment(1)
-	case name == FormatAuto && section.Match(begin):
-		return reading{}, unsupportedSection(1)
+	case name == FormatAuto && section.Match(sample[comments:]):
+		return reading{}, unsupportedSection(strictjson.Line(sample, comments))
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
 		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", redisCommand)
 	case name == FormatAuto && redisError.Match(begin):
 		return reading{}, refusef(1, "this is a Redis error, not data")
-	case name == FormatYAML, name == FormatAuto && hasYAMLName(o.Name) && yamlFlow.Match(begin):
+	case name == FormatYAML, name == FormatAuto && hasYAMLName(o.Name) && isYAMLFlow(begin):
 		return yamlReading(), nil
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
 		name == FormatAuto && len(begin) > 0 && (begin[0] == '{' || begin[0] == '['):
@@ -277,8 +284,12 @@ func (a attempt) base() string {
 
 // matchesExtension reports whether the file's name is typical of the format.
 func (a attempt) matchesExtension(file string) bool {
+	return strings.HasSuffix(plainName(file), "."+a.base()) || a.format == string(FormatEnv) && hasEnvName(file)
+}
+
+func hasEnvName(file string) bool {
 	name := plainName(file)
-	return strings.HasSuffix(name, "."+a.base()) || a.format == string(FormatEnv) && strings.HasPrefix(name, ".env")
+	return strings.HasPrefix(name, ".env") || strings.HasSuffix(name, ".env")
 }
 
 // plainName returns a file's name in lower case, without the suffix of its compression.

@@ -364,7 +364,7 @@ func TestNotesListSkippedItems(t *testing.T) {
 		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "skipped Consul's flags",
 		`{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}`: "partial listing",
 		`{"revision":1,"items":[],"cursor":"x"}`:                        "partial listing",
-		`{"count":5}`:                                                   "-format json",
+		`{"revision":5}`:                                                "-format json",
 		"A=1\nB=2 C=3\n":                                                "warning: line 2",
 		"A=1\nB=2; export C=3\n":                                        "warning: line 2",
 		"export A=two words\n":                                          "warning: line 1",

@@ -206,7 +206,10 @@ func isMap(text []byte) (is bool) {
 		}
 		is = is || !slices.Contains(envelopeFields, name)
 	}
-	return is
+	// Even a response without keys has a revision.
+	object := text[:decoder.InputOffset()]
+	end, _ := decoder.Token()
+	return is || end == json.Delim('}') && bytes.ContainsRune(object, ':') && !bytes.Contains(object, []byte(`"revision"`))
 }
 
 // pair reads the value of key in a map of keys to values.

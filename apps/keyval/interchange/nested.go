@@ -3,8 +3,9 @@ package interchange
 // This file has the rules that nested JSON and YAML share.
 
 const (
-	maxDepth = 64       // levels of nesting
-	maxPath  = 64 << 10 // the highest max_key_bytes
+	maxDepth = 64 // levels of nesting
+	// maxPath limits the path of an object. Each of its keys repeats it, so a small file could fill the memory.
+	maxPath = 4 << 10
 
 	// storeWhole is the remedy for a file that cannot be divided into keys.
 	storeWhole = "store the file as one value with keyval put KEY -file FILE"
@@ -18,11 +19,11 @@ type path struct {
 
 // child returns the path of a field, which is on the given line.
 func (p path) child(name string, line int) (path, error) {
+	if len(p.key) > maxPath {
+		return p, refusef(line, "the path %s is longer than %dKiB: shorten its names, or %s", shortened(p.key), maxPath>>10, storeWhole)
+	}
 	if p.depth > 0 {
 		name = p.key + "/" + name
-	}
-	if p.depth > 0 && len(name) > maxPath {
-		return p, refusef(line, "the key %s is longer than any cluster can store", shortened(name))
 	}
 	return path{name, p.depth + 1}, checkDepth(p.depth+1, line)
 }

@@ -9,16 +9,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
+	"sort"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
 var (
 	// yamlEntry matches a line that begins an entry of a mapping or a sequence, or a document.
 	yamlEntry = regexp.MustCompile(`^(?:-|---|%YAML|(?:"[^"]*"|'[^']*'|[^\s"',;=#][^,;\t=]*?):)(?: |$)`)
-	// yamlFlow matches the start of a mapping in braces that is not JSON.
-	yamlFlow = regexp.MustCompile(`^\{\s*[^\s"}]`)
 	// yamlOther matches the other lines of a document.
 	yamlOther = regexp.MustCompile(`^(?:[ \t\]}]|\.\.\.$)`)
 )
@@ -42,6 +42,12 @@ func isYAML(file string, sample []byte) bool {
 		}
 	}
 	return begun
+}
+
+// isYAMLFlow reports whether text begins with a mapping in braces that is not JSON.
+func isYAMLFlow(text []byte) bool {
+	err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage))
+	return bytes.HasPrefix(text, []byte("{")) && errors.As(err, new(*json.SyntaxError))
 }
 
 func hasYAMLName(file string) bool {
@@ -80,14 +86,15 @@ func readYAML(in *input, _ *notes, item func(Item, int) error) error {
 }
 
 var (
-	yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+	yamlError = regexp.MustCompile(`^yaml: (?:line \d+: )?`)
 	// yamlVersion matches a directive that the parser rejects, although it reads that version's syntax.
 	yamlVersion = regexp.MustCompile(`^((?:\s|#.*\n)*%YAML 1\.)2`)
 )
 
 // parseYAML returns the only document that is not empty, or nil if there is none.
 func parseYAML(text []byte) (root *yaml.Node, _ error) {
-	decoder := yaml.NewDecoder(bytes.NewReader(yamlVersion.ReplaceAll(text, []byte("${1}1"))))
+	text = yamlVersion.ReplaceAll(text, []byte("${1}1"))
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var document yaml.Node
 		err := decoder.Decode(&document)
@@ -95,11 +102,7 @@ func parseYAML(text []byte) (root *yaml.Node, _ error) {
 			return root, nil
 		}
 		if err != nil {
-			line := 0
-			if m := yamlError.FindStringSubmatch(err.Error()); m != nil {
-				line, _ = strconv.Atoi(m[1]) // some errors have none
-			}
-			return nil, refusef(line, "invalid YAML: %s: check the indentation and the quotes, or %s", yamlError.ReplaceAllString(err.Error(), ""), storeWhole)
+			return nil, refusef(yamlErrorLine(text), "invalid YAML: %s: check the indentation and the quotes, or %s", yamlError.ReplaceAllString(err.Error(), ""), storeWhole)
 		}
 		switch n := document.Content[0]; {
 		case n.Kind == yaml.ScalarNode && n.Tag == "!!null":
@@ -109,6 +112,29 @@ func parseYAML(text []byte) (root *yaml.Node, _ error) {
 			root = n
 		}
 	}
+}
+
+// yamlErrorLine returns how many lines of an invalid text it takes to cause its error. The parser
+// itself names no line, or one near the start of the enclosing block.
+func yamlErrorLine(text []byte) int {
+	errorUpTo := func(end int) string {
+		// The parser treats the first line specially, so leave that empty.
+		decoder := yaml.NewDecoder(bytes.NewReader(slices.Concat([]byte("\n"), text[:end])))
+		for {
+			if err := decoder.Decode(new(yaml.Node)); err != nil {
+				return err.Error()
+			}
+		}
+	}
+	var ends []int
+	for i, c := range text {
+		if c == '\n' || c == '\r' {
+			ends = append(ends, i)
+		}
+	}
+	whole := errorUpTo(len(text))
+	first := sort.Search(len(ends), func(i int) bool { return errorUpTo(ends[i]+1) == whole })
+	return strictjson.Line(text, append(ends, len(text))[first])
 }
 
 // textTags are the tags that do not change what a node's text means.
