@@ -18,6 +18,9 @@ import (
 // If change returns an error, Update returns it. After any error the key is unchanged, unless the
 // error matches [client.ErrUnknownOutcome]: then the change was applied once or not at all, or may
 // still be.
+//
+// The restore of another cluster's backup can give the key another value with the same revision.
+// Update detects that too, unless the old and the new value together exceed 512 KiB.
 func Update(ctx context.Context, c *client.Client, key string, change func(old []byte, exists bool) ([]byte, error)) (client.Value, error) {
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, 250*time.Millisecond) {
 		attempt := onecluster.Context(ctx)
@@ -32,22 +35,39 @@ func Update(ctx context.Context, c *client.Client, key string, change func(old [
 		if err != nil {
 			return client.Value{}, err
 		}
-		options := []client.PutOption{client.IfAbsent()}
-		if exists {
-			options[0] = client.IfUnchanged(old.ModRevision)
-		}
-		if old.Lease != "" {
-			options = append(options, client.WithLease(old.Lease))
-		}
-		written, err := c.Put(attempt, key, value, options...)
+		revision, err := swap(attempt, c, key, old, value)
 		if err == nil {
-			return client.Value{Value: value, ModRevision: written.Revision, Revision: written.Revision}, nil
+			return client.Value{Value: value, ModRevision: revision, Revision: revision}, nil
 		}
 		if !lostRace(err) {
 			return client.Value{}, err
 		}
 		sleep(ctx, rand.N(backoff))
 	}
+}
+
+// maxCompared is how many bytes of values fit in a transaction, even if JSON turns each into six.
+const maxCompared = 512 << 10
+
+// swap stores value if the key is still old, which is zero for a missing key.
+func swap(ctx context.Context, c *client.Client, key string, old api.KeyValue, value []byte) (revision uint64, _ error) {
+	options := []client.PutOption{client.IfUnchanged(old.ModRevision)}
+	switch {
+	case old.Key == "":
+		options[0] = client.IfAbsent()
+	case len(old.Value)+len(value) <= maxCompared:
+		put := client.OpPut(key, value)
+		put.Lease = old.Lease
+		done, err := c.Txn().If(client.Unchanged(key, old.ModRevision), client.ValueIs(key, old.Value)).Then(put).Commit(ctx)
+		if err == nil && !done.Succeeded {
+			err = client.ErrConflict
+		}
+		return done.Revision, err
+	case old.Lease != "":
+		options = append(options, client.WithLease(old.Lease))
+	}
+	written, err := c.Put(ctx, key, value, options...)
+	return written.Revision, err
 }
 
 // readKey reads a key with its lease, which [client.Client.Get] does not return.

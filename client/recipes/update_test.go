@@ -66,8 +66,10 @@ func TestUpdateKeepsLease(t *testing.T) {
 		if _, err := c.Put(t.Context(), "k", []byte("a"), client.WithLease(lease.ID())); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := appendPlus(t, c, func() {}); err != nil {
-			t.Fatal(err)
+		for _, size := range []int{1, 1 << 20} { // a large value does not go in a transaction
+			if _, err := recipes.Update(t.Context(), c, "k", func([]byte, bool) ([]byte, error) { return make([]byte, size), nil }); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if err := lease.Close(); err != nil || s.Has("k") {
 			t.Errorf("the key has outlived its lease, whose revocation returned %v", err)
@@ -99,6 +101,16 @@ func TestUpdateStartsOverInReplacedCluster(t *testing.T) {
 		}
 		wantValue(t, c, "new+")
 	})
+}
+
+func TestUpdateStartsOverAfterRestore(t *testing.T) {
+	s := fake.New()
+	c, _ := connect(t, s)
+	put(t, c, "k", "old")
+	if _, err := appendPlus(t, c, func() { s.Restore("k", "new") }); err != nil {
+		t.Fatal(err)
+	}
+	wantValue(t, c, "new+")
 }
 
 // The store forgets idempotency keys, so a retry conflicts with the attempt that was applied.

@@ -167,12 +167,23 @@ func (s *Store) txn(body []byte) (answer api.TxnResponse, refusal api.Problem) {
 			return answer, noLease
 		}
 	}
-	s.revision++
+	if len(steps) > 0 {
+		s.revision++
+	}
 	for _, o := range steps {
 		answer.Results = append(answer.Results, s.do(o))
 	}
 	answer.Revision = s.revision
 	return answer, refusal
+}
+
+// Restore replaces a key's value but not its revisions, as another cluster's backup can.
+func (s *Store) Restore(key, value string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	kv := s.keys[key]
+	kv.Value = []byte(value)
+	s.keys[key] = kv
 }
 
 // holds evaluates a comparison. It supports only "=".
