@@ -17,6 +17,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
+const forbidden = `{"status":403,"code":"forbidden","detail":"no permission"}`
+
 // intercept returns the URL of a proxy that forwards the requests that handle has not answered.
 func intercept(t *testing.T, node server.Config, handle func(http.ResponseWriter, *http.Request) (answered bool)) string {
 	t.Helper()
@@ -92,7 +94,6 @@ func TestImportWithConcurrentWriter(t *testing.T) {
 
 // Each case imports a=1 and b=1 under p/, where a is 0 and has a lease.
 func TestImportWithUnusualResponses(t *testing.T) {
-	const forbidden = `{"status":403,"code":"forbidden","detail":"no permission"}`
 	node := serveInMemory(t)
 	for name, tt := range map[string]struct{ flags, path, response, want string }{
 		"may not read":       {"", "/keys", forbidden, `needs to read it; nothing was stored`},
@@ -143,6 +144,26 @@ func TestImportOfOneChangeChecksOtherKeys(t *testing.T) {
 	})
 	if got := replay(t, node, "import -prefix p/ -endpoints "+proxy+` <<< '{"a":1,"b":1}'`); !strings.Contains(got, "1 added, 1 changed") {
 		t.Errorf("got %q, want both keys to be written", got)
+	}
+}
+
+// Requests count against the user's rate limit.
+func TestImportComparesKeysTogether(t *testing.T) {
+	node := serveInMemory(t)
+	replay(t, node, `import <<< '{"a":0,"b":0,"d":1}'`)
+	for mayReadRange, want := range map[bool]int32{true: 1, false: 4} {
+		var reads atomic.Int32
+		proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != "/keys" || reads.Add(1) > 1 || mayReadRange {
+				return false
+			}
+			http.Error(w, forbidden, http.StatusForbidden)
+			return true
+		})
+		got := replay(t, node, "import -dry-run -endpoints "+proxy+` <<< '{"a":1,"c":1,"d":1}'`)
+		if !strings.Contains(got, `"a" (1 added, 1 changed, 1 unchanged)`) || reads.Load() != want {
+			t.Errorf("got %q after %d reads, want a to be overwritten after %d", got, reads.Load(), want)
+		}
 	}
 }
 

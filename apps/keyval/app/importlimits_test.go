@@ -20,8 +20,8 @@ func TestImportAtLimits(t *testing.T) {
 		return " <<< '" + b.String() + "'"
 	}
 	for _, step := range []struct{ command, input, want string }{
-		{"import", " <<< 'k000=1'", `VALUE\nstored 1 key`},
-		{"import", records(1001) + `'{"key":"k000","value":"2"}'`, `overwrote "k000" \(999 added.*only the first 1000` + orTimeout},
+		{"import", records(1001), `value\nstored 1001 keys`},
+		{"import", records(1001) + `'{"key":"k000","value":"2"}'`, `overwrote "k000" \(0 added, 1 changed, 999 unchanged.*only the first 1000` + orTimeout},
 		{"put k000 1", "", `revision`},
 		{"import", records(1001), `value\nkeyval: only the first 1000.*keyval revert KEY` + orTimeout},
 		{"import -prefix p/ -batch 500 -dry-run", records(200), `2 transactions; .*max_operations=200`},

@@ -170,11 +170,12 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 				leased++
 				continue
 			}
-			if kv.Key, err = nameOf(kv.Key); err != nil {
+			key := kv.Key
+			if kv.Key, err = nameOf(key); err != nil {
 				return err
 			}
 			if err := w.Write(kv); err != nil {
-				return exportError(err)
+				return exportError(err, key, kv.Key)
 			}
 			if format == interchange.FormatEnv && strings.ContainsAny(kv.Key, ".-") {
 				notForShell = cmp.Or(notForShell, kv.Key)
@@ -193,9 +194,13 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 }
 
 // exportError turns an error about a key that the format cannot represent into a usage error.
-func exportError(err error) error {
-	if errors.As(err, new(*interchange.Error)) {
-		return cmdline.Usagef("%w", err)
+// name is the key's name in the file.
+func exportError(err error, key, name string) error {
+	switch {
+	case !errors.As(err, new(*interchange.Error)):
+		return err
+	case name != key:
+		return cmdline.Usagef("cannot export %q: %w", key, err)
 	}
-	return err
+	return cmdline.Usagef("%w", err)
 }

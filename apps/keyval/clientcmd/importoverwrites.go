@@ -7,19 +7,20 @@ package clientcmd
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/forkbikash/keyval/apps/keyval/interchange"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 const (
 	comparedKeys   = 1000
-	compareReaders = 16
+	comparePage    = 100
 	compareTimeout = 5 * time.Second
 )
 
@@ -53,7 +54,8 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 	added, changed, err := i.compareHashes(ctx, options)
 	switch {
 	case err != nil:
-		i.note("cannot tell which keys this import %s: %v", verb, failure(ctx, err))
+		why, _, _ := strings.Cut(failure(ctx, err).Error(), "; nothing was changed") // that is true only of the read
+		i.note("cannot tell which keys this import %s: %s", verb, why)
 		return
 	case len(changed) > 0:
 		i.note("warning: this import %s %s (%s)", verb, firstKeyNames(changed), changeCounts(added, len(changed), len(i.hashes.byKey)-added-len(changed)))
@@ -66,36 +68,42 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 	}
 }
 
-// compareHashes reads each key alone, because the range between them may be large or forbidden.
+// compareHashes reads a page from each key that the pages before have not covered. That takes few
+// requests, and skips large ranges between the file's keys.
 func (i *importer) compareHashes(ctx context.Context, options []client.ReadOption) (added int, changed []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, min(i.timeout, compareTimeout))
 	defer cancel()
 	keys := slices.Sorted(maps.Keys(i.hashes.byKey))
-	found := make([]struct{ exists, same bool }, len(keys))
-	readers, ctx := errgroup.WithContext(ctx)
-	readers.SetLimit(compareReaders)
-	for n, key := range keys {
-		readers.Go(func() error {
-			for page, err := range i.List(ctx, client.Key(key), options...) { // Get omits the lease
-				if err != nil {
-					return err
-				}
-				for _, kv := range page.Items {
-					found[n].exists, found[n].same = true, kv.Lease == "" && sha256.Sum256(kv.Value) == i.hashes.byKey[key]
+	added = len(keys)
+	for span := len(keys); len(keys) > 0; {
+		last := keys[min(span, len(keys))-1]
+		page, err := i.firstPage(ctx, client.Between(keys[0], last+"\x00"), options)
+		if errors.Is(err, client.ErrForbidden) && span > 1 {
+			span = 1 // the user may still read each key alone
+			continue
+		}
+		if err != nil {
+			return 0, nil, err
+		}
+		for _, kv := range page.Items {
+			if hash, inFile := i.hashes.byKey[kv.Key]; inFile {
+				added--
+				if kv.Lease != "" || sha256.Sum256(kv.Value) != hash {
+					changed = append(changed, kv.Key)
 				}
 			}
-			return nil
-		})
-	}
-	if err := readers.Wait(); err != nil {
-		return 0, nil, err
-	}
-	for n, key := range keys {
-		if !found[n].exists {
-			added++
-		} else if !found[n].same {
-			changed = append(changed, key)
+			if page.Cursor != "" {
+				last = kv.Key
+			}
 		}
+		keys = slices.DeleteFunc(keys, func(key string) bool { return key <= last })
 	}
 	return added, changed, nil
+}
+
+func (i *importer) firstPage(ctx context.Context, r client.Range, options []client.ReadOption) (page api.Keys, err error) {
+	for page, err = range i.List(ctx, r, append(options, client.PageSize(comparePage))...) {
+		break
+	}
+	return page, err
 }

@@ -295,7 +295,11 @@ type envWriter struct{ to io.Writer }
 
 func (w envWriter) Write(kv api.KeyValue) error {
 	if !envName.MatchString(kv.Key) {
-		return refusef(0, "the key %s is not a valid variable name: choose other keys, or another -format", shortened(kv.Key))
+		remedy := "choose other keys, or another -format"
+		if folder, _, nested := strings.Cut(kv.Key, "/"); nested {
+			remedy = "export the prefix " + shortened(folder+"/") + ", which is stripped by default, or choose another -format"
+		}
+		return refusef(0, "%s is not a valid variable name: %s", shortened(kv.Key), remedy)
 	}
 	value := string(kv.Value)
 	if !printable(strings.ReplaceAll(value, "\r", "")) {
