@@ -103,7 +103,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 		t.Fatal(err)
 	}
 	waiter.finish(t, "lost the lock")
-	c.awaitKey("report/token", strconv.Itoa(firstToken), survivor)
+	c.awaitKey("shop/report", strconv.Itoa(firstToken), survivor)
 }
 
 // savePrograms saves each block of the page under the name in its first line.
