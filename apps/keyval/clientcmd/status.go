@@ -135,6 +135,9 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		default:
 			silent = append(silent, fmt.Sprintf("%s (%s)", name, silence(errs[i])))
 		}
+		if a.Usage != nil && slices.ContainsFunc(a.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
+			wrong = append(wrong, a.Node.ID+" has founded an empty cluster, but another cluster lists it as a member: run keyval doctor")
+		}
 		if len(a.DivergedFrom) > 0 {
 			diverged = append(diverged, a.Node.ID+" from "+strings.Join(a.DivergedFrom, " and "))
 		}

@@ -64,6 +64,8 @@ func TestStatusOfNodesThatAreNotMembers(t *testing.T) {
 		return serveJSON(t, map[string]any{"/status": api.Status{Node: api.Node{ID: id, State: "follower"}, ClusterID: cluster}})
 	}
 	own, old, waiting := node("n1", "new"), node("n2", "old"), serveJSON(t, nil)
+	claimed := &api.Usage{WarningDetails: []api.Warning{{Code: api.WarningClaimed, Wiped: true}}}
+	wiped := serveJSON(t, map[string]any{"/status": api.Status{Node: api.Node{ID: "n1"}, ClusterID: "new", Usage: claimed}})
 	first := api.Member{ID: "n1", HTTPAddr: own}
 	const mixed = "the nodes belong to different clusters, new (n1) and old (n2)"
 	for _, c := range []struct {
@@ -76,6 +78,7 @@ func TestStatusOfNodesThatAreNotMembers(t *testing.T) {
 		{"among the endpoints", []string{own, old}, nil, mixed, ""},
 		{"among the endpoints of -all", []string{own, old}, []api.Member{first}, mixed, ""},
 		{"at a member's address", []string{own}, []api.Member{first, {ID: "n2", HTTPAddr: old}}, mixed, "other cluster"},
+		{"alone after losing its data", []string{wiped}, []api.Member{{ID: "n1", HTTPAddr: wiped}}, "n1 has founded an empty cluster", ""},
 		{"waiting to join", []string{own}, []api.Member{first, {ID: "n2", HTTPAddr: waiting}}, "n2 is starting (this node is waiting to join)", "starting"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

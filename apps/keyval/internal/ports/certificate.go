@@ -46,10 +46,16 @@ func (c *clusterCA) ensureCertificate(ctx context.Context) error {
 }
 
 // useToken makes a node that has never been a member follow the token that it has now, and not that of
-// an earlier start.
+// an earlier start. A member does not need its token until it loses its data.
 func (c *clusterCA) useToken() error {
 	token := c.cfg.JoinToken
-	if c.id.Stateful || token.Secret == "" {
+	if token.Secret == "" {
+		return nil
+	}
+	if c.id.Stateful {
+		if c.folder.Exists() && !c.usesTokenCA() {
+			c.log.Warn("the join token is for another CA than this cluster's, so a node without data cannot join with it: replace it with a token from keyval token join")
+		}
 		return nil
 	}
 	discarded, err := c.folder.Provision(token)
