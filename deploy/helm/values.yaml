@@ -11,6 +11,7 @@ imagePullSecrets: []
 replicas: 3
 
 # TLS and authentication. Before you turn them on in a running cluster, run keyval secure.
+# They cannot be turned off again.
 secure: true
 # A secured cluster needs one of these two: the output of keyval token new, or the name of
 # a secret that has it under the key "token".

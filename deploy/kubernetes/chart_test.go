@@ -178,6 +178,12 @@ func TestChartAppliesValues(t *testing.T) {
 	}
 }
 
+func TestChartAcceptsEmptyValues(t *testing.T) {
+	const optional = "env certHosts podAnnotations affinity topologySpreadConstraints nodeSelector tolerations imagePullSecrets " +
+		"resources.limits resources.requests networkPolicy.extraClients podMonitor.labels archive.resources "
+	decode(t, render(t, "keyval", "--set "+strings.ReplaceAll(optional, " ", "=null,")+"secure=false,archive.enabled=true,podMonitor.enabled=true"))
+}
+
 // A service must not lead to the nodes of another cluster in its namespace.
 func TestChartKeepsClustersApart(t *testing.T) {
 	clusters := []*manifests{read(t, "open")}
@@ -224,6 +230,7 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		{valid + "replicaCount=5", "replicaCount"},
 		{valid + "image.repository=registry.example/keyval:1.0", "/image/repository"},
 		{valid + "storage.size=10GB", "/storage/size"},
+		{valid + "storage.size=2047Mi", "needs 2Gi"},
 		{valid + "logStore=inmem", "/logStore"},
 		{valid + "quota=100MB", "/quota"},
 		{valid + "quota=308MiB", "needs 2052Mi"},

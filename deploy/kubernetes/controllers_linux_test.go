@@ -34,6 +34,7 @@ func TestControllersRunChart(t *testing.T) {
 	}
 	w.awaitSame("Upgrade")
 
+	const setReplicas = "helm upgrade --install keyval keyval/deploy/helm -f values.yaml --set replicas="
 	for _, step := range []struct {
 		heading string
 		nodes   int
@@ -45,13 +46,16 @@ func TestControllersRunChart(t *testing.T) {
 		if pods := r.c.running(); len(pods) != step.nodes || pods[0] != first {
 			t.Fatalf("%s: got %d nodes, want %d without a restart", step.heading, len(pods), step.nodes)
 		}
+		r.mustFail(fmt.Sprint(setReplicas, step.nodes-2), fmt.Sprintf("keyval-%d, which is still a member", step.nodes-2))
 	}
 	helm.follow("Uninstall")
 	w.awaitSame("Uninstall")
 	w.check()
 	r.verifyArchive()
 
-	r.must(helm.block("Uninstall", "bash") + helm.block("Uninstall", "text"))
+	r.must(helm.block("Uninstall", "bash") + "kubectl delete pvc data-keyval-0")
+	r.mustFail(setReplicas+"1", "beside the data in the claim data-keyval-1")
+	r.must(helm.block("Uninstall", "text"))
 	if left := r.must("kubectl get pvc -o name"); left != "" {
 		t.Errorf("got the claims %s, want none", left)
 	}
@@ -67,6 +71,7 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 	r.must("kubectl -n keyval exec shop-keyval-0 -- keyval put currency EUR")
 	r.must("helm upgrade" + release + "--reset-then-reuse-values --set replicas=3")
 	r.must("helm uninstall shop -n keyval --wait --cascade=foreground")
+	r.mustFail("helm install"+release+"--set joinToken=$(keyval token new)", "joinToken differs")
 	r.must("helm install" + release + "--set existingSecret=shop-keyval-join")
 	r.awaitDNS()
 	if got := r.must("kubectl -n keyval exec shop-keyval-0 -- keyval status -all"); strings.Count(got, "bolt") != 3 {
@@ -75,6 +80,22 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 	if got := r.must("kubectl -n keyval exec shop-keyval-0 -- keyval get currency"); strings.TrimSpace(got) != "EUR" {
 		t.Errorf("got %q, want EUR", got)
 	}
+}
+
+func TestControllersMoveToChart(t *testing.T) {
+	r := startKubernetes(t, speeds{probes: 2, dns: 10})
+	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
+	r.save("kustomization.yaml", r.block("Install", "yaml"))
+	r.save("values.yaml", helm.block("Install", "yaml"))
+	r.follow("Install")
+	r.follow("Log in")
+	r.c.trust()
+	w := r.c.startWriting()
+	r.mustFail("helm install keyval keyval/deploy/helm -f values.yaml --take-ownership", "not from this chart")
+	helm.follow("Move from the manifests")
+	w.awaitSame("the move")
+	w.check()
+	r.follow("Back up")
 }
 
 // The commands and manifests in docs/kubernetes.md work in a restricted namespace.
@@ -128,6 +149,13 @@ func TestControllersRunPage(t *testing.T) {
 	r.must(r.block("Upgrade", "bash"))
 	w.awaitSame("securing")
 	w.check()
+}
+
+func (r *reader) mustFail(line, want string) {
+	r.c.t.Helper()
+	if err := r.run(line); err == nil || !strings.Contains(err.Error(), want) {
+		r.c.t.Fatalf("%s: got %v, want an error with %q", line, err, want)
+	}
 }
 
 // awaitDNS waits until no cache has the address of an earlier pod.

@@ -43,14 +43,57 @@ Then add --set existingSecret=%[2]s-join. Or omit the second command, and add --
 {{- end }}
 {{- end }}
 
+{{- $disk := include "keyval.bytes" .Values.quota | mul 4 | add (include "keyval.bytes" "1Gi") }}
+{{- if and .Release.IsInstall (lt (include "keyval.bytes" .Values.storage.size | int64) $disk) }}
+{{- fail (printf "storage.size is %s, but a quota of %s needs %.0fGi (four times as much, plus 1Gi): raise the size, or lower the quota" .Values.storage.size .Values.quota (divf $disk 0x40000000 | ceil)) }}
+{{- end }}
+
+{{- $env := .Values.env | default dict }}
 {{- $values := dict "KEYVAL_LOG_STORE" "logStore" "KEYVAL_INMEM" "logStore" "KEYVAL_INITIAL_QUOTA" "quota" "KEYVAL_CERT_HOSTS" "certHosts" "KEYVAL_SECURE" "secure" "KEYVAL_JOIN_TOKEN" "joinToken" }}
 {{- range $variable, $value := $values }}
-{{- if hasKey $.Values.env $variable }}
+{{- if hasKey $env $variable }}
 {{- fail (printf "env cannot set %s: use the value %s" $variable $value) }}
 {{- end }}
 {{- end }}
 {{- range include "keyval.nodeEnv" . | fromYamlArray }}
-{{- if hasKey $.Values.env .name }}
+{{- if hasKey $env .name }}
 {{- fail (printf "env cannot set %s, because the chart sets it: remove it" .name) }}
+{{- end }}
+{{- end }}
+
+{{- /* The remaining checks ask Kubernetes, so helm template passes them. */}}
+{{- $namespace := .Release.Namespace }}
+{{- $replicas := int .Values.replicas }}
+{{- $running := (lookup "apps/v1" "StatefulSet" $namespace $name).spec | default dict }}
+
+{{- /* With --take-ownership, Helm would change the services, and then fail on the immutable selector. */}}
+{{- if and $running (not (dig "selector" "matchLabels" "app.kubernetes.io/instance" "" $running)) }}
+{{- fail (printf "the StatefulSet %s is not from this chart: choose another release name, or see %s/blob/main/docs/helm.md#move-from-the-manifests" $name .Chart.Home) }}
+{{- end }}
+
+{{- if $token }}
+{{- with ((lookup "v1" "Secret" $namespace (print $name "-join")).data).token }}
+{{- if ne (b64dec . | trim) (trim $token) }}
+{{- fail (printf "joinToken differs from the secret %s-join, which belongs to the cluster's data: set existingSecret=%[1]s-join instead, or first delete that secret if you mean to replace it" $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* A removed member exits, so a ready pod is still a member. */}}
+{{- range untilStep $replicas (int $running.replicas) 1 }}
+{{- $pod := printf "%s-%d" $name . }}
+{{- range ((lookup "v1" "Pod" $namespace $pod).status).conditions }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- fail (printf "replicas=%d would stop %s, which is still a member: set replicas=%d, or run keyval members remove %[2]s and wait until its pod is not ready" $replicas $pod (int $running.replicas)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* A single node does not ask any other before it creates a cluster. */}}
+{{- if and (eq $replicas 1) (not (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name))) }}
+{{- range untilStep 1 9 1 }}
+{{- with lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-%d" $name .) }}
+{{- fail (printf "replicas=1 would create an empty cluster beside the data in the claim %s: set the earlier number of replicas, or choose another release name" .metadata.name) }}
+{{- end }}
 {{- end }}
 {{- end }}
