@@ -104,6 +104,39 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 	}
 	waiter.finish(t, "lost the lock")
 	c.awaitKey("shop/report", strconv.Itoa(firstToken), survivor)
+	l.checkLossIsFinal(c, survivor)
+}
+
+// lateRenewals continue the lock program. They move its clock, so that a renewal seems to arrive late.
+var lateRenewals = map[string]string{
+	".py": `
+with lock("late") as late:
+    clock, time.monotonic = time.monotonic, lambda: clock() + 13
+    late.held()
+    time.monotonic = clock
+    print("held again" if late.held() else "still lost")
+`,
+	".mjs": `
+await withLock("late", ({ held }) => {
+  const clock = performance.now.bind(performance);
+  performance.now = () => clock() + 13_000;
+  held();
+  performance.now = clock;
+  console.log(held() ? "held again" : "still lost");
+});
+`,
+}
+
+func (l language) checkLossIsFinal(c *cluster, n *node) {
+	c.t.Helper()
+	program, err := os.ReadFile(filepath.Join(c.dir, "lock"+l.extension))
+	if err == nil {
+		err = os.WriteFile(filepath.Join(c.dir, "late"+l.extension), append(program, lateRenewals[l.extension]...), 0o600)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	l.start(c, "late", n.haddr).finish(c.t, "still lost")
 }
 
 // savePrograms saves each block of the page under the name in its first line.
