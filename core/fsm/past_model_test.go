@@ -58,14 +58,22 @@ type lineage struct {
 	revisions []uint64  // not discarded by a restore, and not from before version 9
 	instants  []instant // likewise, and not next to a wrong clock
 	purged    bool
+	timeless  bool // a wrong clock may have dated a discarded past, which then hides any time
 }
 
 func (l *lineage) clone() lineage {
-	return lineage{slices.Clone(l.revisions), slices.Clone(l.instants), l.purged}
+	return lineage{slices.Clone(l.revisions), slices.Clone(l.instants), l.purged, l.timeless}
+}
+
+// keepShared withdraws the promise for the moments that another lineage lacks.
+func (l *lineage) keepShared(other lineage) {
+	l.revisions = slices.DeleteFunc(l.revisions, func(r uint64) bool { return !slices.Contains(other.revisions, r) })
+	l.instants = slices.DeleteFunc(l.instants, func(at instant) bool { return !slices.Contains(other.instants, at) })
 }
 
 type pastBackup struct {
-	file []byte
+	file   []byte
+	origin string
 	lineage
 }
 
@@ -89,6 +97,7 @@ type pastModel struct {
 
 	now      time.Time     // the real time
 	skew     time.Duration // of the leader's clock
+	skewed   bool          // some leader's clock has been wrong
 	drifting bool          // clocks are wrong by minutes, not by years
 	frozen   bool          // version 8 has seen a clock that was ahead
 	settled  time.Time     // no time before it is promised; zero until the next write
@@ -238,6 +247,7 @@ func (l *lineage) withdrawPause(revision uint64) {
 
 // setClock elects a leader with a wrong clock, or one with the right clock after that.
 func (m *pastModel) setClock() {
+	m.skewed = true
 	m.apply(command.Noop())
 	switch {
 	case m.skew != 0:
@@ -298,7 +308,7 @@ func (m *pastModel) backUp() {
 	if m.drifting { // a restore would discard the knowledge that clocks have shown a time twice
 		return
 	}
-	b := pastBackup{snapshotOf(m.t, m.busy), m.promised.clone()}
+	b := pastBackup{snapshotOf(m.t, m.busy), m.busy.cluster.id, m.promised.clone()}
 	b.withdrawPause(m.quiet.Revision())
 	m.backups = append(m.backups, b)
 }
@@ -316,7 +326,12 @@ func (m *pastModel) restore() {
 	}
 	m.apply(command.Configure(&pb.Settings{QuotaBytes: new(uint64(0))}))
 	m.apply(command.StageBackup(m.index, 0, b.file))
-	m.promised, m.settled = b.clone(), time.Time{}
+	next := b.clone()
+	if b.origin != m.quiet.cluster.id && m.quiet.Revision() > 0 { // the cluster's own past is discarded
+		next.keepShared(m.promised)
+		next.timeless = m.skewed
+	}
+	m.promised, m.settled = next, time.Time{}
 	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
 		m.failf("restore: %v", r.Err)
 	}
@@ -337,7 +352,7 @@ func (m *pastModel) question() (q question, ok bool) {
 		return question{Span{r, r}, r, slices.Contains(m.promised.revisions, r)}, true
 	}
 	at := recent(m, m.instants)
-	promised := slices.Contains(m.promised.instants, at) && slices.Contains(m.promised.revisions, at.revision)
+	promised := !m.promised.timeless && slices.Contains(m.promised.instants, at) && slices.Contains(m.promised.revisions, at.revision)
 	span, err := m.busy.SpanAt(at.time)
 	if _, early := errors.AsType[*BeforeHistoryError](err); err != nil && (promised || !early) {
 		m.failf("at %v: %v", at.time, err)
