@@ -28,8 +28,13 @@ done
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	if [ -n "$upgraded" ]; then
-		# A stopping archiver needs the node, to fetch the newest entries.
-		systemctl try-restart keyval-archive.service
+		# The archiver needs the node when it stops and when it starts. It starts again even if the
+		# node does not, because it may have other endpoints.
+		case $(systemctl is-active keyval-archive.service || true) in active | activating)
+			trap 'systemctl start keyval-archive.service' EXIT
+			systemctl stop keyval-archive.service
+			;;
+		esac
 		# Restart only this node: the operator decides the order of a rolling upgrade.
 		systemctl try-restart keyval.service
 	fi

@@ -87,6 +87,7 @@ func TestPackage(t *testing.T) {
 			s.await(single, "ls /var/log/keyval/audit.log && "+ready)
 			s.replacePackage(m, "new", m.reinstall)
 			s.await(single, `journalctl -o cat | grep -E '^Stopping keyval(-archive)?\.service' | head -n 1 | grep archive`)
+			s.do(single, "systemctl show -P ActiveEnterTimestampMonotonic keyval keyval-archive | grep . | sort -nc")
 
 			// The removal also stops a backup that hangs.
 			s.do(single, "echo 'sleep 1h' >/opt/upload && systemctl start --no-block keyval-backup")
