@@ -25,7 +25,7 @@ func (k *kubelet) serve() error {
 		}
 	})
 	mux.Handle("/exec/{namespace}/{pod}/{container}", websocket.Server{Handler: func(ws *websocket.Conn) {
-		defer ws.Close()                                                               // kubectl fails without a close frame
+		defer func() { _ = ws.Close() }()                                              // kubectl fails without a close frame
 		_ = json.NewEncoder(channel{ws, statusChannel}).Encode(exitStatus(k.exec(ws))) // the client may have left
 	}})
 	s := &httptest.Server{Config: &http.Server{Handler: mux}}
