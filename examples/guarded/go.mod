@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/storage v0.0.0-20270103053207-d0fa82703885
 	github.com/forkbikash/keyval/transport v0.0.0-20270103015833-9d3740645fb3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3

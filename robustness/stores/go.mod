@@ -6,7 +6,7 @@ require (
 	github.com/dgraph-io/badger/v4 v4.9.6
 	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/storage v0.0.0-20270102174702-ec614d19fae8
+	github.com/forkbikash/keyval/storage v0.0.0-20270103053207-d0fa82703885
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.2
