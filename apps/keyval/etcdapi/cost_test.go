@@ -101,9 +101,13 @@ const manyKeys = 1024
 // users. Work is allocated bytes and, with -race or -tags keyval_invariants, steps.
 func TestCallsPayOnlyForTheirRange(t *testing.T) {
 	few, many := costsAt(t, 1), costsAt(t, 10)
+	var lostBuffers uint64
+	if few[0].steps > 0 {
+		lostBuffers = 64 << 10 // with -race, a pool drops some at random
+	}
 	for i, c := range costCalls {
 		report := t.Logf
-		if many[i].steps > 2*few[i].steps+100 || many[i].bytes > 2*few[i].bytes {
+		if many[i].steps > 2*few[i].steps+100 || many[i].bytes > 2*few[i].bytes+lostBuffers {
 			report = t.Errorf
 		}
 		report("%s: %+v grows to %+v", c.request, few[i], many[i])
