@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103053207-d0fa82703885
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103054007-4c400c214e91
 )
 
 require (
