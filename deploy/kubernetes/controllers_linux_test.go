@@ -70,7 +70,7 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 	r.must("helm get notes shop -n keyval | grep '^  ' | bash -e")
 	r.must("kubectl -n keyval exec shop-keyval-0 -- keyval put currency EUR")
 	r.must("helm upgrade" + release + "--reset-then-reuse-values --set replicas=3")
-	r.must("helm uninstall shop -n keyval --wait --cascade=foreground")
+	r.must("helm uninstall shop -n keyval && kubectl -n keyval wait pod -l app.kubernetes.io/instance=shop --for=delete --timeout=2m")
 	r.mustFail("helm install"+release+"--set joinToken=$(keyval token new)", "joinToken differs")
 	r.must("helm install" + release + "--set existingSecret=shop-keyval-join")
 	r.awaitDNS()
