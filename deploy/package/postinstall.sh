@@ -37,6 +37,11 @@ if [ -d /run/systemd/system ]; then
 		esac
 		# Restart only this node: the operator decides the order of a rolling upgrade.
 		systemctl try-restart keyval.service
+		# That skips a failed node, so a repeated upgrade would seem to succeed.
+		if systemctl is-failed --quiet keyval.service; then
+			echo "keyval: the node has failed: repair and start it, or leave it stopped with: systemctl reset-failed keyval" >&2
+			exit 1
+		fi
 	fi
 fi
 # Do not start on first install: the node would bootstrap its own cluster and could not join another.

@@ -89,6 +89,12 @@ func TestPackage(t *testing.T) {
 			s.await(single, `journalctl -o cat | grep -E '^Stopping keyval(-archive)?\.service' | head -n 1 | grep archive`)
 			s.do(single, "systemctl show -P ActiveEnterTimestampMonotonic keyval keyval-archive | grep . | sort -nc")
 
+			if name == "deb" { // an upgrade fails until the node runs again
+				s.do(single, "echo KEYVAL_LOG_STORE=wrong >>/etc/keyval.env && ! dpkg -i /share/new/*.deb")
+				s.do(single, "sed -i /=wrong/d /etc/keyval.env && ! dpkg --configure -a 2>&1", "...the node has failed...")
+				s.do(single, "systemctl start keyval && dpkg --configure -a && "+ready)
+			}
+
 			// The removal also stops a backup that hangs.
 			s.do(single, "echo 'sleep 1h' >/opt/upload && systemctl start --no-block keyval-backup")
 			s.await(single, "pgrep -u keyval sleep")
