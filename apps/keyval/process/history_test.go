@@ -71,7 +71,7 @@ func TestHistoryOfASecuredCluster(t *testing.T) {
 		{anna, "purge app/pool", 1, "settings"},
 		{anna, "revert -prefix app/ -to r1 -dry-run", 0, "keyval revert -prefix app/ -to r1 -expect 2"},
 		{anna, "revert -m undo -prefix app/ -to r1 -expect 2", 0, "revision 3"},
-		{anna, "revert -prefix app/ -to r2 -expect 2", 3, `: "app/pool"; repeat`},
+		{anna, "revert -prefix app/ -to r2 -expect 2", 3, `: "app/pool"; to see`},
 		{root, "purge app/none", 0, "purged 0 versions"},
 	} {
 		if got := step.as(step.line); got.code != step.code || !strings.Contains(got.stdout+got.stderr, step.want) {
