@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103055902-2fb051c8a1ed
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103061318-5a8d4f2217fd
 )
 
 require (
