@@ -129,25 +129,28 @@ func (t *Timers) revoke(ctx context.Context, due []countdown) bool {
 	return false
 }
 
-// OnlyRenewals reports whether commands only renew leases, with no answer to remember for idempotency.
-func OnlyRenewals(commands []*pb.Command) bool {
-	return len(commands) > 0 && !slices.ContainsFunc(commands, func(c *pb.Command) bool {
-		return c.GetKeepLease() == nil || c.GetSessionId() != 0 || len(c.GetIdempotencyKey()) > 0
-	})
+// IsRenewal reports whether c renews a lease.
+func IsRenewal(c *pb.Command) bool { return c.GetKeepLease() != nil }
+
+// onlyRenews reports whether c only renews a lease, with no answer to remember for idempotency.
+func onlyRenews(c *pb.Command) bool {
+	return IsRenewal(c) && c.GetSessionId() == 0 && len(c.GetIdempotencyKey()) == 0
 }
 
-// Suspend keeps the leases of some renewals from expiring until release is called with the
+// Suspend keeps the leases that commands renew from expiring until release is called with the
 // proposal's error. If the leader has failed to serve a renewal, the timer restarts all the same,
 // so that the client has time to try again.
-func (t *Timers) Suspend(renewals ...*pb.Command) (release func(error)) {
-	suspended := make([]*countdown, len(renewals))
-	for i, c := range renewals {
-		suspended[i] = t.countdowns.beginRenewal(c.GetKeepLease().GetId())
+func (t *Timers) Suspend(commands ...*pb.Command) (release func(error)) {
+	suspended := make([]*countdown, len(commands))
+	for i, c := range commands {
+		if IsRenewal(c) {
+			suspended[i] = t.countdowns.beginRenewal(c.GetKeepLease().GetId())
+		}
 	}
 	return func(err error) {
 		for i, d := range suspended {
 			if d != nil {
-				t.countdowns.endRenewal(d, err != nil && t.raft.State().Authorize(renewals[i]) == nil)
+				t.countdowns.endRenewal(d, err != nil && t.raft.State().Authorize(commands[i]) == nil)
 			}
 		}
 	}
@@ -158,11 +161,11 @@ func (t *Timers) Suspend(renewals ...*pb.Command) (release func(error)) {
 // the full TTL: the log counts time only against inherited leases. Once the commits of earlier leaders
 // are applied, none of their revocations is still pending.
 //
-// The commands must pass [OnlyRenewals]. done is false if any of them needs the log. The caller then
-// proposes all of them, which takes one entry either way.
-func (t *Timers) Renew(ctx context.Context, renewals ...*pb.Command) (results []fsm.Result, done bool, err error) {
-	for _, c := range renewals {
-		if !t.countdowns.settled(c.GetKeepLease().GetId()) {
+// done is false if any of the commands needs the log. The caller then proposes all of them, which
+// takes one entry either way.
+func (t *Timers) Renew(ctx context.Context, commands ...*pb.Command) (results []fsm.Result, done bool, err error) {
+	for _, c := range commands {
+		if !onlyRenews(c) || !t.countdowns.settled(c.GetKeepLease().GetId()) {
 			return nil, false, nil
 		}
 	}
@@ -170,8 +173,8 @@ func (t *Timers) Renew(ctx context.Context, renewals ...*pb.Command) (results []
 		return nil, false, err
 	}
 	state := t.raft.State()
-	results = make([]fsm.Result, len(renewals))
-	for i, c := range renewals {
+	results = make([]fsm.Result, len(commands))
+	for i, c := range commands {
 		if results[i] = (fsm.Result{Revision: state.Revision(), Err: state.Authorize(c)}); results[i].Err != nil {
 			continue
 		}
