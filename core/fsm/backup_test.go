@@ -356,20 +356,13 @@ func TestExpandedSize(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		heap := func() uint64 {
-			var m runtime.MemStats
-			runtime.GC()
-			runtime.GC() // empties the pools
-			runtime.ReadMemStats(&m)
-			return m.HeapAlloc
-		}
 		loaded, err := Restore(bytes.NewReader(backup))
 		if err != nil {
 			t.Fatal(err)
 		}
-		with := heap()
+		with := liveHeap()
 		runtime.KeepAlive(loaded)
-		used := with - heap()
+		used := uint64(with - liveHeap())
 		runtime.KeepAlive(backup)
 		t.Logf("%s: expanded size %d, footprint %d, heap %d", test.name, d.ExpandedBytes, footprint, used)
 		if d.ExpandedBytes < used/10*9 || d.ExpandedBytes > 2*used || footprint < used/4*3 {
