@@ -58,11 +58,11 @@ type lineage struct {
 	revisions []uint64  // not discarded by a restore, and not from before version 9
 	instants  []instant // likewise, and not next to a wrong clock
 	purged    bool
-	timeless  bool // a wrong clock may have dated a discarded past, which then hides any time
+	hiddenTo  time.Time // a clock that was ahead has dated a discarded past up to this time
 }
 
 func (l *lineage) clone() lineage {
-	return lineage{slices.Clone(l.revisions), slices.Clone(l.instants), l.purged, l.timeless}
+	return lineage{slices.Clone(l.revisions), slices.Clone(l.instants), l.purged, l.hiddenTo}
 }
 
 // keepShared withdraws the promise for the moments that another lineage lacks.
@@ -97,7 +97,7 @@ type pastModel struct {
 
 	now      time.Time     // the real time
 	skew     time.Duration // of the leader's clock
-	skewed   bool          // some leader's clock has been wrong
+	ahead    time.Time     // the latest time that a clock has shown while it was ahead
 	drifting bool          // clocks are wrong by minutes, not by years
 	frozen   bool          // version 8 has seen a clock that was ahead
 	settled  time.Time     // no time before it is promised; zero until the next write
@@ -153,6 +153,9 @@ func (m *pastModel) setBusy(s *State) {
 func (m *pastModel) entry(c *pb.Command) Result {
 	m.index++
 	e := Entry{Index: m.index, Term: 1, Version: m.version, Time: m.now.Add(m.skew), Commands: []*pb.Command{c}}
+	if m.skew > 0 && e.Time.After(m.ahead) {
+		m.ahead = e.Time
+	}
 	r := m.quiet.ApplyEntry(e, nil)[0]
 	if other := m.busy.ApplyEntry(e, nil)[0]; !reflect.DeepEqual(r, other) {
 		m.failf("%v has the results %+v and %+v", c, r, other)
@@ -247,7 +250,6 @@ func (l *lineage) withdrawPause(revision uint64) {
 
 // setClock elects a leader with a wrong clock, or one with the right clock after that.
 func (m *pastModel) setClock() {
-	m.skewed = true
 	m.apply(command.Noop())
 	switch {
 	case m.skew != 0:
@@ -329,7 +331,7 @@ func (m *pastModel) restore() {
 	next := b.clone()
 	if b.origin != m.quiet.cluster.id && m.quiet.Revision() > 0 { // the cluster's own past is discarded
 		next.keepShared(m.promised)
-		next.timeless = m.skewed
+		next.hiddenTo = m.ahead
 	}
 	m.promised, m.settled = next, time.Time{}
 	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
@@ -352,7 +354,7 @@ func (m *pastModel) question() (q question, ok bool) {
 		return question{Span{r, r}, r, slices.Contains(m.promised.revisions, r)}, true
 	}
 	at := recent(m, m.instants)
-	promised := !m.promised.timeless && slices.Contains(m.promised.instants, at) && slices.Contains(m.promised.revisions, at.revision)
+	promised := at.time.After(m.promised.hiddenTo) && slices.Contains(m.promised.instants, at) && slices.Contains(m.promised.revisions, at.revision)
 	span, err := m.busy.SpanAt(at.time)
 	if _, early := errors.AsType[*BeforeHistoryError](err); err != nil && (promised || !early) {
 		m.failf("at %v: %v", at.time, err)
