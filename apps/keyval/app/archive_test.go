@@ -101,7 +101,7 @@ func TestArchiveCommands(t *testing.T) {
 		"restore -archive dir file":                         "not both",
 		"restore -at 1h file":                               "-at needs -archive",
 		"restore -archive dir -at 12":                       "ambiguous",
-		"backup -archive ''":                                "the archive URL is empty",
+		"backup -archive ''":                                "invalid archive URL: it is empty",
 		"backup s3://backups/file":                          "not a bucket",
 		"restore s3://backups/prod":                         "not a bucket",
 		"backup -archive dir -stale":                        "reads no cluster",

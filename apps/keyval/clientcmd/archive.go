@@ -34,9 +34,6 @@ func archiveCommands() []*command {
 
 func parseArchiveURL(url string) (objectstore.Location, error) {
 	at, err := objectstore.Parse(url)
-	if url == "" { // as from a variable that is not set
-		return at, cmdline.Usagef("the archive URL is empty: %w", err)
-	}
 	if err != nil {
 		return at, cmdline.Usagef("invalid archive URL: %w", err)
 	}

@@ -30,11 +30,14 @@ var urlPattern = regexp.MustCompile(`^(?i:[^/\\]{2,}:|s3//|[\s~])`)
 
 // Parse reads a directory's name or an s3:// URL. Errors do not repeat the text, which may hold a secret.
 func Parse(text string) (l Location, err error) {
+	const expected = "expected a directory, or s3://BUCKET/PATH with ?endpoint=https://HOST for a server other than AWS"
 	switch {
 	case strings.HasPrefix(text, "s3://"):
 		l.s3, err = parseS3(text)
-	case text == "" || text == "-" || urlPattern.MatchString(text):
-		err = errors.New("expected a directory, or s3://BUCKET/PATH with ?endpoint=https://HOST for a server other than AWS")
+	case text == "": // as from a variable that is not set
+		err = errors.New("it is empty: " + expected)
+	case text == "-" || urlPattern.MatchString(text):
+		err = errors.New(expected)
 	default:
 		l.dir, err = filepath.Abs(text)
 	}
