@@ -240,6 +240,7 @@ type ageOptions struct {
 	passphrase, recipient, identity string
 
 	asked     string          // the cached passphrase
+	keys      []age.Identity  // the cached contents of identity
 	opened    []age.Recipient // encrypt to the identities that have decrypted a file
 	decrypted bool            // whether a file was encrypted
 }
@@ -375,18 +376,25 @@ func recipientsOf(identities []age.Identity) []age.Recipient {
 	return classic
 }
 
+// privateKeys reads the file of -identity once, because it may be a pipe.
+func (o *ageOptions) privateKeys(s *session) ([]age.Identity, error) {
+	if o.keys != nil {
+		return o.keys, nil
+	}
+	text, err := s.readAll(o.identity)
+	if err != nil {
+		return nil, err
+	}
+	text = bytes.TrimPrefix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\ufeff"))
+	if o.keys, err = age.ParseIdentities(bytes.NewReader(text)); err != nil {
+		return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", o.identity)
+	}
+	return o.keys, nil
+}
+
 func (o *ageOptions) identities(ctx context.Context, s *session) ([]age.Identity, error) {
 	if o.identity != "" {
-		text, err := s.readAll(o.identity)
-		if err != nil {
-			return nil, err
-		}
-		text = bytes.TrimPrefix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\ufeff"))
-		found, err := age.ParseIdentities(strings.NewReader(string(text)))
-		if err != nil {
-			return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", o.identity)
-		}
-		return found, nil
+		return o.privateKeys(s)
 	}
 	if o.passphrase == "" && !s.questions.OnTerminal() {
 		return nil, fmt.Errorf("the backup is encrypted: pass its passphrase with -passphrase-file, or its private key with -identity")
