@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -160,7 +159,6 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 		return err // unreachable: the format was validated
 	}
 	done, leased := uint64(0), uint64(0)
-	notForShell := "" // the first such variable
 	for page, err := range s.List(ctx, r, append(options, client.PageSize(pageSize))...) {
 		if err != nil {
 			return err
@@ -177,9 +175,6 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 			if err := w.Write(kv); err != nil {
 				return exportError(err, key, kv.Key)
 			}
-			if format == interchange.FormatEnv && strings.ContainsAny(kv.Key, ".-") {
-				notForShell = cmp.Or(notForShell, kv.Key)
-			}
 		}
 		done += uint64(len(page.Items))
 		show.Update(min(done, total)) // keys may have been added since the count
@@ -187,8 +182,10 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 	if show.End(); leased > 0 {
 		s.note("skipped %s with a lease", keyCount(leased))
 	}
-	if notForShell != "" {
-		s.note("warning: a shell or systemd cannot set %s, or any name with a dot or dash: use underscores in the keys, or read the file with a .env library", notForShell)
+	if noting, ok := w.(interface{ Notes() []string }); ok {
+		for _, note := range noting.Notes() {
+			s.note("%s", note)
+		}
 	}
 	return w.Close()
 }

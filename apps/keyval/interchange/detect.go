@@ -81,11 +81,34 @@ func recognise(in *input, o Options) (reading, error) {
 		}
 		return yamlReading(), nil
 	}
-	return choose(attempts(name, known, sample), name, o.Name)
+	found, err := choose(attempts(name, known, sample), name, o.Name)
+	if ext := filepath.Ext(plainName(o.Name)); name == FormatAuto && (ext == ".ini" || ext == ".toml") {
+		return readingOfINI(found, err)
+	}
+	return found, err
 }
 
+const convertINI = "convert the file to JSON or YAML, or " + storeWhole
+
 func unsupportedSection(line int) error {
-	return refusef(line, "INI and TOML sections are not supported: convert the file to JSON or YAML, or %s", storeWhole)
+	return refusef(line, "INI and TOML sections are not supported: %s", convertINI)
+}
+
+// readingOfINI adds a warning to what [choose] has returned for an INI or TOML file without sections.
+func readingOfINI(r reading, err error) (reading, error) {
+	if err != nil {
+		return r, refusef(0, "INI and TOML are not supported: %s; for another format, use -format", convertINI)
+	}
+	read := r.read
+	r.read = func(in *input, n *notes, item func(Item, int) error) error {
+		n.add("warning: INI and TOML are not supported, and their comments and quotes may be misread: check the values, or convert the file to JSON or YAML")
+		err := read(in, n, item)
+		if wrong, ok := errors.AsType[*Error](err); ok && !strings.HasSuffix(wrong.Reason, convertINI) {
+			return refusef(wrong.Line, "%s; if this is INI or TOML, %s", wrong.Reason, convertINI)
+		}
+		return err
+	}
+	return r, nil
 }
 
 func yamlReading() reading {

@@ -291,9 +291,13 @@ func (r *envReader) quoted() (string, error) {
 
 // envWriter writes NAME=VALUE lines. A quoted value can span lines, because a shell has no escape for
 // a newline.
-type envWriter struct{ to io.Writer }
+type envWriter struct {
+	to io.Writer
+	// The first variable whose name a shell rejects, and the first whose value tools read differently.
+	oddName, oddValue string
+}
 
-func (w envWriter) Write(kv api.KeyValue) error {
+func (w *envWriter) Write(kv api.KeyValue) error {
 	if !envName.MatchString(kv.Key) {
 		remedy := "choose other keys, or another -format"
 		if folder, _, nested := strings.Cut(kv.Key, "/"); nested {
@@ -314,8 +318,26 @@ func (w envWriter) Write(kv api.KeyValue) error {
 		}
 		quoted = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "\r", `\r`).Replace(value) + `"`
 	}
+	if strings.ContainsAny(kv.Key, ".-") {
+		w.oddName = cmp.Or(w.oddName, kv.Key)
+	}
+	// Node.js decodes no escape but \n, and python-dotenv expands ${NAME} even in single quotes.
+	if quoted[1:len(quoted)-1] != value || strings.Contains(value, "${") {
+		w.oddValue = cmp.Or(w.oddValue, kv.Key)
+	}
 	_, err := io.WriteString(w.to, kv.Key+"="+quoted+"\n")
 	return err
 }
 
-func (w envWriter) Close() error { return nil }
+// Notes returns warnings about what some readers of the file will get wrong.
+func (w *envWriter) Notes() (notes []string) {
+	if w.oddName != "" {
+		notes = append(notes, "warning: a shell or systemd cannot set "+w.oddName+", or any name with a dot or dash: use underscores in the keys, or read the file with a .env library")
+	}
+	if w.oddValue != "" {
+		notes = append(notes, "warning: some .env readers change the value of "+w.oddValue+", or any other with an escape or ${: check that yours keeps it, or use -format json")
+	}
+	return notes
+}
+
+func (w *envWriter) Close() error { return nil }

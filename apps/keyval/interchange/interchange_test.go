@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -354,6 +355,28 @@ func TestVariablesAreQuoted(t *testing.T) {
 		}
 		if got := strings.TrimSuffix(file.String(), "\n"); (err != nil) != (want == "") || got != want {
 			t.Errorf("%s is written as %s, %v, want %s", value, got, err, want)
+		}
+	}
+}
+
+func TestWarnsOfValuesThatToolsReadDifferently(t *testing.T) {
+	for value, warns := range map[string]bool{
+		"it's": false, `C:\data`: false, "$5": false, `["a"]`: false, "a\nb": false,
+		"it's $5": true, `["it's"]`: true, `end\`: true, `a\\b`: true, "${X}": true, "a\r": true,
+	} {
+		w := &envWriter{to: new(bytes.Buffer)}
+		if err := w.Write(api.KeyValue{Key: "A", Value: []byte(value)}); err != nil || (len(w.Notes()) > 0) != warns {
+			t.Errorf("%q: got %q, %v, want a warning: %t", value, w.Notes(), err, warns)
+		}
+	}
+}
+
+// Earlier releases read such a file as .env, so it is not refused.
+func TestWarnsOfINIWithoutSections(t *testing.T) {
+	for format, want := range map[Format]int{FormatAuto: 1, FormatEnv: 0} {
+		got, r, err := read([]byte("a = x ; comment\n"), Options{Name: "a.INI", Format: format})
+		if err != nil || shown(got) != "a=x ; comment|" || strings.Count(fmt.Sprint(r.Notes()), "INI") != want {
+			t.Errorf("as %s: got %q, %v, %q, want %d warnings", format, shown(got), err, r.Notes(), want)
 		}
 	}
 }

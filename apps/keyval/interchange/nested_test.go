@@ -66,6 +66,7 @@ func TestRejectsNestedFiles(t *testing.T) {
 		"cut short.json":   {`{"a":{"b":`, 1, "invalid JSON"},
 		"items.json":       {`{"items":[1],"a":2}`, 1, "-format json"},
 		"array.json":       {`[1]`, 1, storeWhole},
+		"records.json":     {`[{"name":"a"},{"name":"b"}]`, 1, storeWhole},
 		"two paths.yaml":   {"a/b: 1\na:\n  b: 2\n", 3, `duplicate key "a/b"`},
 		"two objects.yaml": {"a: {b: 1}\na: {c: 2}\n", 2, `duplicate key "a"`},
 		"in an array.yaml": {"a:\n- b: 1\n  b: 2\n", 3, `duplicate key "b"`},
@@ -92,6 +93,8 @@ func TestRejectsNestedFiles(t *testing.T) {
 		"open quote.yaml":  {"a: 'x\nb: 1\nc: 2\n", 1, "quotes"},
 		"comment.ini":      {"# a\n; b\n[c]\nd = 1\n", 3, "sections"},
 		"sections.toml":    {"a = 1\n[b]\nc = 2\n", 2, storeWhole},
+		"commas.ini":       {"a=1,2\n", 0, storeWhole},
+		"quotes.toml":      {"a = \"x\"\nb = \"\"\"y\"\"\"\n", 2, storeWhole},
 	} {
 		_, _, err := read([]byte(tt.file), Options{Name: name})
 		if wrong, ok := errors.AsType[*Error](err); !ok || wrong.Line != tt.line || !strings.Contains(wrong.Reason, tt.says) {

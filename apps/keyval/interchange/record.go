@@ -69,7 +69,11 @@ func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	if has["key"] == nil || has["value"] == nil {
 		for _, f := range fields {
 			if !slices.Contains(recordFields[FormatKeyval], strings.ToLower(f.Name)) {
-				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + useJSON}
+				remedy := useJSON
+				if listed {
+					remedy = "; if the array's objects have different names, use -format json, and otherwise " + storeWhole
+				}
+				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + remedy}
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func NewWriter(to io.Writer, f Format) (Writer, error) {
 	case FormatTSV:
 		return &tableWriter{to: to, separator: "\t"}, nil
 	case FormatEnv:
-		return envWriter{to}, nil
+		return &envWriter{to: to}, nil
 	case FormatConsul:
 		return &consulWriter{jsonWriter{to: to, brackets: "[]"}}, nil
 	}
