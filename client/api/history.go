@@ -41,6 +41,9 @@ func ParseMessage(value string) (string, error) {
 	if err != nil {
 		return "", errors.New("the message is not percent-encoded: write a percent sign as %25")
 	}
+	if !utf8.ValidString(message) { // JavaScript and Python send headers in Latin-1
+		return message, errors.New("the message is not valid UTF-8: percent-encode it, as encodeURIComponent does")
+	}
 	return message, CheckMessage(message)
 }
 

@@ -328,6 +328,8 @@ func stepFailure(name string, err error) error {
 	switch {
 	case errors.As(err, &wrongType):
 		return badRequest(codeInvalidType, "%s: %s cannot be a %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
+	case strings.EqualFold(reason, `unknown field "ttl"`): // without it, the key would be permanent
+		return badRequest(codeUnknownField, `%s has the %s: %s"lease": "ID"`, name, reason, expiryAdvice)
 	case strings.HasPrefix(reason, "unknown field"):
 		return badRequest(codeUnknownField, "%s has the %s, which this version does not support: leave it out", name, reason)
 	}

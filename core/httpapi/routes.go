@@ -453,17 +453,19 @@ func checkQuery(r *http.Request, res *resource) error {
 	return nil
 }
 
+const expiryAdvice = `to let a key expire, send {"ttl": SECONDS} to POST /leases, and write the key with `
+
 // parameterAdvice says what to do about an unsupported query parameter. It knows those of Consul and of
 // etcd's first API, without which a call would mean something else.
 func parameterAdvice(name string) string {
-	switch name {
+	switch strings.ToLower(name) {
 	case "ttl":
-		return `to let a key expire, send {"ttl": SECONDS} to POST /leases, and write the key with ?lease=ID`
+		return expiryAdvice + "?lease=ID"
 	case "raw":
 		return "for a key's raw value, send the header Accept: " + api.TypeBytes
 	case "recurse", "recursive":
 		return "for all keys with a prefix, use /keys?prefix=PREFIX or /watch?prefix=PREFIX"
-	case "cas", "prevIndex", "prevExist", "prevValue":
+	case "cas", "previndex", "prevexist", "prevvalue":
 		return "for a conditional write, send the header If-Match or If-None-Match, or use POST /txn"
 	case "acquire", "release":
 		return "for a lock, write the key with ?lease=ID and the header If-None-Match: *, and revoke the lease to release it"

@@ -293,11 +293,15 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 
 // Leaving these parameters out would make a key permanent, or a write unconditional.
 func TestParametersOfOtherStoresGetAdvice(t *testing.T) {
-	for query, want := range map[string]string{"ttl=30": "POST /leases", "cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out"} {
+	for query, want := range map[string]string{"ttl=30": "POST /leases", "TTL=30": "POST /leases", "cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out"} {
 		err := checkQuery(httptest.NewRequest(http.MethodPut, "/key/k?"+query, nil), &resource{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("?%s: got %v, want advice with %q", query, err, want)
 		}
+	}
+	w := call(New(newFake("n1"), Options{}), "POST", "/txn", `{"success":[{"op":"put","key":"a","value":"b","ttl":3}]}`)
+	if got := w.Body.String(); !strings.Contains(got, "POST /leases") {
+		t.Errorf("a put with a TTL: got %s, want advice on leases", got)
 	}
 }
 

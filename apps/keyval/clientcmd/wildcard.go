@@ -21,7 +21,7 @@ func (s *session) warnOfWildcard(ctx context.Context, cmd *command) {
 	case cmd.args == "[KEY]":
 		text, keys = s.args[0], client.Key
 	case strings.Contains(cmd.args, "PREFIX"):
-		text, flag = s.args[0], ""
+		text, flag = s.args[0], "the argument "
 	}
 	if !strings.HasSuffix(text, "*") {
 		return
