@@ -88,6 +88,15 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 
 	survivor.put("shop/size", "large")
 	reload.awaitOutput(t, `"size": ?"large"`)
+	if _, err := kv.Put(t.Context(), "shop/image", []byte{0xff}); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "a warning that names the key", func() error {
+		if got := reload.stderr.String(); !strings.Contains(got, "shop/image") {
+			return fmt.Errorf("got %q", got)
+		}
+		return nil
+	})
 
 	if _, err := recipes.TryAcquire(t.Context(), kv, "report", recipes.Options{}); !errors.Is(err, recipes.ErrHeld) {
 		t.Errorf("the Go client got %v, want %v", err, recipes.ErrHeld)
