@@ -53,7 +53,7 @@ func TestImportWithConcurrentWriter(t *testing.T) {
 		"no room for a condition": {4, []int32{1}, "put p/e 7", `changed "p/e" during`, true, "11117", "00007"},
 		"midway, a pending key":   {2, []int32{2}, "put p/c 7", "2 keys stored so far", true, "11700", "00000"},
 		"midway, a written key":   {2, []int32{2}, "put p/a 0", `changed "p/a" during`, true, "01110", "00000"},
-		"midway, a leased key":    {2, []int32{2}, "put -ttl 1h p/x 7", "max_operations=4\nchanged", false, "11110", "00000"},
+		"midway, a leased key":    {2, []int32{2}, "put -ttl 1h p/x 7", "before this import\nchanged", false, "11110", "00000"},
 		"midway, changed back":    {2, []int32{2}, `import -batch 1 <<< '{"key":"p/e","value":"7"} {"key":"p/e","value":"0"}'`, "4 changed", false, "11110", "00000"},
 		"midway, another key":     {2, []int32{2}, "put p/x 7", `also reverts "p/x", which`, false, "111107", "00000"},
 	} {

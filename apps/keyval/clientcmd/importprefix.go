@@ -169,6 +169,9 @@ func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (er
 // apply commits the transactions. The first also requires that the unchanged keys still are, as far as it
 // has room. Otherwise two concurrent imports could each write a part, and leave a mix of both files.
 func (p *prefixImporter) apply(ctx context.Context, limits map[string]uint64) error {
+	if len(p.batches) > 1 { // a killed import prints no undo, and that of a second run covers only the rest
+		p.note("r%d has the keys as they were before this import", p.revision)
+	}
 	show := cmdline.NewProgress(p.stderr, "importing", uint64(len(p.writes)), "keys")
 	defer show.End()
 	for i, batch := range p.batches {
@@ -245,7 +248,7 @@ func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 		p.note("warning: the undo also reverts %s, which another client changed during the import", firstKeyNames(others))
 	}
 	command := fmt.Sprintf("keyval revert -prefix %s -to r%d %s", shellword.Quote(p.prefix), before, guard)
-	return strings.Join(append([]string{command}, p.cmd.connectionFlags()...), " ")
+	return strings.Join(append([]string{command}, p.connectionFlags(p.cmd)...), " ")
 }
 
 // interrupted says how far the import got before an error, and how to finish or undo it.

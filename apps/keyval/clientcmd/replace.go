@@ -235,7 +235,7 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 	if r.users {
 		words = append(words, "-access")
 	}
-	words = append(words, "-endpoints", shellword.Quote(strings.Join(g.endpoints, ",")))
+	words = append(words, g.endpointsFlag())
 	repeated := []string{"o", "passphrase-file", "identity"}
 	for _, f := range new(session).connectionSettings() {
 		repeated = append(repeated, f.Name)

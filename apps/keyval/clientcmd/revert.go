@@ -189,13 +189,21 @@ func (cmd *command) givenFlags(except ...string) (words []string) {
 
 // connectionFlags returns the flags that make another command reach the same cluster. They include
 // those from the environment, which may have been set for this command alone.
-func (cmd *command) connectionFlags() (words []string) {
+func (s *session) connectionFlags(cmd *command) (words []string) {
+	if !cmd.flag("-endpoints").Chosen() {
+		words = append(words, s.endpointsFlag())
+	}
 	for _, setting := range new(session).connectionSettings() {
 		if f := cmd.flag("-" + setting.Name); f.Chosen() {
 			words = append(words, flagText(f))
 		}
 	}
 	return words
+}
+
+// endpointsFlag names the cluster, even if a login chose it: a later login would choose another.
+func (s *session) endpointsFlag() string {
+	return "-endpoints " + shellword.Quote(strings.Join(s.endpoints, ","))
 }
 
 // flagText returns a flag and its value, for a shell.

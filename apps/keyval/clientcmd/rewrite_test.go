@@ -40,3 +40,12 @@ func TestIsConflictNeedsKnownOutcome(t *testing.T) {
 		t.Error("got a conflict, although an earlier attempt may have been applied")
 	}
 }
+
+func TestUndoNamesTheClusterOfALogin(t *testing.T) {
+	s := new(session)
+	cmd := &command{settings: s.connectionSettings()}
+	s.endpoints = []string{"https://staging:11000"}
+	if got, want := strings.Join(s.connectionFlags(cmd), " "), "-endpoints https://staging:11000"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
