@@ -220,8 +220,11 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 		err = s.unauthorized(cmd, to, err)
 	}
 	err = s.adviseOnRead(ctx, cmd, err, failure(ctx, err))
-	if err = cmp.Or(err, s.stdout.Flush()); err == nil {
+	switch err = cmp.Or(err, s.stdout.Flush()); {
+	case err == nil:
 		s.refreshLogin(ctx, cmd.checksMembers)
+	case cmd.checksMembers: // the cause may be a former member that the login still lists
+		s.refreshMembers(ctx, false, func(clusterID string) bool { return clusterID == s.login.ClusterID })
 	}
 	return err
 }

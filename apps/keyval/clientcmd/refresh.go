@@ -20,14 +20,16 @@ const refreshTimeout = time.Second
 // login outlives the nodes that existed when it was made. If retry is set, it also tries the members
 // that timed out before. It ignores failures, because the command itself has succeeded.
 func (s *session) refreshLogin(ctx context.Context, retry bool) {
+	s.refreshMembers(ctx, retry, func(clusterID string) bool { return describes(*s.login, clusterID, s.endpoints) })
+}
+
+// refreshMembers is refreshLogin, if own accepts the cluster that answers.
+func (s *session) refreshMembers(ctx context.Context, retry bool, own func(clusterID string) bool) {
 	if s.login == nil || s.login.ClusterID == "" {
 		return
 	}
 	cluster := firstMembers(ctx, s.Client, len(s.endpoints))
-	if cluster.Leader == "" { // without a leader, the list may be old
-		return
-	}
-	if !describes(*s.login, cluster.ClusterID, s.endpoints) {
+	if cluster.Leader == "" || !own(cluster.ClusterID) { // without a leader, the list may be old
 		return
 	}
 	soon, cancel := context.WithTimeout(ctx, refreshTimeout)

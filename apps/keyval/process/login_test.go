@@ -119,6 +119,22 @@ func TestLoginOutlivesFirstNode(t *testing.T) {
 	})
 	kill9(first)
 	o.does(0, "v", "get", timeout, "k")
+
+	elsewhere := t.TempDir() // another operator's home
+	for _, args := range [][]string{
+		{"login", "-token-file", filepath.Join(o.dir, "root.token"), o.nodes[1].haddr},
+		{"members", "remove", timeout, first.id},
+	} {
+		if got := runIn(t, elsewhere, args...); got.code != 0 {
+			t.Fatalf("keyval %s: got %+v", args[0], got)
+		}
+	}
+	await(t, "status to forget the removed member", func() error {
+		if got := runIn(t, o.dir, "status"); got.code != 0 {
+			return errors.New(got.stderr)
+		}
+		return nil
+	})
 }
 
 // A cluster that was recreated at the same address is a different cluster, and is not sent the token.
