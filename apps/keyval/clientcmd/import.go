@@ -130,6 +130,8 @@ type importer struct {
 	batch  batch
 	hashes valueHashes
 	leased uint64 // keys skipped because they have a lease
+
+	onLeased func(key string) // is called for each of those; may be nil
 }
 
 func (i *importer) run(ctx context.Context) error {
@@ -232,7 +234,9 @@ func (i *importer) read(ctx context.Context, what string, reported bool, take fu
 			return err
 		}
 		if item.Leased {
-			i.leased++
+			if i.leased++; i.onLeased != nil {
+				i.onLeased(item.Key)
+			}
 			return nil
 		}
 		count++

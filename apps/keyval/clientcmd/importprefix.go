@@ -34,7 +34,8 @@ type prefixImporter struct {
 	prefix string
 	dryRun bool
 
-	file keySet // with the prefix
+	file    keySet          // with the prefix
+	skipped map[string]bool // the file's other keys, which have a lease
 	importPlan
 	written revisionSpan
 	stored  int // how many of the writes have been committed
@@ -87,7 +88,8 @@ func (p *prefixImporter) load(ctx context.Context) error {
 	if _, err := p.isRegular(); err != nil {
 		return err
 	}
-	p.file = keySet{}
+	p.file, p.skipped = keySet{}, map[string]bool{}
+	p.onLeased = func(key string) { p.skipped[p.prefix+key] = true }
 	prefixed := uint64(0)
 	count, err := p.read(ctx, "reading", false, func(item interchange.Item) error {
 		if strings.HasPrefix(item.Key, p.prefix) {
@@ -127,10 +129,10 @@ func (p *prefixImporter) compare(ctx context.Context) error {
 		}
 		p.revision = page.Revision
 		for _, kv := range page.Items {
-			if p.file[kv.Key] == nil {
-				p.extra = append(p.extra, kv.Key)
-			} else {
+			if p.file[kv.Key] != nil {
 				now[kv.Key] = &kv
+			} else if !p.skipped[kv.Key] {
+				p.extra = append(p.extra, kv.Key)
 			}
 		}
 	}
@@ -254,7 +256,7 @@ func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 // interrupted says how far the import got before an error, and how to finish or undo it.
 func (p *prefixImporter) interrupted(ctx context.Context, err error) error {
 	if isConflict(err) {
-		err = cmdline.ExitError{Code: exitNotMet, Err: errors.New("another client is changing the file's keys")}
+		err = cmdline.ExitError{Code: exitNotMet, Err: errors.New("another client is changing the file's keys, or a lease has expired")}
 	}
 	err = partlyDone(ctx, err, keyCount(uint64(p.stored))+" stored")
 	p.warnOfLeases(p.writes[:p.stored])
