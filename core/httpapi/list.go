@@ -155,18 +155,16 @@ func (l *listing) parseNewest(p *parameters) {
 	l.Limit = max(l.Limit, 1)
 }
 
-// sizeOf estimates the length of a page's JSON.
-func sizeOf(page fsm.Page, q fsm.Query) (size int) {
-	const numbers = 100 // bytes of numbers and field names per key
-	for _, kv := range page.Items {
-		if size += numbers + len(kv.Key); !q.KeysOnly {
-			size += len(kv.Value) / 2 * 3
-		}
-		if size > maxPageBytes {
-			break
-		}
+// sizeOf estimates the length of a page's JSON. A full page exceeds maxPageBytes by its last item and
+// its cursor. If the estimate left those out, the whole page would be copied to make room for them.
+func sizeOf(page fsm.Page, q fsm.Query) int {
+	const cursorBytes = 4 << 10
+	total, largest := 0, 0
+	for i := range page.Items {
+		size := versionSize(&page.Items[i], q.KeysOnly)
+		total, largest = total+size, max(largest, size)
 	}
-	return size
+	return min(total, maxPageBytes+largest+cursorBytes)
 }
 
 // appendPage appends a page as JSON, and reports whether more pages follow.

@@ -413,3 +413,13 @@ func TestSilentMembersDoNotDelayListing(t *testing.T) {
 		}
 	})
 }
+
+func TestFullPageFitsItsBuffer(t *testing.T) {
+	for _, size := range []int{1000, 33_000, 1 << 20} {
+		kv := fsm.KeyValue{Key: "k", Value: bytes.Repeat([]byte{0xff}, size)}
+		page := fsm.Page{Items: slices.Repeat([]fsm.KeyValue{kv}, 10_000)}
+		if text, _ := appendPage(nil, page, fsm.Query{}); len(text) > sizeOf(page, fsm.Query{}) {
+			t.Errorf("values of %d bytes: got %d bytes, want at most the estimate of %d", size, len(text), sizeOf(page, fsm.Query{}))
+		}
+	}
+}

@@ -63,6 +63,10 @@ func TestMemoryRules(t *testing.T) {
 	c.install(10)
 	c.checkNodes("install with a tenth changed")
 	c.checkCommand("backup", c.command("backup", "-timeout="+patience.String(), "full"), streamingMemory)
+	if export := c.command("export", "-timeout="+patience.String(), "-file=keys.jsonl"); export.code(t) != 0 {
+		t.Fatal(export.ended())
+	}
+	c.checkNodes("export")
 
 	c.limit = sizing.ForRestore(quota)
 	kill9(c.nodes...)
