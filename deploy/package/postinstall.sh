@@ -31,7 +31,7 @@ if [ -d /run/systemd/system ]; then
 		# The archiver needs the node when it stops and when it starts. It starts again even if the
 		# node does not, because it may have other endpoints.
 		case $(systemctl is-active keyval-archive.service || true) in active | activating)
-			trap 'systemctl start keyval-archive.service' EXIT
+			trap 'systemctl start keyval-archive.service || true' EXIT # it may be masked
 			systemctl stop keyval-archive.service
 			;;
 		esac
