@@ -90,15 +90,22 @@ func TestChartAgreesWithKustomize(t *testing.T) {
 			for dir := range strings.FieldsSeq(dirs) {
 				maps.Copy(want, fields(t, kustomize(t, dir)))
 			}
-			all := render(t, "keyval", "--set "+values)
+			all := render(t, "keyval", "-n stores --set "+values)
 			for _, r := range all {
 				if err := errors.Join(r.SetLabels(nil), r.SetNamespace("")); err != nil {
 					t.Fatal(err)
 				}
 			}
 			got := fields(t, all)
-			// The chart tells releases apart, and has a PodMonitor in place of annotations.
-			ignored := []string{"app.kubernetes.io/instance", "PodMonitor/", "prometheus.io/"}
+			for path := range got {
+				if variable, found := strings.CutSuffix(path, ".valueFrom.configMapKeyRef.key"); found {
+					value := got["ConfigMap/"+got[variable+".valueFrom.configMapKeyRef.name"]+".data."+got[path]]
+					got[variable+".value"] = strings.ReplaceAll(value, ".stores.", ".$(POD_NAMESPACE).")
+				}
+			}
+			// The chart tells releases apart, has a PodMonitor in place of annotations, and lists the
+			// nodes in a ConfigMap.
+			ignored := []string{"app.kubernetes.io/instance", "PodMonitor/", "prometheus.io/", "ConfigMap/", "configMapKeyRef"}
 			paths := maps.Clone(got)
 			maps.Copy(paths, want)
 			for path := range paths {
@@ -170,6 +177,9 @@ func TestChartAppliesValues(t *testing.T) {
 	}
 	if hosts, want := got["KEYVAL_CERT_HOSTS"], ".shop-keyval-peers.$(POD_NAMESPACE).svc.corp.example,kv.example"; !strings.HasSuffix(hosts, want) {
 		t.Errorf("got the hosts %s, want them to end with %s", hosts, want)
+	}
+	if nodes := got["ConfigMap/shop-keyval-peers.data.addresses"]; strings.Count(nodes, ".shop-keyval-peers.stores.svc:11000") != 5 {
+		t.Errorf("a new node asks %s, want all five nodes", nodes)
 	}
 	var rules any
 	text, err := os.ReadFile("../prometheus/keyval.rules.yml")

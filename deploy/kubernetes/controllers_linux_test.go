@@ -82,6 +82,26 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 	}
 }
 
+// Three of five nodes that lose their volumes wait for the other two, and create no empty cluster.
+func TestControllersKeepLastCopies(t *testing.T) {
+	r := startKubernetes(t, speeds{probes: 2, dns: 10})
+	const release = " keyval keyval/deploy/helm -n keyval --wait "
+	r.must("helm install" + release + "--create-namespace --set secure=false,replicas=5")
+	r.mustFail("helm upgrade"+release+"--set secure=true", "secure-an-open-cluster")
+	const kubectl = "kubectl -n keyval "
+	r.must(kubectl + "scale statefulset/keyval --replicas=0 && " + kubectl + "delete pvc data-keyval-{0,1,2} && " + kubectl + "scale statefulset/keyval --replicas=5")
+	await(t, func() error {
+		err := r.run(kubectl + "exec keyval-0 -- keyval ready")
+		if err == nil {
+			t.Fatal("keyval-0 is ready without the data")
+		}
+		if strings.Contains(err.Error(), "an empty node cannot restore a lost quorum") {
+			return nil
+		}
+		return err
+	})
+}
+
 func TestControllersMoveToChart(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 2, dns: 10})
 	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
@@ -92,6 +112,10 @@ func TestControllersMoveToChart(t *testing.T) {
 	r.c.trust()
 	w := r.c.startWriting()
 	r.mustFail("helm install keyval keyval/deploy/helm -f values.yaml --take-ownership", "not from this chart")
+	r.save("values.yaml", helm.block("Install", "yaml")+"quota: 4GiB\n")
+	r.mustFail(helm.block("Move from the manifests", "bash"), "raise the limit")
+	r.must("kubectl get statefulset/keyval")
+	r.save("values.yaml", helm.block("Install", "yaml"))
 	helm.follow("Move from the manifests")
 	w.awaitSame("the move")
 	w.check()

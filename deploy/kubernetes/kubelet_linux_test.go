@@ -135,7 +135,7 @@ func (k *kubelet) runPod(ctx context.Context, o *corev1.Pod) {
 	k.report(o, phase, false)
 }
 
-// admit binds a pod to the machine once its claims and secrets exist, and returns its volumes.
+// admit binds a pod to the machine once its claims, secrets and ConfigMaps exist, and returns its volumes.
 func (k *kubelet) admit(o *corev1.Pod) (map[string]string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -149,6 +149,9 @@ func (k *kubelet) admit(o *corev1.Pod) (map[string]string, error) {
 	}
 	for _, from := range o.Spec.Containers[0].EnvFrom {
 		err = errors.Join(err, k.loadSecret(from.SecretRef.Name))
+	}
+	for i := range o.Spec.Containers[0].Env {
+		err = errors.Join(err, k.loadVariable(&o.Spec.Containers[0].Env[i]))
 	}
 	if err == nil && o.Spec.NodeName == "" {
 		err = k.bind(o)
@@ -170,6 +173,20 @@ func (k *kubelet) loadSecret(name string) error {
 		k.c.secrets[name][key] = string(value)
 	}
 	return err
+}
+
+// loadVariable replaces a reference to a ConfigMap with its value.
+func (k *kubelet) loadVariable(e *corev1.EnvVar) error {
+	if e.ValueFrom == nil || e.ValueFrom.ConfigMapKeyRef == nil {
+		return nil
+	}
+	from := e.ValueFrom.ConfigMapKeyRef
+	var m corev1.ConfigMap
+	if err := k.call(http.MethodGet, objects+"configmaps/"+from.Name, nil, &m); err != nil {
+		return err
+	}
+	e.Value, e.ValueFrom = m.Data[from.Key], nil
+	return nil
 }
 
 // provision makes sure that a new claim does not get the files of an earlier one with its name.

@@ -88,6 +88,8 @@ func (m *manifests) place(what string) any {
 		return &m.backup
 	case "v1 PersistentVolumeClaim":
 		return &m.backups
+	case "v1 ConfigMap":
+		return new(corev1.ConfigMap)
 	case "v1 Secret":
 		return new(corev1.Secret)
 	case "monitoring.coreos.com/v1 PodMonitor":

@@ -34,7 +34,10 @@
 - name: KEYVAL_BOOTSTRAP_EXPECT
   value: {{ include "keyval.founders" . | quote }}
 - name: KEYVAL_JOIN
-  value: {{ include "keyval.endpoints" . }}
+  valueFrom:
+    configMapKeyRef:
+      name: {{ $name }}-peers
+      key: addresses
 - name: KEYVAL_INITIAL_QUOTA
   value: {{ .Values.quota }}
 - name: KEYVAL_CERT_HOSTS
@@ -60,5 +63,5 @@ env:
       fieldRef:
         fieldPath: metadata.namespace
   - name: KEYVAL_ENDPOINTS
-    value: {{ include "keyval.endpoints" . }}
+    value: {{ include "keyval.addresses" (list . (include "keyval.founders" .) "$(POD_NAMESPACE)") }}
 {{- end }}

@@ -29,11 +29,11 @@ labels:
 {{ min 3 .Values.replicas }}
 {{- end }}
 
-{{/* The addresses of those nodes. */}}
-{{- define "keyval.endpoints" -}}
-{{- $name := include "keyval.name" . -}}
-{{- range include "keyval.founders" . | int | until -}}
-{{ if . }},{{ end }}{{ $name }}-{{ . }}.{{ $name }}-peers.$(POD_NAMESPACE).svc:11000
+{{/* The addresses of the first nodes. It takes a list of the context, their number and their namespace. */}}
+{{- define "keyval.addresses" -}}
+{{- $name := include "keyval.name" (first .) -}}
+{{- range index . 1 | int | until -}}
+{{ if . }},{{ end }}{{ $name }}-{{ . }}.{{ $name }}-peers.{{ last $ }}.svc:11000
 {{- end }}
 {{- end }}
 

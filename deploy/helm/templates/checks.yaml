@@ -1,5 +1,7 @@
 {{- /* The checks that the schema cannot express, or cannot explain. */}}
 {{- $name := include "keyval.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $running := (lookup "apps/v1" "StatefulSet" $namespace $name).spec | default dict }}
 
 {{- /* A CronJob's name has at most 52 characters. */}}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,36}$" $name) }}
@@ -19,7 +21,9 @@
 {{- fail "joinToken is not a token: run keyval token new > join.token, and pass --set-file joinToken=join.token" }}
 {{- end }}
 {{- else if not $secret }}
-{{- if .Release.IsUpgrade }}
+{{- if and .Release.IsUpgrade $running (not (toJson $running | contains "KEYVAL_JOIN_TOKEN_FILE")) }}
+{{- fail (printf "this release has no secret: keep secure=false, or follow %s/blob/main/docs/kubernetes.md#secure-an-open-cluster and set existingSecret" .Chart.Home) }}
+{{- else if .Release.IsUpgrade }}
 {{- fail "the cluster's secret is missing: pass joinToken or existingSecret as at the installation, or add --reset-then-reuse-values" }}
 {{- end }}
 {{- fail (printf `the cluster's secret is missing. For a new cluster, create it:
@@ -62,9 +66,7 @@ Then add --set existingSecret=%[2]s-join. Or omit the second command, and add --
 {{- end }}
 
 {{- /* The remaining checks ask Kubernetes, so helm template passes them. */}}
-{{- $namespace := .Release.Namespace }}
 {{- $replicas := int .Values.replicas }}
-{{- $running := (lookup "apps/v1" "StatefulSet" $namespace $name).spec | default dict }}
 
 {{- /* With --take-ownership, Helm would change the services, and then fail on the immutable selector. */}}
 {{- if and $running (not (dig "selector" "matchLabels" "app.kubernetes.io/instance" "" $running)) }}
