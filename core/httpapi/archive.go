@@ -42,7 +42,7 @@ type archiveMonitor interface {
 // parseArchiveName also checks the members' version, because an older leader does not know the path.
 func (h *Handler) parseArchiveName(r *http.Request, _ string) (string, error) {
 	if h.optional.archives.MinVersion() < archiveVersion {
-		return "", command.ErrTooNew
+		return "", h.tooNew()
 	}
 	p := parseParameters(r.URL.RawQuery)
 	name := p.text("name")

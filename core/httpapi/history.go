@@ -55,9 +55,18 @@ func (h *Handler) checkHistory() error {
 	case h.optional.history == nil:
 		return errNoHistory()
 	case h.optional.history.MinVersion() < api.HistoryVersion:
-		return command.ErrTooNew
+		return h.tooNew()
 	}
 	return nil
+}
+
+// tooNew returns the error for a request that needs a newer format than this node's state has. Without a
+// leader, that says nothing of the members: a restarted node may not have applied its log yet.
+func (h *Handler) tooNew() error {
+	if _, known := h.node.Leader(); !known {
+		return node.ErrNoLeader
+	}
+	return command.ErrTooNew
 }
 
 func errNoHistory() error {

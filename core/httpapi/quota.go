@@ -51,7 +51,7 @@ func VisiblePrefixes(ctx context.Context) func(prefix string) bool {
 // older leader does not know the path.
 func (h *Handler) checkQuotas() error {
 	if h.optional.usage.MinVersion() < api.QuotaVersion {
-		return command.ErrTooNew
+		return h.tooNew()
 	}
 	return nil
 }

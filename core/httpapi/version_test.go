@@ -26,6 +26,21 @@ type versionFollower struct{ versionNode }
 
 func (versionFollower) Leader() (node.Peer, bool) { return node.Peer{ID: "another"}, true }
 
+type leaderlessNode struct{ versionNode }
+
+func (leaderlessNode) Leader() (node.Peer, bool) { return node.Peer{}, false }
+
+// A node that was restarted without a quorum has not applied the entries that raised the version.
+func TestNoLeaderIsNotAnOlderRelease(t *testing.T) {
+	h := New(leaderlessNode{versionNode{newStateNode(), 1}}, Options{})
+	defer h.Close()
+	run(t, h, []step{
+		{"PUT", "/key/a", "Keyval-Message: why", "1", 503, codeNoLeader, ""},
+		{"POST", "/revert?key=a", "", `{"to_revision":0}`, 503, codeNoLeader, ""},
+		{"DELETE", "/quotas?prefix=a", "", "", 503, codeNoLeader, ""},
+	})
+}
+
 func TestSettingsNeedTheirVersion(t *testing.T) {
 	for version := uint32(1); version <= command.Version; version++ {
 		n := versionNode{newStateNode(), version}
