@@ -117,6 +117,7 @@ func TestControllersMoveToChart(t *testing.T) {
 	r.must("kubectl get statefulset/keyval")
 	r.save("values.yaml", helm.block("Install", "yaml"))
 	helm.follow("Move from the manifests")
+	helm.follow("Move from the manifests") // as after an interruption
 	w.awaitSame("the move")
 	w.check()
 	r.follow("Back up")
