@@ -99,7 +99,8 @@ func TestImportWithUnusualResponses(t *testing.T) {
 		"may not read":       {"", "/keys", forbidden, `needs to read it; nothing was stored`},
 		"may not write":      {"", "/txn", forbidden, `no permission`},
 		"refused midway":     {"-batch 1", "/key/p/b", forbidden, `removes the lease from "p/a".*1 key stored so far.*keyval revert`},
-		"incomplete history": {"", "/history", `{"complete":{"revision":1000}}`, `cannot tell whether another client`},
+		"incomplete history": {"", "/history", `{"complete":{"revision":1000}}`, `had a lease\nadded.*-endpoints \S+\n$`},
+		"history refused":    {"", "/history", forbidden, `cannot tell whether another client`},
 		"no history":         {"", "/status", `{"command_version":7,"min_command_version":7}`, `revision \d+\n$`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -145,6 +146,20 @@ func TestImportOfOneChangeChecksOtherKeys(t *testing.T) {
 	if got := replay(t, node, "import -prefix p/ -endpoints "+proxy+` <<< '{"a":1,"b":1}'`); !strings.Contains(got, "1 added, 1 changed") {
 		t.Errorf("got %q, want both keys to be written", got)
 	}
+}
+
+func TestImportNoticesARestore(t *testing.T) {
+	node := serveInMemory(t)
+	backup := "'" + filepath.Join(t.TempDir(), "backup") + "'"
+	playAll(t, node, "history", "put other 1", "backup "+backup)
+	var transactions atomic.Int32
+	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
+			replay(t, node, "restore -yes -no-save "+backup)
+		}
+		return false
+	})
+	play(t, node, step{"import -batch 2 -prefix p/ -endpoints " + proxy + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, `(?s)changed "p/a".*"p/b" during.*exit code 3`})
 }
 
 // Requests count against the user's rate limit.

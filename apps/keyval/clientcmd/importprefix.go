@@ -198,6 +198,12 @@ func (p *prefixImporter) verify(ctx context.Context) error {
 	keys, err := p.changedByOthers(ctx, p.revision, func(d api.Difference) bool {
 		return p.file[d.Key] != nil && !satisfies(d.After, p.file[d.Key])
 	})
+	if errors.Is(err, client.ErrHistoryIncomplete) { // as after a restore, which may have discarded some
+		err = p.compare(ctx)
+		for _, w := range p.writes {
+			keys = append(keys, w.key)
+		}
+	}
 	if err != nil {
 		p.note("warning: cannot tell whether another client changed keys during the import: %s; check with -dry-run", cause(err))
 	}
