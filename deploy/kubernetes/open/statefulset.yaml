@@ -77,8 +77,8 @@ spec:
               value: $(POD_NAME).keyval-peers.$(POD_NAMESPACE).svc:11000
             - name: KEYVAL_RADDR_ADV
               value: $(POD_NAME).keyval-peers.$(POD_NAMESPACE).svc:12000
-            # A node with an empty volume asks the nodes in KEYVAL_JOIN, and bootstraps only if all
-            # of them are new too. After scaling, list all pods there, but keep this number.
+            # A new node asks the nodes in KEYVAL_JOIN, and bootstraps only if all of them are new
+            # too. After scaling, list all pods there, but keep this number.
             - name: KEYVAL_BOOTSTRAP_EXPECT
               value: "3"
             - name: KEYVAL_JOIN

@@ -24,7 +24,7 @@ func TestParse(t *testing.T) {
 	for text, want := range map[string]string{
 		"s3://backups": "s3://backups",
 		"s3://backups/a/b/?endpoint=127.0.0.1:9000&region=x": "s3://backups/a/b",
-		"":                               "expected a directory",
+		"":                               "it is empty: expected a directory",
 		"me@host:/srv":                   "expected a directory",
 		"\ts3://backups":                 "expected a directory",
 		"~/archive":                      "expected a directory",
