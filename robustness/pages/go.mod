@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103061318-5a8d4f2217fd
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103104322-1daf736ad6fe
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20270103053207-d0fa82703885 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270103104322-1daf736ad6fe // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
