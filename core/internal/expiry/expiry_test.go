@@ -105,13 +105,17 @@ func (l *fakeLog) Confirm(ctx context.Context) error {
 }
 
 func (l *fakeLog) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
-	for len(commands) > 0 && commands[0].GetAgeLeases() != nil && l.StalledFor() > 0 { // it cannot overtake a renewal
-		if !await.Sleep(ctx, expiryInterval) || ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// The age of leases cannot overtake a renewal, nor follow one that its leader has lost.
+	for len(commands) > 0 && commands[0].GetAgeLeases() != nil && !l.hungSince.IsZero() {
+		l.mu.Unlock()
+		await.Sleep(ctx, expiryInterval)
+		l.mu.Lock()
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+	}
 	if commands != nil {
 		l.apply(l.inFlight...)
 		l.inFlight = nil
