@@ -24,7 +24,8 @@ type document struct {
 	// paths holds the keys and the nested objects of FormatJSON. Records can repeat a key, as in
 	// concatenated files: the last one wins.
 	paths   seenKeys
-	records int // how many were valid
+	records int  // how many were valid
+	bare    bool // the last record has only a key and a value
 }
 
 // String describes the format detected so far.
@@ -49,6 +50,9 @@ func (d *document) read() error {
 			return err
 		}
 		if end, err := d.in.ended(); end || err != nil {
+			if d.asked == FormatAuto && d.records == 1 && d.bare && !d.listed {
+				d.notes.add(`warning: read "key" and "value" as one record` + useJSON)
+			}
 			return cmp.Or(err, d.empty.refusal())
 		}
 		switch c {
@@ -135,6 +139,7 @@ func (d *document) itemOf(text []byte) (Item, error) {
 	if err := onlyFields(fields, d.format); err != nil {
 		return Item{}, err
 	}
+	d.bare = d.format == FormatKeyval && len(fields) == 2
 	switch d.format {
 	case FormatEtcd:
 		return etcdItem(fields)
@@ -291,7 +296,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 		if d.format != FormatAuto && d.format != format {
 			return refusef(line, "%q belongs to the format %s, but earlier input or -format selects %s", name, format, d.format)
 		}
-		d.format = format
+		d.format, d.listed = format, true
 		return d.in.list(']', d.record)
 	}
 	if !slices.Contains(envelopeFields, name) {

@@ -114,6 +114,11 @@ func TestAdvisesFormatJSON(t *testing.T) {
 		{FormatAuto, `{"key":"a"}`, 1},
 		{FormatAuto, `{"key":"a","value":1}`, 1},
 		{FormatKeyval, `{"key":"a","value":1}`, 0},
+		{FormatAuto, `{"key":"a","value":"1"}`, 1},
+		{FormatKeyval, `{"key":"a","value":"1"}`, 0},
+		{FormatAuto, `{"key":"a","value":"1","mod_revision":2}`, 0},
+		{FormatAuto, `{"key":"a","value":"1"} {"key":"b","value":"2"}`, 0},
+		{FormatAuto, `{"revision":1,"items":[{"key":"a","value":"1"}]}`, 0},
 		{FormatAuto, `{"key":"a","value":"1"} {"key":"b","value":1}`, 0},
 		{FormatAuto, `{"a":1,"a":2}`, 0},
 	} {
