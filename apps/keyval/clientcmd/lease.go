@@ -45,7 +45,7 @@ was reachable for most of its TTL, or it was revoked.
 func leaseTTL(to *time.Duration) func(string) error {
 	return func(text string) (err error) {
 		if *to, err = cmdline.Time(text); err != nil || *to < time.Second || *to%time.Second != 0 {
-			return errors.New("use whole seconds, at least 1, such as 30, 30s or 10m")
+			return errors.New("use whole seconds, at least 1, such as 30, 30s, 10m or 7d")
 		}
 		return nil
 	}
