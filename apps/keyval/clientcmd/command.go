@@ -222,9 +222,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	err = s.adviseOnRead(ctx, cmd, err, failure(ctx, err))
 	switch err = cmp.Or(err, s.stdout.Flush()); {
 	case err == nil:
-		s.refreshLogin(ctx, cmd.checksMembers)
+		s.refreshLogin(ctx, cmd.checksMembers, func(clusterID string) bool { return describes(*s.login, clusterID, s.endpoints) })
 	case cmd.checksMembers: // the cause may be a former member that the login still lists
-		s.refreshMembers(ctx, false, func(clusterID string) bool { return clusterID == s.login.ClusterID })
+		s.refreshLogin(ctx, false, func(clusterID string) bool { return clusterID == s.login.ClusterID })
 	}
 	return err
 }

@@ -18,13 +18,8 @@ const refreshTimeout = time.Second
 
 // refreshLogin updates the endpoints of the saved login from the cluster's members, so that the
 // login outlives the nodes that existed when it was made. If retry is set, it also tries the members
-// that timed out before. It ignores failures, because the command itself has succeeded.
-func (s *session) refreshLogin(ctx context.Context, retry bool) {
-	s.refreshMembers(ctx, retry, func(clusterID string) bool { return describes(*s.login, clusterID, s.endpoints) })
-}
-
-// refreshMembers is refreshLogin, if own accepts the cluster that answers.
-func (s *session) refreshMembers(ctx context.Context, retry bool, own func(clusterID string) bool) {
+// that timed out before. It ignores failures, and a cluster that own does not accept.
+func (s *session) refreshLogin(ctx context.Context, retry bool, own func(clusterID string) bool) {
 	if s.login == nil || s.login.ClusterID == "" {
 		return
 	}
