@@ -300,7 +300,7 @@ bench-peers: build tools-etcd ## measure keyval and etcd, in four minutes: PEERS
 bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in two minutes
 	@$(call peers-bench,-run op=benchmark -etcd-benchmark $(ETCD_TOOLS)/benchmark)
 
-bench-millions: build ## measure the memory, disk and restart of two million keys, in eight minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
+bench-millions: build ## measure the memory, disk and restart of two million keys, in twenty minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
 	@$(call peers-bench,-millions 2000000)
 
 FAILOVER_FLAGS ?=
