@@ -82,14 +82,16 @@ func badRequestsChangeNothing(t *testing.T, c *cluster) {
 				t.Errorf("%s %s %.40s at %s: %v", tt.method, tt.path, tt.body, n.id, err)
 			}
 		}
-		// A request exactly at the limits is accepted.
-		n.put(strings.Repeat("k", longestKey), strings.Repeat("v", largestValue))
-		deleteKey(t, n, strings.Repeat("k", longestKey))
 	}
 	c.awaitKey("user1", "batman", c.nodes...)
 	c.awaitSameState()
 	after := c.leader().mustStatus()
-	if after.Revision != before.Revision+4 || after.Keys != before.Keys {
-		t.Errorf("%d keys at revision %d, want %d at %d", after.Keys, after.Revision, before.Keys, before.Revision+4)
+	if after.Revision != before.Revision || after.Keys != before.Keys {
+		t.Errorf("%d keys at revision %d, want %d at %d", after.Keys, after.Revision, before.Keys, before.Revision)
+	}
+	// A request exactly at the limits is accepted.
+	for _, n := range c.nodes {
+		n.put(strings.Repeat("k", longestKey), strings.Repeat("v", largestValue))
+		deleteKey(t, n, strings.Repeat("k", longestKey))
 	}
 }
