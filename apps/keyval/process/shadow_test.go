@@ -165,7 +165,8 @@ func TestShadowOpenFailureDoesNotAffectNode(t *testing.T) {
 // A setting that only the candidate can validate is rejected as a usage error.
 func TestShadowRejectsInvalidSetting(t *testing.T) {
 	t.Parallel()
-	_, port, err := net.SplitHostPort(freeAddr(t))
+	addr, _ := freeEverywhere(t)
+	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
 	}
