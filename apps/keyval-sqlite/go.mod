@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/apps/keyval-sqlite
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103140412-cd89e212dd3f
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103144411-a6c67f41f64d
 	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6
 	github.com/forkbikash/keyval/storage v0.0.0-20270103053207-d0fa82703885

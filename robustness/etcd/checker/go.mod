@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103140412-cd89e212dd3f
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103144411-a6c67f41f64d
 	github.com/forkbikash/keyval/robustness v0.0.0-20270103013427-1df424ffe4d1
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
