@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -346,6 +347,25 @@ func TestFailureToServe(t *testing.T) {
 	if want := "keyval: the disk is full; so is the other\n"; code != cmdline.ExitFailure || stderr.String() != want {
 		t.Errorf("got exit code %d, standard error %q, want %d, %q", code, stderr.String(), cmdline.ExitFailure, want)
 	}
+}
+
+// A node with a hung disk leaves goroutines behind, which may log until the process exits.
+func TestErrorEndsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stderr bytes.Buffer
+		p := newProgram(plugs.Builtin(), io.Discard, &stderr)
+		p.Getenv, p.Environ = func(string) string { return "" }, func() []string { return nil }
+		p.serve = func(_ context.Context, cfg server.Config, _ plugs.Table, _, logs io.Writer) error {
+			time.AfterFunc(time.Second, func() { cfg.Logger(logs).Error("late") })
+			return errors.New("the disk hangs")
+		}
+		p.run(t.Context(), []string{"keyval", "./d"})
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got, want := stderr.String(), "keyval: the disk hangs\n"; got != want {
+			t.Errorf("got standard error %q, want %q", got, want)
+		}
+	})
 }
 
 // A setting without effect causes a warning, but the node still starts.

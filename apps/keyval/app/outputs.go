@@ -59,10 +59,11 @@ func (o *outputs) open(cfg server.Config, names []string) (logs logqueue.Writer,
 	return logs, nil
 }
 
-// Write writes the error with which a command ends to standard error, after a node's last lines.
+// Write writes the error with which a command ends to standard error. It ends a node's log, although
+// a node with a hung disk leaves goroutines behind that still write to it.
 func (o *outputs) Write(line []byte) (int, error) {
 	if o.stderr != nil {
-		return o.stderr.Write(line)
+		return o.stderr.WriteLast(line)
 	}
 	return o.rawStderr.Write(line)
 }

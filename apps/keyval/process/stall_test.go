@@ -84,7 +84,7 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 	lines := hangs.stderr.lines()
 	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping: check its disk, and restart it"
 	if len(lines) == 0 || lines[len(lines)-1] != want {
-		t.Errorf("its last words are not %q:\n%s", want, hangs.tail())
+		t.Errorf("the last line of its output is not %q:\n%s", want, hangs.tail())
 	}
 	w.awaitMore(t, 20) // first the writes in flight when the leader exited, then new ones
 	if leader := c.leader(); leader == hangs {
@@ -220,7 +220,7 @@ func TestShutdownWithHungDisk(t *testing.T) {
 		t.Error("the write that hung was acknowledged")
 	}
 	if got := n.stderr.lines(); len(got) == 0 || !strings.HasPrefix(got[len(got)-1], "keyval: the log store hangs") {
-		t.Errorf("its last words are others:\n%s", n.tail())
+		t.Errorf("the last line of its output does not report the hang:\n%s", n.tail())
 	}
 }
 
@@ -237,6 +237,6 @@ func TestNodeExitsWhenDiskHangsAtStartup(t *testing.T) {
 	}
 	lines := n.stderr.lines()
 	if len(lines) == 0 || !strings.HasPrefix(lines[len(lines)-1], "keyval: the log store hangs: StoreLog did not return within 3s") {
-		t.Errorf("its last words are others:\n%s", n.tail())
+		t.Errorf("the last line of its output does not report the hang:\n%s", n.tail())
 	}
 }

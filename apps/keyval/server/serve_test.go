@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
@@ -40,6 +42,20 @@ func TestFailedLogStoreLeavesNothing(t *testing.T) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("it left %v, %v", left, err)
 	}
+}
+
+// The process may exit as soon as it learns of a hung disk, so the log must have the cause by then.
+func TestHangIsLoggedBeforeExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logs strings.Builder
+		s := &server{log: slog.New(slog.NewTextHandler(&logs, nil)), stop: func(error) {}, hung: make(chan error)}
+		go s.failHung(errors.New("the disk hangs"))
+		synctest.Wait()
+		if got, want := logs.String(), "the disk hangs"; !strings.Contains(got, want) {
+			t.Errorf("got the log %q, want %q in it", got, want)
+		}
+		<-s.hung
+	})
 }
 
 // A new directory gets the default log store, and an existing one keeps its own.

@@ -165,8 +165,8 @@ func (s *server) failHung(err error) {
 	}
 	err = fmt.Errorf("%w: this node is stopping: check its disk, and restart it", err)
 	s.timeline.SyncFailed(err)
+	s.fail(err)   // first, or the process could exit before the cause is logged
 	s.hung <- err // it is called once
-	s.fail(err)
 }
 
 func isStall(err error) bool { return errors.As(err, new(*stall.Error)) }

@@ -43,13 +43,24 @@ func New(to io.Writer, newLogger func(io.Writer) *slog.Logger) Writer {
 	return Writer{{to: to, newLogger: newLogger, closing: make(chan struct{}), progress: make(chan struct{}, 1)}}
 }
 
-// Write queues a line. It never fails.
-func (w Writer) Write(text []byte) (int, error) { return w.put(text, false) }
+type kind int
 
-func (w Writer) put(text []byte, isEvent bool) (int, error) {
+const (
+	logLine kind = iota
+	lastLine
+	auditEvent
+)
+
+// Write queues a line. It never fails.
+func (w Writer) Write(text []byte) (int, error) { return w.put(text, logLine) }
+
+// WriteLast queues a line, and discards all later ones except audit events. It never fails.
+func (w Writer) WriteLast(text []byte) (int, error) { return w.put(text, lastLine) }
+
+func (w Writer) put(text []byte, k kind) (int, error) {
 	own := bytes.Clone(text)
 	for _, q := range w {
-		q.put(own, isEvent)
+		q.put(own, k)
 	}
 	return len(text), nil
 }
@@ -60,7 +71,7 @@ func (w Writer) Audit() io.Writer { return auditWriter(w) }
 
 type auditWriter Writer
 
-func (w auditWriter) Write(text []byte) (int, error) { return Writer(w).put(text, true) }
+func (w auditWriter) Write(text []byte) (int, error) { return Writer(w).put(text, auditEvent) }
 
 // Dropped returns how many lines the outputs have lost, including audit events.
 func (w Writer) Dropped() (n uint64) {
@@ -117,11 +128,17 @@ type queue struct {
 	drained      chan struct{} // is closed when the writing goroutine exits; nil if there is none
 	behind       bool          // a caller has waited in vain since the queue was last empty
 	repaid       time.Time     // when the waiting so far is within its share
+	ended        bool          // the last line has been queued
 }
 
-func (q *queue) put(text []byte, isEvent bool) {
+func (q *queue) put(text []byte, k kind) {
 	began := time.Now()
 	q.mu.Lock()
+	if q.ended && k != auditEvent {
+		q.mu.Unlock()
+		return
+	}
+	q.ended = q.ended || k == lastLine
 	q.count++
 	l, patience := line{text: text, number: q.count}, maxWait
 	if q.repaid.After(began) {
@@ -131,7 +148,7 @@ func (q *queue) put(text []byte, isEvent bool) {
 		l.written = make(chan struct{})
 	}
 	to := &q.logs
-	if isEvent {
+	if k == auditEvent {
 		to = &q.events
 	}
 	to.lines, to.bytes = append(to.lines, l), to.bytes+len(text)

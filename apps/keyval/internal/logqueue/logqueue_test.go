@@ -163,3 +163,19 @@ func TestCloseWaitsOnlyForOutputsThatAreRead(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAuditEventsFollowLastLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, resume := blocked()
+		w := o.open()
+		printf(w, "first\n")
+		_, _ = w.WriteLast([]byte("last\n"))
+		printf(w.Audit(), "event\n")
+		printf(w, "late\n")
+		resume()
+		w.Close()
+		if got, want := o.String(), "first\nlast\nevent\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
