@@ -107,9 +107,9 @@ func (s *server) keepRecord(ctx context.Context) {
 	if s.id.dir == nil {
 		return
 	}
-	written, failed := s.record, false
+	link, written, failed := s.cfg.link(), s.record, false
 	for {
-		if now, ok := s.currentRecord(); ok && !reflect.DeepEqual(now, written) {
+		if now, ok := s.currentRecord(link); ok && !reflect.DeepEqual(now, written) {
 			err := now.Write(s.id.dir.Path())
 			if err == nil {
 				written = now
@@ -129,11 +129,11 @@ func (s *server) keepRecord(ctx context.Context) {
 const recordInterval = 250 * time.Millisecond
 
 // currentRecord reports false while the node may not know the current members.
-func (s *server) currentRecord() (rejoin.Record, bool) {
+func (s *server) currentRecord(link rejoin.Link) (rejoin.Record, bool) {
 	if !s.node.CaughtUp() || !s.node.Recorded() {
 		return rejoin.Record{}, false
 	}
-	r := rejoin.Record{ClusterID: s.id.clusterID, NodeID: s.id.nodeID, Link: s.cfg.link(), ListenHTTP: s.cfg.HTTPAddr, ListenRaft: s.cfg.RaftAddr}
+	r := rejoin.Record{ClusterID: s.id.clusterID, NodeID: s.id.nodeID, Link: link, ListenHTTP: s.cfg.HTTPAddr, ListenRaft: s.cfg.RaftAddr}
 	for _, m := range s.node.Cluster().Members {
 		if m.ID != s.id.nodeID {
 			r.HTTPAddrs, r.RaftAddrs = rejoin.Merge(r.HTTPAddrs, m.HTTPAddr), rejoin.Merge(r.RaftAddrs, m.RaftAddr)
