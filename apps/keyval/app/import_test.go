@@ -149,17 +149,24 @@ func TestImportOfOneChangeChecksOtherKeys(t *testing.T) {
 }
 
 func TestImportNoticesARestore(t *testing.T) {
-	node := serveInMemory(t)
-	backup := "'" + filepath.Join(t.TempDir(), "backup") + "'"
-	playAll(t, node, "history", "put other 1", "backup "+backup)
-	var transactions atomic.Int32
-	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
-			replay(t, node, "restore -yes -no-save "+backup)
-		}
-		return false
-	})
-	play(t, node, step{"import -batch 2 -prefix p/ -endpoints " + proxy + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, `(?s)changed "p/a".*"p/b" during.*exit code 3`})
+	for name, tt := range map[string]struct{ flags, want string }{
+		"with a prefix":    {"-prefix p/", `(?s)a restore changed "p/a".*"p/b" during.*exit code 3`},
+		"without a prefix": {"", `if a backup was restored.*import the file again`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := serveInMemory(t)
+			backup := "'" + filepath.Join(t.TempDir(), "backup") + "'"
+			playAll(t, node, "history", "put other 1", "backup "+backup)
+			var transactions atomic.Int32
+			proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
+					replay(t, node, "restore -yes -no-save "+backup)
+				}
+				return false
+			})
+			play(t, node, step{"import -batch 2 -endpoints " + proxy + " " + tt.flags + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, tt.want})
+		})
+	}
 }
 
 // Requests count against the user's rate limit.

@@ -53,6 +53,9 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 	}
 	added, changed, err := i.compareHashes(ctx, options)
 	switch {
+	case first > 1 && errors.Is(err, client.ErrCompacted):
+		i.note("cannot tell which keys this import overwrote: r%d is no longer available; if a backup was restored meanwhile, it may have discarded keys, so import the file again", first-1)
+		return
 	case err != nil:
 		why, _, _ := strings.Cut(failure(ctx, err).Error(), "; nothing was changed") // that is true only of the read
 		i.note("cannot tell which keys this import %s: %s", verb, why)

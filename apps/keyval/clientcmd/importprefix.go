@@ -210,7 +210,7 @@ func (p *prefixImporter) verify(ctx context.Context) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("another client changed %s during the import: run the command again to overwrite that", firstKeyNames(keys))}
+	return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("another client or a restore changed %s during the import: run the command again to overwrite that", firstKeyNames(keys))}
 }
 
 // changedByOthers returns the keys with a matching change after a revision and up to the import's last.
