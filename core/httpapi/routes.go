@@ -461,8 +461,8 @@ func parameterAdvice(name string) string {
 	switch strings.ToLower(name) {
 	case "ttl":
 		return expiryAdvice + "?lease=ID"
-	case "lease":
-		return "to attach a key to a lease, use PUT /key/KEY?lease=ID"
+	case "lease", "lease_id", "leaseid":
+		return "to attach a key to a lease, use PUT /key/KEY?lease=ID; to list a lease's keys, use GET /leases/ID"
 	case "raw":
 		return "for a key's raw value, send the header Accept: " + api.TypeBytes
 	case "recurse", "recursive":

@@ -293,7 +293,10 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 
 // Leaving these parameters out would make a key permanent, or a write unconditional.
 func TestParametersOfOtherStoresGetAdvice(t *testing.T) {
-	for query, want := range map[string]string{"ttl=30": "POST /leases", "TTL=30": "POST /leases", "Lease=3": "?lease=ID", "cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out"} {
+	for query, want := range map[string]string{
+		"ttl=30": "POST /leases", "TTL=30": "POST /leases", "Lease=3": "?lease=ID", "lease_id=3": "?lease=ID", "lease=3": "GET /leases/ID",
+		"cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out",
+	} {
 		err := checkQuery(httptest.NewRequest(http.MethodPut, "/key/k?"+query, nil), &resource{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("?%s: got %v, want advice with %q", query, err, want)
