@@ -42,7 +42,7 @@ func everyCommand() []*pb.Command {
 				Do(&pb.Mutation{Key: []byte("key"), Action: &pb.Mutation_Put{Put: []byte{}}, KeepValue: true, KeepLease: true, Previous: true}),
 			}, nil,
 		),
-		Txn(nil, []*pb.Operation{Do(Put([]byte("key"), nil)), Do(Delete([]byte("gone")))}, nil),
+		Txn(nil, []*pb.Operation{Do(Put([]byte("key"), nil)), Do(Delete([]byte("gone")))}, nil), compareAndSwap(3),
 		GrantLeaseWithID(9, time.Minute), Compact(3), CompactLossless(3),
 		GrantLease(time.Minute), KeepLease(3), RevokeLease(3, 1), AgeLeases(2, time.Second),
 		OpenSession(), CloseSession(4), InSession(Noop(), 4, 2, 1),
@@ -62,6 +62,16 @@ func everyCommand() []*pb.Command {
 		AddToken(&pb.Token{User: 7, Kind: pb.Token_KIND_LOGIN, SecretHash: []byte("hash"), CreatedMs: 1}), RevokeTokens(8, 9), UseToken(8, 5), Enforce(true),
 		EncryptionGoal(pb.Encryption_ENCRYPTION_REQUIRED), EncryptionStep(pb.Encryption_ENCRYPTION_ACCEPTED, ""),
 	}
+}
+
+// compareAndSwap returns the transaction with which Kubernetes updates an object.
+func compareAndSwap(revision uint64) *pb.Command {
+	key := []byte("key")
+	return Txn(
+		[]*pb.Compare{CompareModRevision(key, Equal, revision)},
+		[]*pb.Operation{Do(Put(key, []byte("value")))},
+		[]*pb.Operation{Scan(&pb.Scan{From: key, To: []byte("key\x00"), Limit: 1})},
+	)
 }
 
 func entryOf(t rapid.TB, commands ...*pb.Command) []byte {
@@ -392,6 +402,39 @@ func TestPutKeepsEachField(t *testing.T) {
 	})
 }
 
+// The same holds for the decoding of a compare-and-swap, with a decoder that has read others before.
+func TestCompareAndSwapKeepsEachField(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var d Decoder
+		for range 20 {
+			want := compareAndSwap(3)
+			txn := want.GetTxn()
+			parts := []proto.Message{txn, txn.Compare[0], txn.Success[0].GetMutation(), txn.Failure[0], txn.Failure[0].GetScan()}
+			part := rapid.SampledFrom(parts).Draw(t, "part").ProtoReflect()
+			all := part.Descriptor().Fields()
+			fillField(t, part, all.Get(rapid.IntRange(0, all.Len()-1).Draw(t, "field")))
+			got, err := d.Decode(entryOf(t, want))
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkEqual(t, got, []*pb.Command{want})
+		}
+	})
+}
+
+func TestAppendToKeyLeavesEntryUnchanged(t *testing.T) {
+	entry := entryOf(t, compareAndSwap(3))
+	want := bytes.Clone(entry)
+	got, err := Decode(entry)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = append(got[0].GetTxn().Compare[0].Key, 0)
+	if !bytes.Equal(entry, want) {
+		t.Errorf("got the entry %x, want %x", entry, want)
+	}
+}
+
 // Both decoders read a plain command identically, whatever its fields.
 func TestPlainCommands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -423,7 +466,10 @@ func TestPlainCommands(t *testing.T) {
 func TestPlainTransactionsAllocateNothing(t *testing.T) {
 	large := Txn(nil, []*pb.Operation{Do(PutLeased([]byte("a"), []byte("1"), 3)), Do(Delete([]byte("b")))}, nil)
 	large.GetTxn().LargeAnswer = true
-	want := []*pb.Command{As(large, 7), Write(Put([]byte("c"), nil)), Txn(nil, []*pb.Operation{Do(Put([]byte("d"), nil))}, nil), Txn(nil, nil, nil)}
+	want := []*pb.Command{
+		compareAndSwap(3), compareAndSwap(0), As(large, 7), Write(Put([]byte("c"), nil)),
+		Txn(nil, []*pb.Operation{Do(Put([]byte("d"), nil))}, nil), Txn(nil, nil, nil),
+	}
 	var d Decoder
 	for first := range want { // the decoder reuses its memory for other fields
 		entry := entryOf(t, want[first:]...)

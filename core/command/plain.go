@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -8,8 +10,8 @@ import (
 
 // plain holds a command that puts or deletes one key, as most do, in a single allocation. Such
 // commands are encoded by hand, to the same bytes as protobuf: that takes a fifth of the time, and
-// a [Decoder] allocates nothing for them. It also decodes transactions that only put and delete,
-// which is most of the log after a bulk load.
+// a [Decoder] allocates nothing for them. It also decodes the transactions of bulk loads and of
+// Kubernetes, which put, delete and scan, and may compare one key's revision.
 type plain struct {
 	command   pb.Command
 	op        pb.Command_Write
@@ -18,6 +20,13 @@ type plain struct {
 	mutation  plainMutation
 	txnOp     pb.Command_Txn
 	txn       pb.Txn
+	compare   plainCompare
+}
+
+// plainCompare holds the comparison of a compare-and-swap.
+type plainCompare struct {
+	pb.Compare
+	target pb.Compare_ModRevision
 }
 
 // plainMutation holds a put or a deletion of one key.
@@ -30,9 +39,11 @@ type plainMutation struct {
 
 // plainStep holds an operation of a transaction.
 type plainStep struct {
-	operation pb.Operation
-	step      pb.Operation_Mutation
-	mutation  plainMutation
+	operation    pb.Operation
+	mutationStep pb.Operation_Mutation
+	mutation     plainMutation
+	scanStep     pb.Operation_Scan
+	scan         pb.Scan
 }
 
 // pool hands out values whose memory is reused after a reset of used.
@@ -76,18 +87,54 @@ func (p *plain) read(b []byte, steps *pool[plainStep]) bool {
 
 func (p *plain) readTxn(b []byte, steps *pool[plainStep]) bool {
 	p.command.Op, p.txnOp.Txn = &p.txnOp, &p.txn
-	p.txn.Success = p.txn.Success[:0]
+	p.txn.Compare = p.txn.Compare[:0]
 	txn := fields{rest: b}
-	for txn.next(2, protowire.BytesType) {
-		operation, s := fields{rest: txn.bytes(2)}, steps.next()
-		if !s.mutation.read(operation.bytes(1)) || !operation.done() {
+	if txn.next(1, protowire.BytesType) {
+		if !p.compare.read(txn.bytes(1)) {
 			return false
 		}
-		s.operation.Step, s.step.Mutation = &s.step, &s.mutation.Mutation
-		p.txn.Success = append(p.txn.Success, &s.operation)
+		p.txn.Compare = append(p.txn.Compare, &p.compare.Compare)
+	}
+	if !readBranch(&p.txn.Success, &txn, 2, steps) || !readBranch(&p.txn.Failure, &txn, 3, steps) {
+		return false
 	}
 	p.txn.LargeAnswer = txn.number(4) != 0
 	return txn.done()
+}
+
+func (c *plainCompare) read(b []byte) bool {
+	f := fields{rest: b}
+	c.Key = f.bytes(1)
+	if f.number(2) != uint64(Equal) || !f.next(6, protowire.VarintType) {
+		return false
+	}
+	c.Relation, c.Target, c.target.ModRevision = Equal, &c.target, f.number(6)
+	return f.done()
+}
+
+// readBranch replaces branch with the operations in field n of txn.
+func readBranch(branch *[]*pb.Operation, txn *fields, n protowire.Number, steps *pool[plainStep]) bool {
+	*branch = (*branch)[:0]
+	for txn.next(n, protowire.BytesType) {
+		s := steps.next()
+		if !s.read(txn.bytes(n)) {
+			return false
+		}
+		*branch = append(*branch, &s.operation)
+	}
+	return true
+}
+
+func (s *plainStep) read(b []byte) bool {
+	f := fields{rest: b}
+	if f.next(3, protowire.BytesType) {
+		s.operation.Step, s.scanStep.Scan = &s.scanStep, &s.scan
+		scan := fields{rest: f.bytes(3)}
+		s.scan.From, s.scan.To, s.scan.Limit = scan.bytes(1), scan.bytes(2), scan.number(3)
+		return scan.done() && f.done()
+	}
+	s.operation.Step, s.mutationStep.Mutation = &s.mutationStep, &s.mutation.Mutation
+	return s.mutation.read(f.bytes(1)) && f.done()
 }
 
 func (m *plainMutation) read(b []byte) bool {
@@ -156,7 +203,7 @@ func (f *fields) bytes(n protowire.Number) []byte {
 	f.skip(protowire.SizeTag(n))
 	v, length := protowire.ConsumeBytes(f.rest)
 	f.skip(length)
-	return v
+	return slices.Clip(v) // or an append would overwrite the entry
 }
 
 // sizes holds the sizes of the parts of a plain command, without their tag and length prefixes.
