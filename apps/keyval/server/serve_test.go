@@ -49,12 +49,15 @@ func TestHangIsLoggedBeforeExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logs strings.Builder
 		s := &server{log: slog.New(slog.NewTextHandler(&logs, nil)), stop: func(error) {}, hung: make(chan error)}
-		go s.failHung(errors.New("the disk hangs"))
+		hang := errors.New("the disk hangs")
+		go s.failHung(hang)
 		synctest.Wait()
-		if got, want := logs.String(), "the disk hangs"; !strings.Contains(got, want) {
+		if got, want := logs.String(), hang.Error(); !strings.Contains(got, want) {
 			t.Errorf("got the log %q, want %q in it", got, want)
 		}
-		<-s.hung
+		if err := <-s.hung; !errors.Is(err, hang) {
+			t.Errorf("got %v, want %v", err, hang)
+		}
 	})
 }
 
