@@ -112,9 +112,11 @@ func TestControllersMoveToChart(t *testing.T) {
 	r.c.trust()
 	w := r.c.startWriting()
 	r.mustFail("helm install keyval keyval/deploy/helm -f values.yaml --take-ownership", "not from this chart")
-	r.save("values.yaml", helm.block("Install", "yaml")+"quota: 4GiB\n")
-	r.mustFail(helm.block("Move from the manifests", "bash"), "raise the limit")
-	r.must("kubectl get statefulset/keyval")
+	for value, want := range map[string]string{"quota: 4GiB": "raise the limit", "podMonitor: {enabled: true}": "ensure CRDs are installed"} {
+		r.save("values.yaml", helm.block("Install", "yaml")+value+"\n")
+		r.mustFail(helm.block("Move from the manifests", "bash"), want)
+		r.must("kubectl get statefulset/keyval")
+	}
 	r.save("values.yaml", helm.block("Install", "yaml"))
 	helm.follow("Move from the manifests")
 	helm.follow("Move from the manifests") // as after an interruption
