@@ -89,7 +89,11 @@ func TestPackage(t *testing.T) {
 			s.await(single, `journalctl -o cat | grep -E '^Stopping keyval(-archive)?\.service' | head -n 1 | grep archive`)
 			s.do(single, "systemctl show -P ActiveEnterTimestampMonotonic keyval keyval-archive | grep . | sort -nc")
 
-			if name == "deb" { // an upgrade fails until the node runs again
+			if name == "deb" { // rpm only warns if a script fails
+				s.do(single, "systemctl mask keyval-archive && dpkg -i /share/new/*.deb && "+ready)
+				s.do(single, "systemctl unmask keyval-archive && systemctl start keyval-archive")
+
+				// An upgrade fails until the node runs again.
 				s.do(single, "echo KEYVAL_LOG_STORE=wrong >>/etc/keyval.env && ! dpkg -i /share/new/*.deb")
 				s.do(single, "sed -i /=wrong/d /etc/keyval.env && ! dpkg --configure -a 2>&1", "...the node has failed...")
 				s.do(single, "systemctl start keyval && dpkg --configure -a && "+ready)
