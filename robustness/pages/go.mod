@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103144411-a6c67f41f64d
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
 )
 
 require (

@@ -7,7 +7,7 @@ tool go.etcd.io/etcd/etcdctl/v3
 require (
 	github.com/coredns/caddy v1.1.4
 	github.com/coredns/coredns v1.15.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103144411-a6c67f41f64d
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
 	github.com/miekg/dns v1.1.74
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/pkg/v3 v3.7.4

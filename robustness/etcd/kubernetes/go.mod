@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/robustness/etcd/kubernetes
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103144411-a6c67f41f64d
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
 	go.etcd.io/etcd/client/v3 v3.7.0
 	go.uber.org/zap v1.27.1
 	golang.org/x/sys v0.51.0
