@@ -104,11 +104,11 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 			}
 			w := startWriting("key", n0, n1)
 			w.awaitMore(t, 20)
-			had := behind.mustStatus().AppliedIndex
 			if code := behind.term(); code != 0 {
 				t.Errorf("it exited with %d", code)
 			}
-			awaitLaterSnapshots(t, had, n0, n1)
+			w.awaitMore(t, 20) // more than were in flight when it stopped
+			awaitCut(t, max(n0.mustStatus().AppliedIndex, n1.mustStatus().AppliedIndex), n0, n1)
 			behind.start()
 			behind.awaitReady()
 			w.awaitMore(t, 20)
@@ -130,28 +130,6 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 			c.awaitKeys(w.acked, c.nodes...)
 			c.awaitKey("after", "all", c.nodes...)
 			c.awaitSameState()
-		})
-	}
-}
-
-// awaitLaterSnapshots waits until the nodes have truncated their logs beyond an index. A log is
-// truncated when a snapshot is complete, and so before the next one begins.
-func awaitLaterSnapshots(t *testing.T, index uint64, nodes ...*node) {
-	t.Helper()
-	for _, n := range nodes {
-		later := make(map[string]bool)
-		await(t, "two later snapshots of "+n.id, func() error {
-			found, err := filepath.Glob(filepath.Join(n.dir, "snapshots", "*[0-9]"))
-			for _, name := range found {
-				var term, last uint64
-				if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d-", &term, &last); err == nil && last > index+100 {
-					later[name] = true
-				}
-			}
-			if err == nil && len(later) < 2 {
-				err = fmt.Errorf("%d are behind %d", len(later), index+100)
-			}
-			return err
 		})
 	}
 }

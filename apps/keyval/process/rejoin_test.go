@@ -490,10 +490,10 @@ func TestSecuredNodeWithDamagedSnapshotRejoinsByItself(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, slices.Concat(fast, []string{"-auto-rejoin", "-snapshot-threshold=10", "-snapshot-interval=100ms", "-trailing-logs=1"})...)
 	n := o.nodes[0]
-	for i := range 30 {
-		n.put(fmt.Sprint("user", i), "batman")
-	}
-	awaitSnapshot(t, n)
+	w := startWriting("user", n)
+	w.awaitMore(t, 30)
+	awaitCut(t, 1, n) // with its whole log, it would not need a snapshot
+	acked := w.stop()
 	n.awaitPeers(o.nodes[1:]...)
 	n.term()
 	states, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "*", "state.bin")) // the pattern is valid
@@ -502,7 +502,7 @@ func TestSecuredNodeWithDamagedSnapshotRejoinsByItself(t *testing.T) {
 	}
 	n.start("-secure")
 	o.members(o.nodes...)
-	o.awaitKey("user29", "batman", n)
+	o.awaitKeys(acked, n)
 	if len(n.setAside()) != 1 {
 		t.Errorf("got the folders %q, want one", n.setAside())
 	}

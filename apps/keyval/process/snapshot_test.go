@@ -2,9 +2,12 @@ package process_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -23,10 +26,10 @@ func TestNewAndRestartedNodesCatchUpFromSnapshots(t *testing.T) {
 		c.found()
 		w := startWriting("key", c.nodes[0])
 		w.awaitMore(t, 300)
-		acked := w.stop()
 		c.nodes[0].put("large", strings.Repeat("x", 200_000))
+		awaitCut(t, c.nodes[0].mustStatus().AppliedIndex, c.nodes[0])
+		acked := w.stop()
 		acked["large"] = strings.Repeat("x", 200_000)
-		awaitCut(t, c.nodes[0])
 
 		fresh := c.join(c.nodes[0])
 		c.awaitKeys(acked, fresh)
@@ -63,18 +66,23 @@ func awaitSnapshot(t *testing.T, n *node) {
 	})
 }
 
-// awaitCut waits until the start of the node's log has been truncated after a snapshot. Writes must
-// continue meanwhile.
-func awaitCut(t *testing.T, n *node) {
+// logStart matches the first index of a node's log, which Raft reports before each truncation.
+var logStart = regexp.MustCompile(`msg="compacting logs" from=raft from=(\d+)`)
+
+// awaitCut waits until the nodes' logs begin after index. Writes must continue meanwhile. A snapshot
+// alone does not show this, because a leader keeps the entries that its followers still need.
+func awaitCut(t *testing.T, index uint64, nodes ...*node) {
 	t.Helper()
-	await(t, "a snapshot of "+n.id, func() error {
-		log := n.stderr.String()
-		_, after, _ := strings.Cut(log, "compacting logs")
-		if !strings.Contains(after, "snapshot complete") && !strings.Contains(log, "Installed remote snapshot") {
-			return errors.New("it has its whole log")
-		}
-		return nil
-	})
+	for _, n := range nodes {
+		await(t, "the log of "+n.id+" to be truncated", func() error {
+			for _, match := range logStart.FindAllStringSubmatch(n.stderr.String(), -1) {
+				if first, err := strconv.ParseUint(match[1], 10, 64); err != nil || first > index {
+					return err
+				}
+			}
+			return fmt.Errorf("it may still have entry %d", index)
+		})
+	}
 }
 
 // awaitInstalled waits until the node logs that it has installed a snapshot, which happens after its

@@ -66,9 +66,7 @@ func TestEachTransportAndLogStore(t *testing.T) {
 		kill9(away)
 		w.awaitMore(t, 50)
 		away.start("-join", c.leader().haddr) // a node that persists nothing must join again
-		for _, n := range c.nodes {
-			awaitCut(t, n)
-		}
+		awaitCut(t, 1, c.nodes...)
 		acked := w.stop()
 
 		fresh := c.join(c.leader())
