@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -13,7 +14,7 @@ import (
 
 // Update reads a key, stores what change returns for its value, and returns the stored value. If
 // another client writes the key in between, Update starts over, until ctx ends. So change may run
-// several times, and should have no side effects. A key keeps its lease.
+// several times, and should have no side effects. It may modify old. A key keeps its lease.
 //
 // If change returns an error, Update returns it. After any error the key is unchanged, unless the
 // error matches [client.ErrUnknownOutcome]: then the change was applied once or not at all, or may
@@ -31,7 +32,7 @@ func Update(ctx context.Context, c *client.Client, key string, change func(old [
 		if err != nil {
 			return client.Value{}, err
 		}
-		value, err := change(old.Value, exists)
+		value, err := change(bytes.Clone(old.Value), exists) // swap compares the original
 		if err != nil {
 			return client.Value{}, err
 		}

@@ -55,6 +55,25 @@ func TestUpdateLosesNoChange(t *testing.T) {
 	})
 }
 
+func TestUpdateLetsChangeModifyItsArgument(t *testing.T) {
+	s := fake.New()
+	c, _ := connect(t, s)
+	put(t, c, "k", "1")
+	called := false
+	_, err := recipes.Update(t.Context(), c, "k", func(old []byte, _ bool) ([]byte, error) {
+		if called {
+			return nil, errors.New("it started over without another writer")
+		}
+		called = true
+		old[0]++
+		return old, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantValue(t, c, "2")
+}
+
 func TestUpdateKeepsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
