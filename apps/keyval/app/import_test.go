@@ -149,18 +149,29 @@ func TestImportOfOneChangeChecksOtherKeys(t *testing.T) {
 }
 
 func TestImportNoticesARestore(t *testing.T) {
-	for name, tt := range map[string]struct{ flags, want string }{
-		"with a prefix":    {"-prefix p/", `(?s)a restore changed "p/a".*"p/b" during.*exit code 3`},
-		"without a prefix": {"", `if a backup was restored.*import the file again`},
+	const (
+		restore   = "restore -yes -no-save FILE"
+		discarded = `(?s)backup was restored during the import.*run the command again.*exit code 3`
+	)
+	for name, tt := range map[string]struct {
+		before              []string
+		flags, midway, want string
+	}{
+		"with a prefix":    {[]string{"put other 1", "backup FILE"}, "-prefix p/", restore, `(?s)a restore changed "p/a".*"p/b" during.*exit code 3`},
+		"without a prefix": {[]string{"put other 1", "backup FILE"}, "", restore, discarded},
+		"in a new cluster": {[]string{"backup FILE"}, "", restore, discarded},
+		"an earlier one":   {[]string{"put other 1", "backup FILE", restore}, "", "put other 2", `stored 4 keys\n$`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := serveInMemory(t)
-			backup := "'" + filepath.Join(t.TempDir(), "backup") + "'"
-			playAll(t, node, "history", "put other 1", "backup "+backup)
+			withFile := strings.NewReplacer("FILE", "'"+filepath.Join(t.TempDir(), "backup")+"'").Replace
+			for _, line := range append([]string{"history"}, tt.before...) {
+				playAll(t, node, withFile(line))
+			}
 			var transactions atomic.Int32
 			proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
 				if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
-					replay(t, node, "restore -yes -no-save "+backup)
+					replay(t, node, withFile(tt.midway))
 				}
 				return false
 			})

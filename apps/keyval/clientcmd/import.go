@@ -149,6 +149,9 @@ func (i *importer) run(ctx context.Context) error {
 	if err != nil {
 		return i.batch.incomplete(ctx, err)
 	}
+	if i.restoredMidway(ctx) {
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("a backup was restored during the import, and may have discarded some of its keys: run the command again to store them")}
+	}
 	i.noteOverwrites(ctx)
 	return i.imported(i.batch.stored, i.leased, false, fields{})
 }

@@ -1,8 +1,8 @@
 package clientcmd
 
-// This file tells what an import without a prefix overwrites. Such an import streams files of any size,
-// needs no permission to read, and has a dry run without a cluster. So the comparison is bounded, and
-// its failure is only a note.
+// This file tells what an import without a prefix overwrites, and whether a restore has undone part of it.
+// Such an import streams files of any size, needs no permission to read, and has a dry run without a
+// cluster. So the comparison is bounded, and its failure is only a note.
 
 import (
 	"context"
@@ -39,6 +39,23 @@ func (h *valueHashes) add(item interchange.Item) {
 	} else {
 		h.more = true
 	}
+}
+
+// restoredMidway reports whether the history shows a restore between the import's transactions.
+func (i *importer) restoredMidway(ctx context.Context) bool {
+	w := i.batch.written
+	if w.count < 2 || w.last-w.first+1 == w.count { // all those revisions are the import's
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(i.timeout, compareTimeout))
+	defer cancel()
+	key := client.Key(slices.Min(slices.Collect(maps.Keys(i.hashes.byKey)))) // each key's history has all restores
+	for page, err := range i.History(ctx, key, client.Since(client.Revision(w.first)), client.Until(client.Revision(w.last)), client.KeysOnly(), client.Linearizable()) {
+		if err == nil && len(page.Restores) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // noteOverwrites names the keys that the import has changed or, before it has written any, would change.
