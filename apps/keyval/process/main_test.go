@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -21,6 +22,13 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	// In the background or under nohup, the tests inherit ignored signals, and would pass that on to
+	// their children. Catching such a signal restores its default action in them.
+	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
+		if signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
+	}
 	code, err := buildAndRun(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

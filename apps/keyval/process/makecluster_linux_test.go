@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"syscall"
@@ -70,11 +69,6 @@ func startGroup(t *testing.T, dir, home string, args ...string) *process {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	// Tests that run in the background may inherit an ignored SIGINT, and would pass that on to their
-	// children. Catching the signal here restores its default action in them.
-	caught := make(chan os.Signal, 1)
-	signal.Notify(caught, syscall.SIGINT)
-	defer signal.Stop(caught)
 	p, err := startProcess(cmd)
 	if err != nil {
 		t.Fatal(err)
