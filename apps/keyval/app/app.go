@@ -92,8 +92,10 @@ func (p program) app() *cli.App {
 		},
 		{
 			Name: "help", Usage: "print this text", HideHelp: true,
-			Action:       p.helpCommand,
-			OnUsageError: p.ExplainUsage("keyval -h", help()),
+			Action: p.helpCommand,
+			OnUsageError: func(c *cli.Context, err error, isSubcommand bool) error { // help is too slow for every start
+				return p.ExplainUsage("keyval -h", help())(c, err, isSubcommand)
+			},
 		},
 	}, clientcmd.Commands(p.Process, p.plugs), offline.Commands(p.Process, p.plugs), []*cli.Command{
 		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
@@ -133,13 +135,12 @@ const serveHelpCommand = "keyval serve -h"
 // explainRootUsage handles flag errors in a command line that names no command, where only node flags
 // are valid.
 func (p program) explainRootUsage() cli.OnUsageErrorFunc {
-	explain := p.ExplainUsage(serveHelpCommand, help())
 	return func(c *cli.Context, err error, isSubcommand bool) error {
 		name, _ := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
 		if commandFlag(c.App.Commands, name) != nil {
 			return cmdline.Usagef("-%s is not a node flag, and no command that takes it follows: see keyval -h", name)
 		}
-		return explain(c, err, isSubcommand)
+		return p.ExplainUsage(serveHelpCommand, help())(c, err, isSubcommand)
 	}
 }
 

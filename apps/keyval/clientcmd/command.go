@@ -108,11 +108,8 @@ func (p program) command(cmd *command) *cli.Command {
 	cmd.settings = slices.Concat(cmd.settings, []*cmdline.Setting{formatSetting(&s.format, cmd.formats)}, s.connectionSettings())
 	c := &cli.Command{
 		Name: cmd.name, Usage: cmd.summary, ArgsUsage: cmd.args, HideHelp: true,
-		Action: func(c *cli.Context) error { return p.run(c, cmd, s) },
-		// Build the help lazily: doing it for all commands would dominate keyval's startup time.
-		OnUsageError: func(c *cli.Context, err error, isSubcommand bool) error {
-			return p.ExplainUsage("keyval "+cmd.name+" -h", cmd.help())(c, err, isSubcommand)
-		},
+		Action:       func(c *cli.Context) error { return p.run(c, cmd, s) },
+		OnUsageError: p.explainLazily("keyval "+cmd.name+" -h", cmd.help),
 	}
 	for _, f := range cmd.settings {
 		c.Flags = append(c.Flags, f.Flag())
@@ -124,6 +121,13 @@ func (p program) command(cmd *command) *cli.Command {
 		}
 	}
 	return c
+}
+
+// explainLazily is like ExplainUsage. Building the help of all commands would dominate keyval's startup time.
+func (p program) explainLazily(ask string, help func() string) cli.OnUsageErrorFunc {
+	return func(c *cli.Context, err error, isSubcommand bool) error {
+		return p.ExplainUsage(ask, help())(c, err, isSubcommand)
+	}
 }
 
 // A flagAlias is a second name of a flag. It is a flag of its own, so that errors can use the name
@@ -490,6 +494,6 @@ func (p program) group(name string) *cli.Command {
 	group.Action = func(c *cli.Context) error {
 		return cmdline.UnknownSubcommand(name, c.Args().First(), group.Subcommands)
 	}
-	group.OnUsageError = p.ExplainUsage("keyval "+name+" COMMAND -h", groupHelp(name))
+	group.OnUsageError = p.explainLazily("keyval "+name+" COMMAND -h", func() string { return groupHelp(name) })
 	return group
 }
