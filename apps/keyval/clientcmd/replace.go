@@ -244,13 +244,8 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 		switch {
 		case f.Name == "login" && r.undoLogin != nil:
 			words = append(words, "-login", shellword.Quote(fullName(file+undoLoginSuffix)))
-		case !f.Chosen() || f.Name == "endpoints" || !slices.Contains(repeated, f.Name):
-		case f.IsBoolFlag():
-			words = append(words, "-"+f.Name+"="+f.String())
-		case f.Arg == "FILE" && !f.Given():
-			words = append(words, "-"+f.Name, shellword.Quote(fullName(f.String())))
-		default:
-			words = append(words, "-"+f.Name, shellword.Quote(f.String()))
+		case f.Chosen() && f.Name != "endpoints" && slices.Contains(repeated, f.Name):
+			words = append(words, flagText(f))
 		}
 	}
 	return strings.Join(append(words, shellword.Quote(fullName(file))), " ")

@@ -206,9 +206,11 @@ func (s *session) endpointsFlag() string {
 	return "-endpoints " + shellword.Quote(strings.Join(s.endpoints, ","))
 }
 
-// flagText returns a flag and its value, for a shell.
+// flagText returns a flag and its value, for a shell. A file from the environment gets its full name.
 func flagText(f *cmdline.Setting) string {
 	switch {
+	case f.Arg == "FILE" && !f.Given():
+		return "-" + f.Name + " " + shellword.Quote(fullName(f.String()))
 	case !f.IsBoolFlag():
 		return "-" + f.Name + " " + shellword.Quote(f.String())
 	case f.String() == "true":

@@ -2,9 +2,11 @@ package clientcmd
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -46,6 +48,19 @@ func TestUndoNamesTheClusterOfALogin(t *testing.T) {
 	cmd := &command{settings: s.connectionSettings()}
 	s.endpoints = []string{"https://staging:11000"}
 	if got, want := strings.Join(s.connectionFlags(cmd), " "), "-endpoints https://staging:11000"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestUndoHasTheFullNameOfAFileFromTheEnvironment(t *testing.T) {
+	cmd := &command{settings: new(session).connectionSettings()}
+	login := cmd.flag("-login")
+	if err := login.Resolve(func(string) string { return "staging.login" }); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	t.Chdir(dir)
+	if got, want := flagText(login), "-login "+shellword.Quote(filepath.Join(dir, "staging.login")); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
