@@ -180,6 +180,21 @@ func TestImportNoticesARestore(t *testing.T) {
 	}
 }
 
+func TestImportWarnsIfItCannotCheckForARestore(t *testing.T) {
+	node := serveInMemory(t)
+	proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+		switch r.URL.Path {
+		case "/txn":
+			replay(t, node, "put other 1")
+		case "/history":
+			http.Error(w, forbidden, http.StatusForbidden)
+			return true
+		}
+		return false
+	})
+	play(t, node, step{"import -batch 2 -endpoints " + proxy + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, `(?s)cannot tell whether a backup was restored.*stored 4 keys`})
+}
+
 // Requests count against the user's rate limit.
 func TestImportComparesKeysTogether(t *testing.T) {
 	node := serveInMemory(t)

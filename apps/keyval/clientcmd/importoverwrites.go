@@ -41,7 +41,8 @@ func (h *valueHashes) add(item interchange.Item) {
 	}
 }
 
-// restoredMidway reports whether the history shows a restore between the import's transactions.
+// restoredMidway reports whether the history shows a restore between the import's transactions. It warns
+// if it cannot read the history.
 func (i *importer) restoredMidway(ctx context.Context) bool {
 	w := i.batch.written
 	if w.count < 2 || w.last-w.first+1 == w.count { // all those revisions are the import's
@@ -51,7 +52,9 @@ func (i *importer) restoredMidway(ctx context.Context) bool {
 	defer cancel()
 	key := client.Key(slices.Min(slices.Collect(maps.Keys(i.hashes.byKey)))) // each key's history has all restores
 	for page, err := range i.History(ctx, key, client.Since(client.Revision(w.first)), client.Until(client.Revision(w.last)), client.KeysOnly(), client.Linearizable()) {
-		if err == nil && len(page.Restores) > 0 {
+		if err != nil {
+			i.note("warning: cannot tell whether a backup was restored during the import: %s; if one was, import the file again", readFailure(ctx, err))
+		} else if len(page.Restores) > 0 {
 			return true
 		}
 	}
@@ -74,8 +77,7 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 		i.note("cannot tell which keys this import overwrote: r%d is no longer available; if a backup was restored meanwhile, it may have discarded keys, so import the file again", first-1)
 		return
 	case err != nil:
-		why, _, _ := strings.Cut(failure(ctx, err).Error(), "; nothing was changed") // that is true only of the read
-		i.note("cannot tell which keys this import %s: %s", verb, why)
+		i.note("cannot tell which keys this import %s: %s", verb, readFailure(ctx, err))
 		return
 	case len(changed) > 0:
 		i.note("warning: this import %s %s (%s)", verb, firstKeyNames(changed), changeCounts(added, len(changed), len(i.hashes.byKey)-added-len(changed)))
@@ -86,6 +88,12 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 	if first > 1 && (len(changed) > 0 || i.hashes.more) {
 		i.note("to get an earlier value back, run keyval revert KEY -to r%d; to keep files apart, import each with a -prefix", first-1)
 	}
+}
+
+// readFailure describes the error of a read, without an assurance that would be false of the import.
+func readFailure(ctx context.Context, err error) string {
+	why, _, _ := strings.Cut(failure(ctx, err).Error(), "; nothing was changed")
+	return why
 }
 
 // compareHashes reads a page from each key that the pages before have not covered. That takes few
