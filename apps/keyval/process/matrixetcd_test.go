@@ -133,7 +133,12 @@ func (m *matrix) tryCompaction() {
 		m.require(json.Unmarshal([]byte(m.admin(http.MethodPut, "/key/"+key, value)), &written))
 		return written.Revision
 	}
-	then, now := put(`"first-secret"`), put(`"harmless"`)
+	// The compaction must hide the first revision without discarding it, so no other revision may lie between
+	// the two. The locks of earlier rows expire at about this time.
+	var then, now uint64
+	for now != then+1 {
+		then, now = put(`"first-secret"`), put(`"harmless"`)
+	}
 	reads := []request{
 		pastRead("/history of a prefix", "/history?prefix="+a.name+"/"),
 		pastRead("/history of a key", "/history?key="+key),
