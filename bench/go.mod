@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
-	github.com/forkbikash/keyval/client v0.0.0-20270103104322-1daf736ad6fe
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104025149-17d19e588425
+	github.com/forkbikash/keyval/client v0.0.0-20270104025149-17d19e588425
 	github.com/forkbikash/keyval/core v0.0.0-20270103173101-667ae3b9eca9
 	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270103013427-1df424ffe4d1

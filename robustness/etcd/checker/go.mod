@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104025149-17d19e588425
 	github.com/forkbikash/keyval/robustness v0.0.0-20270103013427-1df424ffe4d1
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
@@ -29,7 +29,7 @@ require (
 	github.com/creack/pty v1.1.18 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270103104322-1daf736ad6fe // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270104025149-17d19e588425 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20270103173101-667ae3b9eca9 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

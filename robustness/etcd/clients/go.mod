@@ -7,7 +7,7 @@ tool go.etcd.io/etcd/etcdctl/v3
 require (
 	github.com/coredns/caddy v1.1.4
 	github.com/coredns/coredns v1.15.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104025149-17d19e588425
 	github.com/miekg/dns v1.1.74
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/pkg/v3 v3.7.4
@@ -32,7 +32,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/flynn/go-shlex v0.0.0-20150515145356-3f9db97f8568 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270103104322-1daf736ad6fe // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270104025149-17d19e588425 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.34.0 // indirect
 	github.com/grpc-ecosystem/grpc-opentracing v0.0.0-20180507213350-8e809c8a8645 // indirect

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/robustness/etcd/kubernetes
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270103173101-667ae3b9eca9
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104025149-17d19e588425
 	go.etcd.io/etcd/client/v3 v3.7.0
 	go.uber.org/zap v1.27.1
 	golang.org/x/sys v0.51.0
@@ -28,7 +28,7 @@ require (
 	github.com/davecgh/go-spew v1.1.2-0.20180830191138-d8f796af33cc // indirect
 	github.com/emicklei/go-restful/v3 v3.13.0 // indirect
 	github.com/felixge/httpsnoop v1.0.4 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270103104322-1daf736ad6fe // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270104025149-17d19e588425 // indirect
 	github.com/fxamacker/cbor/v2 v2.9.1 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
