@@ -1,12 +1,16 @@
-# Needs Go, git and a POSIX shell. Other tools are built once from tools/ into bin/tools.
+# Needs Go, git and a POSIX shell. Other tools are built from tools/ into bin/tools.
 # CONTRIBUTING.md explains when to use each target.
+
+# The clone's path may contain spaces and quotes, at which make and the shell would split it. So
+# targets have relative paths, and a recipe that needs an absolute one writes "$$CLONE/...".
+export CLONE := $(CURDIR)
 
 GO      ?= go
 MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway etcd-archive fuzz bench-commit bench-steady bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-pods bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all slowest race certify soak corruption simulate operator controls history-model scorecard scorecard-transports etcd-suites etcd-diff etcd-checker etcd-conversion etcd-move etcd-runaway etcd-archive fuzz bench-commit bench-steady bench-log-stores bench-backup bench-peers bench-etcd bench-failover bench-kubernetes bench-kubernetes-nodes bench-pods bench-degraded bench-flood bench-millions bench-compare plots pictures lint lint-go lint-proto lint-js lint-shell fmt generate reference tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -29,7 +33,7 @@ cross-check: ## type-check the program for every platform, which is much quicker
 # Before dist/%, because make 3.81 takes the first rule that matches.
 dist/etcd/%: FORCE
 	cd tools/etcdctl && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -trimpath -buildvcs=false -ldflags '-s -w' \
-		-o '$(CURDIR)/$@/' tool
+		-o "$$CLONE/$@/" tool
 
 dist/%: FORCE
 	CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(LINK) -o $@/ $(PACKAGE)
@@ -47,11 +51,10 @@ package: build cross $(ETCD_DIST) ## build archives, .deb, .rpm, images and modu
 
 .PHONY: tools-debian
 tools-debian:
-	sh scripts/debianroot.sh bin/debian
+	sh scripts/debianroot.sh
 
-PACKAGES      = $(CURDIR)/dist/packages
-OLD_PACKAGES  = $(CURDIR)/bin/releases/$(RELEASED)-packages
-SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./apps/keyval/walkthrough -packages '$(PACKAGES)'
+OLD_PACKAGES  = bin/releases/$(RELEASED)-packages
+SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./apps/keyval/walkthrough -packages "$$CLONE/dist/packages"
 
 .PHONY: test-packages old-packages systemd-check publish
 test-packages: tools-debian tools-deploy
@@ -60,7 +63,7 @@ test-packages: tools-debian tools-deploy
 package-check: test-packages tools-helm ## test the packages under systemd, the images, the Compose file and publishing: needs root and mmdebstrap
 	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -vet=off -count=1 -v .
 	$(SYSTEMD_TESTS) -run '^Test(Package|Production|Compose)$$'
-	$(DEPLOY_TOOLS)/bin/actionlint
+	bin/tools/deploy/bin/actionlint
 
 old-packages:
 	@[ -d '$(OLD_PACKAGES)' ] || { source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && \
@@ -69,21 +72,21 @@ old-packages:
 		mkdir -p bin/releases && mv "$$source/dist/packages" '$(OLD_PACKAGES)'; }
 
 systemd-check: test-packages old-packages ## run all tests under systemd, with the runbooks and an upgrade from the last release: TESTFLAGS='-run Recovery'
-	$(SYSTEMD_TESTS) -old-packages '$(OLD_PACKAGES)' -run '^Test(Package|PackageUpgrade|Compose|Operations|Recovery)$$' $(TESTFLAGS)
+	$(SYSTEMD_TESTS) -old-packages "$$CLONE/$(OLD_PACKAGES)" -run '^Test(Package|PackageUpgrade|Compose|Operations|Recovery)$$' $(TESTFLAGS)
 
 publish: ## build and publish a release's packages, images and chart: VERSION=v0.2.0 REGISTRY=registry.example/team
 	@[ -n '$(REGISTRY)' ] && echo '$(VERSION)' | grep -v dirty | grep -qxE 'v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' || \
 		{ echo 'usage: make publish VERSION=v0.2.0 REGISTRY=registry.example/team' >&2; exit 2; }
 	$(MAKE) package
 	$(MAKE) chart IMAGE='$(REGISTRY)/keyval'
-	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
+	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' dist/packages
 
 .PHONY: chart kubernetes-check
 chart: ## add the Helm chart to dist/packages, after make package: IMAGE=registry.example/keyval
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' -chart '$(or $(IMAGE),keyval)'
 
 kubernetes-check: build tools-kubernetes tools-helm ## run the chart and the manifests under Kubernetes' controllers: needs root, ip and age
-	cd deploy/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+	cd deploy/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -vet=off -count=1 -timeout 1h -parallel 3 -v -run '^Test(Chart|Controllers)' . -controllers $(TESTFLAGS)
 
 DIR       ?= data
@@ -123,7 +126,7 @@ TESTFLAGS ?=
 
 # Some tests run the built program, whose source the test cache does not track, so results are
 # never cached. Tests in files with the build constraint long run only in test-long.
-TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='$(RACELESS)' STORES='$(STORES)' APART='$(APART)' \
+TESTS = GO='$(GO)' GOTESTSUM='bin/tools/test/gotestsum' RACE='$(RACE)' RACELESS='$(RACELESS)' STORES='$(STORES)' APART='$(APART)' \
 	SEQUENTIAL='$(SEQUENTIAL)' CONCURRENT='$(CONCURRENT)' SLOWEST='$(SLOWEST)' \
 	sh scripts/test.sh
 
@@ -131,8 +134,8 @@ test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 T
 	@$(TESTS) quick '$(PKG)' $(TESTFLAGS)
 
 test-long: tools-test tools-etcd tools-etcdctl build ## run only the tests that make test leaves out
-	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$(ETCD_TOOLS)/server}" KEYVAL_TEST_ETCD_TOOLS='$(ETCDCTL_TOOLS)' \
-		BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
+	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$$CLONE/bin/tools/etcd/server}" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
+		BINARY="$$CLONE/bin/keyval" $(TESTS) long '$(PKG)' $(TESTFLAGS)
 
 test-all: ## run all tests, including those that need root, Chromium, FUSE and other programs
 	@$(MAKE) -k test test-long
@@ -140,7 +143,7 @@ test-all: ## run all tests, including those that need root, Chromium, FUSE and o
 LEVEL ?= quick
 
 slowest: tools-test ## list the slowest tests of the last make test, or of make test-long with LEVEL=long
-	@$(TEST_TOOLS)/gotestsum tool slowest --jsonfile bin/test-$(LEVEL).json --num 40
+	@bin/tools/test/gotestsum tool slowest --jsonfile bin/test-$(LEVEL).json --num 40
 
 race: ## run the quick tests with the race detector
 	@$(MAKE) test RACE=1
@@ -149,6 +152,7 @@ CUTS    ?= 1000
 # A file to which certify, corruption and etcd-checker append their totals. Corruption resumes from
 # there; certify tries different cases on each run.
 FIGURES ?=
+WITH_FIGURES = KEYVAL_FIGURES=$(if $(FIGURES),"$(if $(filter /%,$(firstword $(FIGURES))),,$$CLONE/)$(FIGURES)")
 
 # Cuts the power at CUTS points for every durable log store, with and without the guard, and
 # flips as many bits under the guarded ones. Needs Linux with FUSE. Then the tests that normally
@@ -156,10 +160,10 @@ FIGURES ?=
 certify: ## test the log stores under power cuts and corruption, and run all tests with each: CUTS=1000
 	@$(GO) test -tags long -count=1 -v -run '^TestTornWrite$$' ./logstore/logstoretest/internal/crashfs | grep -q '^--- PASS' || \
 		{ echo 'NOT CHECKED: the simulated disk does not work here; it needs Linux, /dev/fuse, and root or fusermount' >&2; exit 1; }
-	cd storage && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' .
+	cd storage && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' .
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
-	cd sqlitestore && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
-	cd apps/keyval-sqlite && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
+	cd sqlitestore && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
+	cd apps/keyval-sqlite && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
 	cd apps/keyval && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h ./process
 
 HOURS      ?= 1
@@ -172,14 +176,12 @@ soak: ## run clusters under faults, and write a report: HOURS=1 REPORT=soak SOAK
 CASES ?= 5000
 
 corruption: ## damage a node's files, and write the table in docs/reliability.md: CASES=5000 or all
-	KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./robustness/corruption
-
-SCORECARD = $(CURDIR)/bin/scorecard/stores
+	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./robustness/corruption
 
 # Takes up to half an hour on two processors.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
-	cd robustness/stores && $(GO) run . -speed 0 -dir '$(SCORECARD)'
-	cd robustness/stores/page && $(GO) run . '$(SCORECARD)'
+	cd robustness/stores && $(GO) run . -speed 0 -dir "$$CLONE/bin/scorecard/stores"
+	cd robustness/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
 
 # Takes minutes, because some transports hang, but uses little CPU.
 scorecard-transports: ## check transports against every rule, and write docs/bench/transports.md
@@ -225,37 +227,37 @@ history-model: ## check the history against a model: STEPS=1000000 SEED=1
 # their reasons.
 etcd-suites: build tools-etcd tools-etcdctl tools-kubernetes ## compare keyval with etcd through etcdctl, and run the test suites of etcd and Kubernetes
 	@failed=; for module in clients kubernetes; do \
-		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
-			KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
+		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
+			KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
 		robustness/etcd/suites/run.sh bin/keyval && [ -z "$$failed" ]
 
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
-	cd robustness/etcd/clients && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
+	cd robustness/etcd/clients && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
 		$(GO) test -tags long -count=1 -timeout 0 -v -run '^TestLikeEtcd$$' ./differential -requests 5000 -seed $(SEED) -hours $(HOURS)
 
 etcd-checker: ROUNDS = 200
 etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1
-	cd robustness/etcd/checker && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+	cd robustness/etcd/checker && $(WITH_FIGURES) KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
 
 etcd-conversion: SEEDS = 15
 etcd-conversion: build tools-etcd34 tools-etcd35 tools-etcd36 tools-etcd tools-etcdctl ## convert clusters of etcd 3.4 to 3.7 with a random past, on Debian 12: SEEDS=15 SEED=1
-	cd robustness && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) \
+	cd robustness && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
 		$(GO) test -tags long -count=1 -timeout 0 -v ./etcd/conversion -seed $(SEED) -seeds $(SEEDS) \
-		-etcd $(CURDIR)/bin/tools/etcd34,$(ETCD35_TOOLS),$(ETCD36_TOOLS) $(TESTFLAGS)
+		-etcd ../../../bin/tools/etcd34,../../../bin/tools/etcd35,../../../bin/tools/etcd36 $(TESTFLAGS)
 
 MEGABYTES ?= 1000
 
 etcd-move: build tools-etcd tools-etcdctl tools-kubernetes ## move a control plane from etcd to keyval and back, and print the times: MEGABYTES=1000
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server KEYVAL_TEST_ETCD_TOOLS=$(ETCDCTL_TOOLS) \
+	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
 		$(GO) test -tags long -count=1 -timeout 2h -v -run '^TestMove$$' . -megabytes $(MEGABYTES)
 
 etcd-runaway: build tools-etcd tools-kubernetes ## fill the quota with one resource of a control plane, on keyval and on etcd, and print what still works
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
+	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
 		$(GO) test -tags long -count=1 -v -run '^TestRunaway' . -runaway-on-etcd
 
 etcd-archive: build tools-kubernetes tools-seaweedfs ## rebuild a lost control plane from a bucket, and undo the deletion of a namespace: needs age and curl
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval $(GO) test -tags long -count=1 -timeout 30m -v -run '^TestArchive' . -archive
+	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" $(GO) test -tags long -count=1 -timeout 30m -v -run '^TestArchive' . -archive
 
 FUZZTIME ?= 10s
 
@@ -292,13 +294,13 @@ PEERS_FLAGS ?=
 
 # $(call peers-bench,FLAGS) runs bench/peers, and names the result after the target.
 peers-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
-	sh -c 'cd bench/peers && exec $(GO) run . -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(1) $(PEERS_FLAGS)'
+	sh -c 'cd bench/peers && exec $(GO) run . -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(1) $(PEERS_FLAGS)'
 
 bench-peers: build tools-etcd ## measure keyval and etcd, in four minutes: PEERS_FLAGS='-rounds 1'
 	@$(call peers-bench,-run "op=(write|read|leader)")
 
 bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in two minutes
-	@$(call peers-bench,-run op=benchmark -etcd-benchmark $(ETCD_TOOLS)/benchmark)
+	@$(call peers-bench,-run op=benchmark -etcd-benchmark "$$CLONE/bin/tools/etcd/benchmark")
 
 bench-millions: build ## measure the memory, disk and restart of two million keys, in twenty minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
 	@$(call peers-bench,-millions 2000000)
@@ -307,23 +309,23 @@ FAILOVER_FLAGS ?=
 
 bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in ten minutes (needs strace): FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'
 	@sh scripts/measured.sh docs/bench/failover.txt 'make $@$(if $(FAILOVER_FLAGS), FAILOVER_FLAGS="$(FAILOVER_FLAGS)")' \
-		sh -c 'cd bench/peers && exec $(GO) run ./failover -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(FAILOVER_FLAGS)'
+		sh -c 'cd bench/peers && exec $(GO) run ./failover -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(FAILOVER_FLAGS)'
 
 KUBERNETES_FLAGS ?=
 
 # $(call kubernetes-bench,NAME,FLAGS) runs a benchmark of bench/peers/kubernetes, and names the result after the target.
 kubernetes-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(KUBERNETES_FLAGS), KUBERNETES_FLAGS="$(KUBERNETES_FLAGS)")' \
-	sh -c 'cd bench/peers && exec $(GO) run ./kubernetes $(1) -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(2) $(KUBERNETES_FLAGS)'
+	sh -c 'cd bench/peers && exec $(GO) run ./kubernetes $(1) -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(2) $(KUBERNETES_FLAGS)'
 
 bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval and etcd under a real control plane, in seven minutes: KUBERNETES_FLAGS='-tls off,on'
-	@$(call kubernetes-bench,control-plane,-kubernetes $(CURDIR)/bin/tools/kubernetes/bin -kwok $(KWOK_TOOLS)/kwok \
-		-kwok-module "$(shell cd tools/kwok && GOWORK=off $(GO) mod download sigs.k8s.io/kwok && GOWORK=off $(GO) list -m -f '{{.Dir}}' sigs.k8s.io/kwok)")
+	@$(call kubernetes-bench,control-plane,-kubernetes "$$CLONE/bin/tools/kubernetes/bin" -kwok "$$CLONE/bin/tools/kwok/kwok" \
+		-kwok-module "$$(GOWORK=off $(GO) list -C ../../tools/kwok -m -f {{.Dir}} sigs.k8s.io/kwok)")
 
 bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms, in ten minutes
 	@$(call kubernetes-bench,nodes)
 
 bench-pods: build tools-etcd tools-kubernetes ## measure the CPU, memory and restart of keyval and etcd with large pods, in eight minutes and 4 GB
-	@$(call kubernetes-bench,pods,-kubernetes $(CURDIR)/bin/tools/kubernetes/bin)
+	@$(call kubernetes-bench,pods,-kubernetes "$$CLONE/bin/tools/kubernetes/bin")
 
 bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
 	@$(call kubernetes-bench,degraded)
@@ -332,7 +334,7 @@ bench-flood: build tools-etcd ## measure other writes while one prefix sends fiv
 	@$(call kubernetes-bench,flood)
 
 pictures: build ## retake the screenshots in docs/learn and docs/web, in seven minutes: needs Chromium
-	cd robustness/pages && CI=true KEYVAL_DOCS=$(CURDIR)/docs KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
+	cd robustness/pages && CI=true KEYVAL_DOCS="$$CLONE/docs" KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .
 
 plots: ## plot the results, and write their tables into the documentation
@@ -343,16 +345,16 @@ BENCH ?= .
 COUNT ?= 6
 
 bench-compare: tools-generate ## compare speed with another revision: BASE=main PKG=./bench BENCH=Commit COUNT=6
-	@GO='$(GO)' sh scripts/benchcompare.sh $(GENERATE_TOOLS)/benchstat '$(BASE)' '$(or $(PKG),./bench)' '$(BENCH)' '$(COUNT)'
+	@GO='$(GO)' sh scripts/benchcompare.sh "$$CLONE/bin/tools/generate/benchstat" '$(BASE)' '$(or $(PKG),./bench)' '$(BENCH)' '$(COUNT)'
 
 # The source.
 
-lint: lint-go lint-proto lint-js ## run the linters, go vet, and check that generated code is current
+lint: lint-go lint-proto lint-js lint-shell ## run the linters, go vet, and check that generated code is current
 
 # The linters include go vet. With -trimpath, cached cgo output may name the files of another clone.
-lint-go: GOLANGCI = $(LINT_TOOLS)/golangci-lint
+lint-go: GOLANGCI = "$$CLONE/bin/tools/lint/golangci-lint"
 lint-go: tools-lint
-	$(GOLANGCI) run $$($(GO) list -m -f '{{.Dir}}/...')
+	$(GOLANGCI) run $$($(GO) work edit -json | sed -n 's|.*"DiskPath": "\(.*\)".*|\1/...|p')
 	CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI) run ./apps/keyval/timerslack
 	for module in tools tools/package; do \
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
@@ -362,8 +364,11 @@ lint-go: tools-lint
 	done
 
 lint-proto: tools-buf tools-generate
-	$(BUF_TOOLS)/buf lint
-	PATH="$(GENERATE_TOOLS):$$PATH" sh scripts/generated.sh $(BUF_TOOLS)/buf
+	bin/tools/buf/buf lint
+	PATH="$$CLONE/bin/tools/generate:$$PATH" sh scripts/generated.sh bin/tools/buf/buf
+
+lint-shell:
+	git ls-files -z '*.sh' .ci/run | xargs -0 shellcheck
 
 # Node.js and npm are needed only for this and for the tests of the pages.
 JS_TOOLS = tools/js/node_modules
@@ -380,10 +385,10 @@ $(JS_TOOLS)/.package-lock.json: tools/js/package-lock.json
 	@touch $@
 
 fmt: tools-lint ## format the Go source
-	$(LINT_TOOLS)/golangci-lint fmt
+	"$$CLONE/bin/tools/lint/golangci-lint" fmt
 
 generate: tools-buf tools-generate ## generate Go from the .proto files
-	PATH="$(GENERATE_TOOLS):$$PATH" $(BUF_TOOLS)/buf generate
+	PATH="$$CLONE/bin/tools/generate:$$PATH" bin/tools/buf/buf generate
 
 reference: ## generate docs/reference from the program and openapi.json
 	$(GO) test ./apps/keyval/walkthrough -count=1 -run TestReference -update
@@ -427,18 +432,18 @@ pin-check: ## check that the pins of HEAD are current, and go install and go get
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3 4ff60f14 b694278f
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3 4ff60f14 b694278f 31fbb36b
 # Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 
 promises: tools-promises ## check compatibility with earlier releases
-	@sh scripts/promises.sh '$(GO)' '$(PROMISES_TOOLS)' $(RELEASED)
+	@sh scripts/promises.sh '$(GO)' "$$CLONE/bin/tools/promises" $(RELEASED)
 
 VULNDB ?= https://vuln.go.dev
 
 # The modules that users run or import. The rest of the workspace tests and measures them.
 vulncheck: tools-vuln ## look for known vulnerabilities in code that keyval calls: VULNDB=file:///a/copy
-	@sh scripts/vulncheck.sh '$(VULN_TOOLS)/govulncheck' '$(VULNDB)' \
+	@sh scripts/vulncheck.sh 'bin/tools/vuln/govulncheck' '$(VULNDB)' \
 		-C apps/keyval $(foreach module,apps/keyval apps/keyval-sqlite client core logstore rafttransport sqlitestore storage transport,github.com/forkbikash/keyval/$(module)/...)
 
 .PHONY: require
@@ -448,85 +453,47 @@ require: # make the modules require each other at VERSION
 release: ## print the release commands, or run them: VERSION=v0.2.0 DRY_RUN=0
 	@GO='$(GO)' VERSION='$(if $(filter command line environment,$(origin VERSION)),$(VERSION))' DRY_RUN=$(or $(DRY_RUN),1) sh scripts/release.sh
 
-# The tools. Each group is a separate module, so that their dependencies do not conflict. Its
-# directory is named after a hash of its inputs, so that it is rebuilt only when they change.
+# The tools. Each group is a separate module, so that their dependencies do not conflict. The go
+# command rebuilds a tool only when its inputs have changed.
 
-tools = $(CURDIR)/bin/tools/$(1)-$(shell ($(GO) version; cat tools/$(2)/go.mod tools/$(2)/go.sum) | git hash-object --stdin | cut -c1-12)
+tools-generate: FORCE
+	GOWORK=off $(GO) build -C tools -o ../bin/tools/generate/ tool
 
-LINT_TOOLS     := $(call tools,lint,lint)
-BUF_TOOLS      := $(call tools,buf,buf)
-TEST_TOOLS     := $(call tools,test,test)
-ETCD_TOOLS     := $(call tools,etcd,etcd)
-ETCD35_TOOLS   := $(call tools,etcd35,etcd35)
-ETCD36_TOOLS   := $(call tools,etcd36,etcd36)
-ETCDCTL_TOOLS  := $(call tools,etcdctl,etcdctl)
-KWOK_TOOLS     := $(call tools,kwok,kwok)
-PROMISES_TOOLS := $(call tools,promises,promises)
-VULN_TOOLS     := $(call tools,vuln,vuln)
-GENERATE_TOOLS := $(call tools,generate,.)
+tools-%: FORCE
+	GOWORK=off $(GO) build -C tools/$* -o ../../bin/tools/$*/ tool
 
-DEPLOY_TOOLS := $(CURDIR)/bin/tools/deploy
+# $(call conda,NAME,PACKAGES) installs packages from conda-forge in bin/tools/NAME, unless they are there.
+conda = [ "$$(cat bin/tools/$(1)/packages 2>/dev/null)" = '$(2)' ] || { \
+	micromamba create -q -y -p "$$CLONE/bin/tools/$(1)" --override-channels -c conda-forge $(2) && \
+	echo '$(2)' >bin/tools/$(1)/packages; }
 
 .PHONY: tools-deploy
 tools-deploy: ## install actionlint and docker-compose from conda-forge: needs micromamba
-	@[ -x $(DEPLOY_TOOLS)/bin/actionlint ] && [ -x $(DEPLOY_TOOLS)/bin/docker-compose ] || \
-		micromamba create -q -y -p $(DEPLOY_TOOLS) --override-channels -c conda-forge actionlint==1.7.12 docker-compose==5.5.1
+	@$(call conda,deploy,actionlint==1.7.12 docker-compose==5.5.1)
 
 .PHONY: tools-prometheus
 tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests
-	@sh scripts/unpack.sh prometheus $(CURDIR)/bin/tools/prometheus
+	@sh scripts/unpack.sh prometheus prometheus
 
 .PHONY: tools-etcd34
 tools-etcd34: ## unpack Debian 12's etcd 3.4, for the tests of the conversion
-	@sh scripts/unpack.sh etcd-server $(CURDIR)/bin/tools/etcd34/server-package
-	@sh scripts/unpack.sh etcd-client $(CURDIR)/bin/tools/etcd34/client-package
+	@sh scripts/unpack.sh etcd-server etcd34/server-package
+	@sh scripts/unpack.sh etcd-client etcd34/client-package
 
 KUBERNETES := 1.34.3
 
 .PHONY: tools-kubernetes
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
-	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
+	@$(call conda,kubernetes,kubernetes-server==$(KUBERNETES) kubernetes-client==$(KUBERNETES))
 
 HELM_VERSION := 4.2.0
 
 .PHONY: tools-helm
 tools-helm: ## install Helm from conda-forge, for the chart's tests: needs micromamba
-	@ls bin/tools/helm/conda-meta/kubernetes-helm-$(HELM_VERSION)-*.json >/dev/null 2>&1 || \
-		micromamba create -q -y -p $(CURDIR)/bin/tools/helm --override-channels -c conda-forge 'kubernetes-helm==$(HELM_VERSION)'
+	@$(call conda,helm,kubernetes-helm==$(HELM_VERSION))
 
 SEAWEEDFS := 4.18
 
 .PHONY: tools-seaweedfs
 tools-seaweedfs: ## install an S3 server from conda-forge, for the archive's tests: needs micromamba
-	@ls bin/tools/seaweedfs/conda-meta/seaweedfs-$(SEAWEEDFS)-*.json >/dev/null 2>&1 || \
-		micromamba create -q -y -p $(CURDIR)/bin/tools/seaweedfs --override-channels -c conda-forge 'seaweedfs==$(SEAWEEDFS)'
-
-.PHONY: tools-lint tools-buf tools-test tools-etcd tools-etcd35 tools-etcd36 tools-etcdctl tools-kwok tools-promises tools-vuln tools-generate
-tools-lint:     $(LINT_TOOLS)
-tools-buf:      $(BUF_TOOLS)
-tools-test:     $(TEST_TOOLS)
-tools-etcd:     $(ETCD_TOOLS)
-tools-etcd35:   $(ETCD35_TOOLS)
-tools-etcd36:   $(ETCD36_TOOLS)
-tools-etcdctl:  $(ETCDCTL_TOOLS)
-tools-kwok:     $(KWOK_TOOLS)
-tools-promises: $(PROMISES_TOOLS)
-tools-vuln:     $(VULN_TOOLS)
-tools-generate: $(GENERATE_TOOLS)
-
-$(LINT_TOOLS):     FROM = lint
-$(BUF_TOOLS):      FROM = buf
-$(TEST_TOOLS):     FROM = test
-$(ETCD_TOOLS):     FROM = etcd
-$(ETCD35_TOOLS):   FROM = etcd35
-$(ETCD36_TOOLS):   FROM = etcd36
-$(ETCDCTL_TOOLS):  FROM = etcdctl
-$(KWOK_TOOLS):     FROM = kwok
-$(PROMISES_TOOLS): FROM = promises
-$(VULN_TOOLS):     FROM = vuln
-$(GENERATE_TOOLS): FROM = .
-$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(ETCD35_TOOLS) $(ETCD36_TOOLS) $(ETCDCTL_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
-	@echo 'building $(@F), which takes a while the first time'
-	@rm -rf $(@D)/$(firstword $(subst -, ,$(@F)))-*
-	@cd tools/$(FROM) && GOWORK=off CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o $@.new/ tool
-	@mv $@.new $@
+	@$(call conda,seaweedfs,seaweedfs==$(SEAWEEDFS))

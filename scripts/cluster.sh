@@ -10,6 +10,7 @@ shift 2
 
 pipes=$(mktemp -d)
 pids=
+# shellcheck disable=SC2317 # a trap calls it
 stop() {
 	for pid in $pids; do kill -TERM "$pid" 2>/dev/null || :; done
 }

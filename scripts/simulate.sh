@@ -14,9 +14,9 @@ commit=$(git describe --always --dirty --exclude '*')
 export GOMAXPROCS=1 GODEBUG=adaptivestackstart=1 KEYVAL_SIM_MINUTES="${KEYVAL_SIM_MINUTES:-30}" KEYVAL_SIM_RESULTS="$results" KEYVAL_SIM_COMMIT="$commit"
 
 "$go" test -C robustness -vet=off -tags keyval_invariants -c -o ../bin/simulate ./sim
-simulate='bin/simulate -test.run ^TestFaults$ -test.timeout 30m'
+set -- bin/simulate -test.run '^TestFaults$' -test.timeout 30m
 failed=0
 seq "$seed" $((seed + hours * 2 - 1)) |
-	KEYVAL_SIM_RUNS=1 xargs -P "$(getconf _NPROCESSORS_ONLN)" -I '{}' env KEYVAL_SIM_SEED='{}' $simulate || failed=1
-KEYVAL_SIM_RUNS=0 $simulate -test.v
+	KEYVAL_SIM_RUNS=1 xargs -P "$(getconf _NPROCESSORS_ONLN)" -I '{}' env KEYVAL_SIM_SEED='{}' "$@" || failed=1
+KEYVAL_SIM_RUNS=0 "$@" -test.v
 exit $failed

@@ -6,6 +6,7 @@
 # to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, APART,
 # SLOWEST, STORES, SEQUENTIAL, CONCURRENT and RACELESS (see the Makefile), and BINARY for the program
 # that the tests of the RACELESS modules run (empty if they build it).
+# shellcheck disable=SC2046,SC2086 # lists of packages and files, without spaces
 set -u
 
 # The tests take several go commands. gotestsum runs this script again, reads the events of all of
@@ -16,6 +17,7 @@ fi
 level=$2 folders=$3
 shift 3
 failed=
+repository=github.com/forkbikash/keyval
 # By default, a program built with the race detector sleeps for a second before it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # Without debug information, the programs that the tests build are linked in half the time.
@@ -28,8 +30,8 @@ group() { # DIR 'PACKAGES' [FLAG...]
 	dir=$1 packages=$2
 	shift 2
 	race=${RACE:+-race} binary=${KEYVAL_TEST_BINARY:-}
-	for raceless in $RACELESS; do
-		case "$dir/" in "$raceless"/* | "./$raceless"/*) race= binary=${binary:-${BINARY:-}} ;; esac
+	for raceless in ${RACELESS:?}; do
+		case "$dir/" in "$raceless"/* | "./$raceless"/*) race='' binary=${binary:-${BINARY:-}} ;; esac
 	done
 	if [ "$level" = quick ]; then
 		find_tests || return 0
@@ -53,11 +55,12 @@ group() { # DIR 'PACKAGES' [FLAG...]
 # find_tests sets files to the files that have tests of this level, and packages to their directories.
 # go test would also build the other packages.
 find_tests() { # [FLAG...]
-	of='{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}'
+	of='{{range .TestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}'
 	files=$(cd "$dir" && "$GO" list -find "$@" -f "$of" $packages) || { failed="$failed $dir"; return 1; }
+	files=$(printf '%s\n' $files | sed "s|^$repository/||")
 	[ "$level" = quick ] || files=$(grep -lw '^//go:build .*long' /dev/null $files)
 	files=$(grep -lE '^func (Test|Example|Fuzz)' /dev/null $files) || return 1
-	packages=$(printf '%s\n' "$files" | sed 's|/[^/]*$||' | awk '!seen[$0]++')
+	packages=$(printf '%s\n' "$files" | sed "s|/[^/]*\$||; s|^|$repository/|" | awk '!seen[$0]++')
 }
 
 # test_most tests the workspace, except for the packages in $rest.

@@ -1,8 +1,11 @@
 #!/bin/sh
-# Unpacks a Debian package into a folder, unless the folder exists: sh unpack.sh PACKAGE FOLDER.
+# usage: unpack.sh PACKAGE NAME
+#
+# Unpacks a Debian package into bin/tools/NAME, unless that exists.
 # Nothing is installed, so none of its services is started.
 set -eu
-package=$1 to=$2
+cd "$(dirname "$0")/.."
+package=${1:?} to=bin/tools/${2:?}
 [ ! -d "$to" ] || exit 0
 for tool in apt-get dpkg-deb; do
 	command -v "$tool" >/dev/null || {
@@ -12,9 +15,8 @@ for tool in apt-get dpkg-deb; do
 done
 rm -rf "$to.new"
 mkdir -p "$to.new"
-cd "$to.new"
-download() { apt-get download -q -o APT::Sandbox::User=root "$package"; }
+download() (cd "$to.new" && apt-get download -q -o APT::Sandbox::User=root "$package")
 download || { apt-get update -q && download; }
-dpkg-deb -x "$package"_*.deb .
-rm "$package"_*.deb
-mv "$to.new" "$to"
+dpkg-deb -x "$to.new"/*.deb "$to.new/files"
+mv "$to.new/files" "$to"
+rm -r "$to.new"

@@ -14,13 +14,12 @@ import (
 )
 
 func main() {
-	var r release
+	r := release{out: filepath.Join("dist", "packages")} // its contents are deleted
 	var epoch int64
 	root := flag.String("root", "../..", "root of the repository")
 	flag.StringVar(&r.describe, "version", "", "the output of git describe")
 	flag.Int64Var(&epoch, "time", 0, "timestamp for all files, in seconds since 1970")
 	flag.StringVar(&r.keyval, "keyval", "", "a keyval program that runs on this machine, to generate the manual")
-	flag.StringVar(&r.out, "out", filepath.Join("dist", "packages"), "output directory, relative to -root; its contents are deleted")
 	flag.BoolVar(&r.withEtcd, "etcd-image", false, "also build an image in etcd's shape, with the programs in dist/etcd")
 	chart := flag.String("chart", "", "only add the Helm chart to the output directory, with this repository for its image")
 	flag.Parse()

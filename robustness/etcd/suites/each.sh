@@ -4,8 +4,9 @@
 # ones, and RUN=PATTERN selects only matching lines. ALL=1 runs every test, to find the names
 # that belong in tests.txt.
 set -eu -o pipefail
-export NS=$(dirname "$(realpath "$0")")/ns.sh BIN=${TMPDIR:-/tmp}/etcd-suites/$(basename "$PWD")
-export LOGS=$(mktemp -d "${TMPDIR:-/tmp}/etcd-suites.XXXXXX")
+NS=$(dirname "$(realpath "$0")")/ns.sh BIN=${TMPDIR:-/tmp}/etcd-suites/$(basename "$PWD")
+LOGS=$(mktemp -d "${TMPDIR:-/tmp}/etcd-suites.XXXXXX")
+export NS BIN LOGS
 "$NS" true
 mkdir -p "$BIN"
 go test -c -o "$BIN/" "$@"
@@ -25,6 +26,7 @@ one() { # PACKAGE.TEST [slow] [tls] [-test.FLAG]
 		-*) flags+=" $mark" ;;
 		esac
 	done
+	# shellcheck disable=SC2086 # flags is a list
 	if "$NS" timeout -s QUIT -k 5 180 "$BIN/${1%.*}.test" $flags -test.v -test.run "^${1#*.}\$" \
 		> "$LOGS/$1" 2>&1 && grep -q "^--- PASS: ${1#*.} " "$LOGS/$1"; then
 		echo "$1" >> "$LOGS/passed"
