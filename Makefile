@@ -54,7 +54,7 @@ tools-debian:
 	sh scripts/debianroot.sh
 
 OLD_PACKAGES  = bin/releases/$(RELEASED)-packages
-SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./apps/keyval/walkthrough -packages "$$CLONE/dist/packages"
+SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./robustness/walkthrough -packages "$$CLONE/dist/packages"
 
 .PHONY: test-packages old-packages systemd-check publish
 test-packages: tools-debian tools-deploy
@@ -110,11 +110,11 @@ APART := $(wildcard examples/*) bench/peers deploy/kubernetes robustness/etcd/ch
 STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
 # These packages run without it too. Their tests drive other processes or compute on one goroutine,
 # and take seven times as long with it. Those of core/fsm that use goroutines run with it as well.
-SEQUENTIAL := apps/keyval apps/keyval/demo/scenes apps/keyval/interchange apps/keyval/walkthrough core/fsm robustness/sim storage/internal/boltfile
+SEQUENTIAL := apps/keyval apps/keyval/demo/scenes apps/keyval/interchange apps/keyval/walkthrough robustness/walkthrough core/fsm robustness/sim storage/internal/boltfile
 CONCURRENT := TestReadersDuringWrites|TestListingsWhileKeysAreDeleted
 RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 # The tests of these packages start first, so that none is left running alone at the end.
-SLOWEST := apps/keyval/process apps/keyval/etcdapi core/httpapi core/node apps/keyval/clientcmd apps/keyval/walkthrough \
+SLOWEST := robustness/program apps/keyval/etcdapi core/httpapi core/node apps/keyval/clientcmd robustness/walkthrough \
 	robustness/operator robustness/etcd/conversion storage core/fsm robustness/sim robustness/process apps/keyval/offline \
 	logstore/logstoretest transport/tcp transport/grpctransport sqlitestore
 
@@ -164,7 +164,7 @@ certify: ## test the log stores under power cuts and corruption, and run all tes
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
 	cd sqlitestore && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
 	cd apps/keyval-sqlite && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
-	cd apps/keyval && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h ./process
+	cd robustness && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h ./program
 
 HOURS      ?= 1
 REPORT     ?= soak
@@ -216,7 +216,7 @@ QUOTA_MIB ?= 1024
 VALUE_BYTES ?= 1000
 
 memory-rules: ## check the manual's rules for memory on a full cluster, on Linux: QUOTA_MIB=1024 VALUE_BYTES=1000
-	cd apps/keyval/process && $(GO) test -tags long -count=1 -timeout 0 -v -run '^TestMemoryRules$$' . \
+	cd robustness/program && $(GO) test -tags long -count=1 -timeout 0 -v -run '^TestMemoryRules$$' . \
 		-memory.quota $(QUOTA_MIB) -memory.value $(VALUE_BYTES)
 
 history-model: STEPS = 1000000

@@ -64,6 +64,6 @@
 //
 //   - fleet: runs clusters of real processes, for tests and benchmarks
 //   - internal/freeport: checks that an address is free
-//   - process: end-to-end tests of the binary
-//   - walkthrough: runs the commands in the documentation
+//   - process: empty; the end-to-end tests of the binary are in robustness/program
+//   - walkthrough: generates docs/reference
 package main

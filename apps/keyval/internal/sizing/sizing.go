@@ -5,7 +5,7 @@ package sizing
 import "github.com/forkbikash/keyval/storage/bytesize"
 
 // The two rules of docs/production.md. Each is a multiple of the quota, plus a base for the history, the
-// journal, requests and the program itself. TestMemoryRules in package process checks them.
+// journal, requests and the program itself. TestMemoryRules in robustness/program checks them.
 const (
 	operationFactor, operationBase = 2, 384 << 20
 	restoreFactor, restoreBase     = 5, 512 << 20

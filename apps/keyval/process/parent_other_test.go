@@ -1,7 +1,0 @@
-//go:build !linux
-
-package process_test
-
-import "syscall"
-
-func dieWithParent() *syscall.SysProcAttr { return nil }

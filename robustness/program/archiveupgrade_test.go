@@ -1,0 +1,114 @@
+//go:build long
+
+package program_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/archive"
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+)
+
+// An archiver starts as soon as one member can serve it. Its one timeline reproduces the checksums of
+// an old release, and those after the cluster has changed its format.
+func TestArchiveAcrossUpgrade(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "")
+	c.program = buildRelease(t, releaseOfFormat9)
+	c.found()
+	c.join(c.nodes[0])
+	c.join(c.nodes[0])
+	c.members(c.nodes...)
+	dir, endpoints := filepath.Join(c.dir, "archive"), fmt.Sprintf("-endpoints=%s,%s,%s", c.nodes[0].haddr, c.nodes[1].haddr, c.nodes[2].haddr)
+	if r := run(t, "archive", "run", endpoints, dir); r.code == 0 || !strings.Contains(r.stderr, "upgrade it") {
+		t.Errorf("before the upgrade: got %d %s, want the advice to upgrade", r.code, r.stderr)
+	}
+	upgrade := func(n *node) {
+		kill9(n)
+		n.program = binary
+		n.start()
+		n.awaitReady()
+	}
+	upgrade(c.nodes[2])
+	archiver, err := fleet.Start(dir+".log", binary, "archive", "run", endpoints, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archiver.Kill()
+	await(t, "the first base", func() error {
+		if log := readFile(t, dir+".log"); !strings.Contains(log, "stored a base") {
+			return fmt.Errorf("the archiver has printed: %s", log)
+		}
+		return nil
+	})
+
+	w, checksums := startWriting("upgrade", c.nodes...), map[uint64]string{}
+	sample := func() {
+		for range 5 {
+			w.awaitMore(t, 10)
+			s := c.nodes[0].mustStatus() // it is upgraded last
+			checksums[s.AppliedIndex] = s.Checksum
+		}
+	}
+	w.awaitMore(t, 10)
+	upgrade(c.nodes[1])
+	sample()
+	upgrade(c.nodes[0])
+	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, `"archives"`) // reports need the new format
+	sample()
+	w.stop()
+	if r := run(t, "purge", endpoints, "-prefix", "upgrade"); !strings.Contains(r.stderr, "the archive "+dir+" still holds the purged versions until") {
+		t.Errorf("a purge does not name the archive: %s", r.stderr)
+	}
+	archiver.Stop(time.Minute)
+	expectArchived(t, dir, checksums)
+}
+
+// archiveDir reads the archive in a directory.
+type archiveDir struct {
+	archive.Store // nil, because nothing is written
+	files         fs.FS
+}
+
+func (d archiveDir) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	return d.files.Open(name)
+}
+
+func (d archiveDir) List(_ context.Context, prefix string, visit func(string)) error {
+	return fs.WalkDir(d.files, ".", func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() && strings.HasPrefix(name, prefix) {
+			visit(name)
+		}
+		return err
+	})
+}
+
+// expectArchived checks that an archive has no gap, and reproduces the checksum at each index.
+func expectArchived(t *testing.T, dir string, checksums map[uint64]string) {
+	t.Helper()
+	a, err := archive.Open(t.Context(), archiveDir{files: os.DirFS(dir)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for index, want := range checksums {
+		r, err := a.Restore(t.Context(), archive.Target{Index: index})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprintf("%016x", r.State.Summary().Checksum); got != want {
+			t.Errorf("entry %d: got the checksum %s, want %s", index, got, want)
+		}
+	}
+	if ranges := a.Ranges(); len(ranges) != 1 {
+		t.Errorf("got the ranges %v, want one", ranges)
+	}
+}

@@ -1,0 +1,400 @@
+package program_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// fast are timeouts that make elections quick but still work on a busy machine. They are longer with
+// the race detector, under which an election might not finish before the next one starts.
+var fast = func() []string {
+	timeout := "300ms"
+	if raceDetector {
+		timeout = "1s"
+	}
+	return []string{"-heartbeat-timeout=" + timeout, "-election-timeout=" + timeout}
+}()
+
+// steady are timeouts long enough that a busy machine causes no election.
+var steady = []string{"-heartbeat-timeout=4s", "-election-timeout=4s"}
+
+// A cluster is the nodes of one test, which are killed when it ends.
+type cluster struct {
+	t       *testing.T
+	dir     string
+	store   string
+	flags   []string               // flags for every node
+	program string                 // what the nodes run; empty for the binary under test
+	line    func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
+	nodes   []*node
+	http    *http.Client
+}
+
+// A node is a command line and the process most recently started from it.
+type node struct {
+	c            *cluster
+	id           string
+	dir          string
+	haddr, raddr string
+	program      string   // empty for the binary under test
+	flags        []string // flags for this node only, without -join
+	env          []string // more environment variables
+	unnamed      bool     // start without -id
+	*process
+	earlier []*process
+}
+
+// newCluster returns a cluster without nodes.
+func newCluster(t *testing.T, store string, flags ...string) *cluster {
+	// The directory is created first, so that it is removed after the processes have exited.
+	c := &cluster{t: t, dir: t.TempDir(), store: store, flags: flags, http: &http.Client{
+		Transport:     &http.Transport{MaxIdleConnsPerHost: 64},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Timeout:       patience,
+	}}
+	t.Cleanup(c.end)
+	return c
+}
+
+// startCluster starts a cluster of n voters, and waits until all are ready.
+func startCluster(t *testing.T, store string, n int, flags ...string) *cluster {
+	t.Helper()
+	c := newCluster(t, store, flags...)
+	c.found()
+	for range n - 1 {
+		c.join(c.nodes[0])
+	}
+	for _, n := range c.nodes {
+		n.awaitReady()
+	}
+	return c
+}
+
+func (c *cluster) end() {
+	for _, n := range c.nodes {
+		if n.process != nil {
+			n.kill()
+			<-n.exited
+		}
+		for _, p := range n.processes() {
+			p.checkRaces(c.t)
+		}
+	}
+	c.http.CloseIdleConnections()
+	if c.t.Failed() {
+		c.showLogs()
+	}
+}
+
+// processes returns all processes that the node has started, oldest first.
+func (n *node) processes() []*process {
+	if n.process == nil {
+		return n.earlier
+	}
+	return append(slices.Clone(n.earlier), n.process)
+}
+
+// showLogs logs the end of each node's output, and saves the full output in files.
+func (c *cluster) showLogs() {
+	c.t.Helper()
+	dir, err := os.MkdirTemp("", "keyval-logs-")
+	if err != nil {
+		c.t.Error(err)
+		return
+	}
+	for _, n := range c.nodes {
+		var whole strings.Builder
+		for _, p := range n.processes() {
+			fmt.Fprintf(&whole, "%s\n%s%sended: %v\n\n", p.cmd, &p.stdout, &p.stderr, p.cmd.ProcessState)
+		}
+		if err := os.WriteFile(filepath.Join(dir, n.id+".log"), []byte(whole.String()), 0o600); err != nil {
+			c.t.Error(err)
+		}
+		if n.process != nil {
+			c.t.Logf("last output of %s (%v):\n%s", n.id, n.cmd.ProcessState, n.tail())
+		}
+	}
+	c.t.Logf("the nodes' full output is in %s", dir)
+}
+
+// node adds a node without starting it.
+func (c *cluster) node(flags ...string) *node {
+	c.t.Helper()
+	id := fmt.Sprintf("node%d", len(c.nodes))
+	home := filepath.Join(c.dir, "home-of-"+id)
+	if err := os.Mkdir(home, 0o700); err != nil {
+		c.t.Fatal(err)
+	}
+	n := &node{
+		c: c, id: id, dir: filepath.Join(home, "data"),
+		haddr: freeAddr(c.t), raddr: freeAddr(c.t), flags: flags,
+	}
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+// found starts a node that bootstraps a new cluster.
+func (c *cluster) found(flags ...string) *node {
+	c.t.Helper()
+	n := c.node(flags...)
+	n.start()
+	return n
+}
+
+// join starts a node that joins through via.
+func (c *cluster) join(via *node, flags ...string) *node {
+	c.t.Helper()
+	n := c.node(flags...)
+	n.start("-join", via.haddr)
+	return n
+}
+
+// args returns the node's command line.
+func (n *node) args(extra ...string) []string {
+	if n.c.line != nil {
+		return append(n.c.line(n), extra...)
+	}
+	args := []string{"-haddr", n.haddr, "-raddr", n.raddr}
+	if !n.unnamed {
+		args = append(args, "-id", n.id)
+	}
+	if n.c.store != "" {
+		args = append(args, "-log-store="+n.c.store)
+	}
+	args = slices.Concat(args, n.c.flags, n.flags, extra)
+	return append(args, n.dir)
+}
+
+// start runs the node and waits until it serves.
+func (n *node) start(extra ...string) {
+	n.c.t.Helper()
+	if err := n.tryStart(extra...); err != nil {
+		n.c.t.Fatalf("start %s: %v", n.id, err)
+	}
+}
+
+func (n *node) tryStart(extra ...string) error {
+	const tries = 20
+	for try := 1; ; try++ {
+		if err := n.launch(extra...); err != nil {
+			return err
+		}
+		err := n.awaitServing()
+		// A test in another process may be probing whether the port is free.
+		if err == nil || try == tries || !strings.Contains(err.Error(), "address already in use") {
+			return err
+		}
+		time.Sleep(pollInterval)
+	}
+}
+
+// launch starts the node without waiting for it to serve.
+func (n *node) launch(extra ...string) error {
+	home := filepath.Dir(n.dir)
+	p, err := launchProgram(cmp.Or(n.program, n.c.program, binary), dieWithParent(), home, append([]string{"HOME=" + home, "TMPDIR=" + home}, n.env...), n.args(extra...)...)
+	if err == nil {
+		n.earlier = n.processes()
+		n.process = p
+	}
+	return err
+}
+
+// startAll starts nodes at the same time.
+func (c *cluster) startAll(nodes ...*node) {
+	c.t.Helper()
+	errs := make([]error, len(nodes))
+	var starting sync.WaitGroup
+	for i, n := range nodes {
+		starting.Go(func() { errs[i] = n.tryStart() })
+	}
+	starting.Wait()
+	if err := errors.Join(errs...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// kill9 kills the nodes simultaneously, and waits until they have exited.
+func kill9(nodes ...*node) {
+	for _, n := range nodes {
+		n.kill()
+	}
+	for _, n := range nodes {
+		<-n.exited
+	}
+}
+
+// term sends SIGTERM and returns the exit code.
+func (n *node) term() int {
+	n.c.t.Helper()
+	n.terminate(n.c.t)
+	return n.code(n.c.t)
+}
+
+// running returns the nodes whose processes are running.
+func (c *cluster) running() []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool {
+		return n.process == nil || !n.process.running()
+	})
+}
+
+// eachRunning calls do for each running node, and returns the first error. That error is never final: a
+// removed node may exit in the meantime, and is then skipped on the next call.
+func (c *cluster) eachRunning(do func(n *node) error) error {
+	for _, n := range c.running() {
+		if err := do(n); err != nil {
+			return errors.New(err.Error())
+		}
+	}
+	return nil
+}
+
+// others returns nodes, except for those in not.
+func others(nodes []*node, not ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(not, n) })
+}
+
+// leader waits until all running nodes agree on a leader, and returns it.
+func (c *cluster) leader() *node {
+	c.t.Helper()
+	var leader *node
+	await(c.t, "a leader that all nodes agree on", func() error {
+		leader = nil
+		known := make(map[string]bool)
+		var seen []string
+		err := c.eachRunning(func(n *node) error {
+			s, err := n.status()
+			if err != nil {
+				return err
+			}
+			id := "none"
+			if s.Leader != nil {
+				id = s.Leader.ID
+			}
+			known[id] = true
+			seen = append(seen, fmt.Sprintf("%s is a %s and knows %s", n.id, s.Node.State, id))
+			if s.Node.State == "leader" {
+				leader = n
+			}
+			return nil
+		})
+		switch {
+		case err != nil:
+			return err
+		case len(seen) == 0:
+			return finalError{errors.New("no node is running")}
+		case leader == nil || len(known) != 1 || !known[leader.id]:
+			return errors.New(strings.Join(seen, ", "))
+		}
+		return nil
+	})
+	return leader
+}
+
+// makeLeader transfers the leadership to want, and waits until all nodes know it.
+func (c *cluster) makeLeader(want *node) {
+	c.t.Helper()
+	await(c.t, want.id+" to lead", func() error {
+		leader := c.leader()
+		if leader == want {
+			return nil
+		}
+		a, err := want.do(http.MethodPost, "/leader", fmt.Sprintf(`{"id":%q}`, want.id))
+		return cmp.Or(err, fmt.Errorf("%s leads, and the answer to the transfer is %v", leader.id, a))
+	})
+}
+
+// follower returns a running node that is not the leader.
+func (c *cluster) follower() *node {
+	c.t.Helper()
+	return others(c.running(), c.leader())[0]
+}
+
+// members waits until every running node lists exactly nodes, each with its
+// addresses and a settled role, and returns the leader's list.
+func (c *cluster) members(nodes ...*node) api.Cluster {
+	c.t.Helper()
+	var last api.Cluster
+	await(c.t, "the members", func() error {
+		return c.eachRunning(func(asked *node) error {
+			got, err := asked.cluster()
+			if err != nil {
+				return err
+			}
+			if err := checkMembers(got, nodes); err != nil {
+				return fmt.Errorf("according to %s: %w", asked.id, err)
+			}
+			last = got
+			return nil
+		})
+	})
+	return last
+}
+
+func checkMembers(got api.Cluster, nodes []*node) error {
+	var have, want []string
+	for _, m := range got.Members {
+		role := m.Role
+		if m.ID == got.Leader && role == "leader" {
+			role = "voter"
+		}
+		have = append(have, fmt.Sprint(m.ID, " ", role, " ", m.RaftAddr, " ", m.HTTPAddr))
+	}
+	for _, n := range nodes {
+		want = append(want, fmt.Sprint(n.id, " voter ", n.raddr, " ", n.haddr))
+	}
+	slices.Sort(have)
+	slices.Sort(want)
+	if !slices.Equal(have, want) {
+		return fmt.Errorf("the members are %q, want %q", have, want)
+	}
+	if got.Leader == "" {
+		return errors.New("there is no leader")
+	}
+	return nil
+}
+
+func (n *node) wipe() {
+	n.c.t.Helper()
+	if err := os.RemoveAll(n.dir); err != nil {
+		n.c.t.Fatal(err)
+	}
+}
+
+var errNoContact = errors.New("a member's last contact is unknown")
+
+// begin starts the nodes without waiting for them.
+func (c *cluster) begin(nodes ...*node) {
+	c.t.Helper()
+	for _, n := range nodes {
+		if err := n.launch(); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// oneCluster waits until the nodes are all members of the same cluster.
+func (c *cluster) oneCluster() (id string) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		err := n.awaitServing()
+		if err != nil && strings.Contains(err.Error(), "address already in use") { // as in tryStart
+			err = n.tryStart()
+		}
+		if err != nil {
+			c.t.Fatalf("%s: %v", n.id, err)
+		}
+		n.awaitReady()
+	}
+	return c.members(c.nodes...).ClusterID
+}

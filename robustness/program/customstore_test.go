@@ -1,0 +1,49 @@
+//go:build long
+
+package program_test
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// buildExample builds the program of an example, in its workspace.
+func buildExample(t *testing.T, example string) string {
+	t.Helper()
+	program, err := build(example, filepath.Join("..", "..", "examples", example), ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return program
+}
+
+// A node with a third-party log store behaves like any other: it leads, dies with kill -9,
+// restarts and catches up.
+func TestClusterMixesCustomLogStore(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "", fast...)
+	custom := c.node("-log-store=mine")
+	custom.program = buildExample(t, "custom-backend")
+	custom.start()
+	for _, store := range []string{"bolt", "wal", "pebble"} {
+		c.join(custom, "-log-store="+store)
+	}
+	stores := map[string]string{"node0": "mine", "node1": "bolt", "node2": "wal", "node3": "pebble"}
+	for _, m := range c.members(c.nodes...).Members {
+		if m.LogStore != stores[m.ID] {
+			t.Errorf("%s has the log store %q, want %q", m.ID, m.LogStore, stores[m.ID])
+		}
+	}
+	w := startWriting("key", c.nodes...)
+	w.awaitMore(t, 20)
+	for _, choose := range []func() *node{func() *node { return custom }, c.leader} {
+		lost := choose()
+		kill9(lost)
+		w.awaitMore(t, 20)
+		lost.start()
+		lost.awaitReady()
+	}
+	c.awaitKeys(w.stop(), c.nodes...)
+	c.members(c.nodes...)
+	c.awaitSameState()
+}

@@ -1,0 +1,143 @@
+//go:build long
+
+package program_test
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// smallMemory is too little for the backup of backUpLargeCluster.
+const smallMemory = "GOMEMLIMIT=48MiB"
+
+// backUpLargeCluster returns a small file that expands to 48 MB.
+func backUpLargeCluster(t *testing.T) string {
+	t.Helper()
+	c := startCluster(t, "wal", 1)
+	for i := range 48 {
+		c.nodes[0].put(fmt.Sprint("report-", i), strings.Repeat("a", 1_000_000))
+	}
+	file := filepath.Join(c.dir, "large.backup")
+	c.keyval("backup", file)
+	return file
+}
+
+// expectNote runs a client command, and checks its exit code and a part of its standard error.
+func (c *cluster) expectNote(code int, note string, args ...string) {
+	c.t.Helper()
+	p := c.command(args...)
+	if got := p.code(c.t); got != code || !strings.Contains(p.stderr.String(), note) {
+		c.t.Errorf("keyval %s: got %d and %q, want %d and %q", strings.Join(args, " "), got, p.stderr.String(), code, note)
+	}
+}
+
+// The member with the least memory decides whether a restore fits, for every kind of client.
+func TestRestoreMustFitEveryMember(t *testing.T) {
+	t.Parallel()
+	file := backUpLargeCluster(t)
+	if got := run(t, "backup", "verify", file).stdout; !regexp.MustCompile(`expanded +4\d(\.\d+)? ?MiB`).MatchString(got) {
+		t.Errorf("backup verify: got %q, want an expanded size of about 46 MiB", got)
+	}
+	c := startCluster(t, "wal", 3, steady...)
+	small := c.follower()
+	kill9(small)
+	small.env = []string{smallMemory}
+	small.start()
+	small.awaitReady()
+	leader := c.leader()
+	leader.put("precious", "data")
+	refusal := small.id + " is limited to 48 MiB; nothing was changed"
+	c.expectNote(1, refusal, "restore", "-dry-run", file)
+	c.expectNote(1, refusal, "restore", file)
+
+	source := startCluster(t, "wal", 1)
+	source.keyval("restore", file)
+	for _, mode := range []string{"-dry-run", "-yes"} {
+		c.expectNote(1, refusal, "import", "-from-etcd", "http://"+source.nodes[0].haddr, "-replace", mode)
+	}
+
+	backup, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		method, query string
+		body          []byte
+		status        int
+	}{
+		{http.MethodPut, "?offset=0", backup, http.StatusOK},
+		{http.MethodPost, "", fmt.Appendf(nil, `{"size":%d}`, len(backup)), http.StatusUnprocessableEntity},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), step.method, "http://"+small.haddr+"/restore/7"+step.query, bytes.NewReader(step.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, err := c.http.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = answer.Body.Close(); answer.StatusCode != step.status {
+			t.Errorf("%s: got %s, want %d", step.method, answer.Status, step.status)
+		}
+	}
+	if got := c.keyval("get", "precious"); strings.TrimSpace(got) != "data" {
+		t.Errorf("after the refusals: got %q, want data", got)
+	}
+
+	volatile := newCluster(t, "inmem")
+	n := volatile.node()
+	n.env = []string{"GOMEMLIMIT=96MiB"} // enough for a node with a disk
+	n.start()
+	volatile.expectNote(1, "as much again for its log and snapshots", "restore", "-dry-run", file)
+
+	kill9(small)
+	c.expectNote(0, "warning: "+small.id+" did not report its memory limit", "restore", file)
+}
+
+// A directory whose log has a restore yields the data from before it, also if that restore is too large.
+func TestLogBackupBeforeARestore(t *testing.T) {
+	t.Parallel()
+	large := backUpLargeCluster(t)
+	c := startCluster(t, "wal", 1)
+	n := c.nodes[0]
+	n.put("precious", "data")
+	c.keyval("restore", large)
+	kill9(n)
+	// Without its timeline, the node looks as if it had died while applying the restore.
+	if err := os.RemoveAll(filepath.Join(n.dir, "timeline")); err != nil {
+		t.Fatal(err)
+	}
+	withLittle := func(args ...string) result {
+		p, err := launch(c.dir, []string{"HOME=" + c.dir, smallMemory}, args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result{p.code(t), p.stdout.String(), p.stderr.String()}
+	}
+	whole := runIn(t, c.dir, "log", "backup", "-file", "whole", n.dir)
+	until := regexp.MustCompile(`add -until (\d+)`).FindStringSubmatch(whole.stdout)
+	if !strings.Contains(whole.stdout, "48 keys") || until == nil {
+		t.Fatalf("with enough memory: got %+v, want the restored keys, and how to get the earlier ones", whole)
+	}
+	withLittle("recover", n.dir).expect(t, 1, "keyval log backup -until "+until[1])
+	for _, got := range []result{
+		runIn(t, c.dir, "log", "backup", "-until", until[1], "-file", "asked", n.dir),
+		withLittle("log", "backup", "-file", "forced", n.dir),
+	} {
+		if got.code != 0 || !strings.Contains(got.stdout, "1 key at revision 1") {
+			t.Errorf("got %+v, want the key from before the restore", got)
+		}
+	}
+	n.env = []string{smallMemory}
+	n.start()
+	n.awaitReady()
+	if !strings.Contains(n.stderr.String(), "run keyval log backup") {
+		t.Errorf("a node with too little memory does not say what to do:\n%s", n.tail())
+	}
+}

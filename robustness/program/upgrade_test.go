@@ -1,0 +1,211 @@
+//go:build long
+
+package program_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// A cluster of any release from the first to the last must be able to upgrade to this one.
+const (
+	firstRelease     = "d1b1f53"
+	releaseOfFormat9 = "4ff60f14" // the last without archives and exact restores
+	lastRelease      = "b694278f"
+	lastFormat       = 10 // of lastRelease
+)
+
+const root = "../.."
+
+var oldPrograms = map[string]func() (string, error){
+	firstRelease:     sync.OnceValues(func() (string, error) { return buildCommit(firstRelease) }),
+	releaseOfFormat9: sync.OnceValues(func() (string, error) { return buildCommit(releaseOfFormat9) }),
+	lastRelease:      sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) }),
+}
+
+func buildFirstRelease(t *testing.T) string {
+	t.Helper()
+	return buildRelease(t, firstRelease)
+}
+
+// buildRelease returns the path of a release's program, which is built once and cached in bin.
+func buildRelease(t *testing.T, commit string) string {
+	t.Helper()
+	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		lacks := fmt.Sprintf("commit %s is not in this clone: git fetch --unshallow gets it (%v: %s)", commit, err, out)
+		if os.Getenv("CI") != "" {
+			t.Fatal(lacks)
+		}
+		t.Skip(lacks)
+	}
+	program, err := oldPrograms[commit]()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return program
+}
+
+// buildCommit builds without the race detector, because an old program's races cannot be fixed.
+func buildCommit(commit string) (string, error) {
+	from, err := filepath.Abs(root)
+	if err != nil {
+		return "", err
+	}
+	kept := filepath.Join(from, "bin", "releases", strings.Join([]string{commit, runtime.GOOS, runtime.GOARCH}, "-"))
+	if _, err := os.Stat(kept); err == nil {
+		return kept, nil
+	}
+	source := filepath.Join(built, "source-"+commit)
+	for _, args := range [][]string{
+		{"clone", "--quiet", "--shared", "--no-checkout", from, source},
+		{"-C", source, "checkout", "--quiet", "--detach", commit},
+	} {
+		if out, err := exec.Command("git", args...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("git %s: %w\n%s", strings.Join(args, " "), err, out)
+		}
+	}
+	program, err := buildWith("keyval-"+commit, source, "github.com/forkbikash/keyval/apps/keyval", false)
+	if err != nil {
+		return "", err
+	}
+	return program, keep(program, kept)
+}
+
+// keep atomically copies a program to path.
+func keep(program, path string) error {
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // like the rest of bin
+		return err
+	}
+	b, err := os.ReadFile(program)
+	if err != nil {
+		return err
+	}
+	part, err := os.MkdirTemp(dir, "part-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(part) //nolint:errcheck // best effort
+	whole := filepath.Join(part, "keyval")
+	if err := os.WriteFile(whole, b, 0o755); err != nil { //nolint:gosec // it must be executable
+		return err
+	}
+	return os.Rename(whole, path)
+}
+
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	for commit := range oldPrograms {
+		t.Run(commit, func(t *testing.T) { testRollingUpgrade(t, commit) })
+	}
+}
+
+// A cluster of an earlier release is upgraded while clients write: each node in turn is killed and
+// restarted with the current program. Nodes of both releases become leader, send each other snapshots
+// and have the same state. Afterwards the cluster uses the newest formats, and can still replay what it
+// wrote in the older ones.
+func testRollingUpgrade(t *testing.T, release string) {
+	onStore(t, func(t *testing.T, store string) {
+		c := newCluster(t, store, eager...)
+		c.program = buildRelease(t, release)
+		c.found()
+		c.join(c.nodes[0])
+		c.join(c.nodes[0])
+		c.members(c.nodes...)
+
+		acked := map[string]string{}
+		under := func(when string, do func(*writes)) {
+			t.Helper()
+			w := startWriting(when, c.nodes...)
+			w.awaitMore(t, 100)
+			do(w)
+			w.awaitMore(t, 100)
+			maps.Copy(acked, w.stop())
+			c.awaitKeys(acked, c.nodes...)
+			c.awaitSameState()
+			t.Logf("%s: %d writes are there", when, len(acked))
+		}
+		first, last := c.nodes[1], c.nodes[2]
+		replaced := 0
+		replace := func(n *node, program string) {
+			t.Helper()
+			replaced++
+			under(fmt.Sprintf("replacement-%d-of-%s", replaced, n.id), func(w *writes) {
+				kill9(n)
+				w.awaitMore(t, 100) // the node receives these later
+				n.program = program
+				n.start()
+				n.awaitReady()
+			})
+		}
+		replace(first, binary) // the first node, still on the old release, is the leader
+		replace(c.nodes[0], binary)
+		replace(last, c.program) // an upgraded node is now the leader, and sends what this one missed
+		switch release {
+		case firstRelease:
+			c.expectNoHistory()
+		case releaseOfFormat9:
+			c.expectMixedRestore(first, last)
+		}
+		upgraded := time.Now()
+		replace(last, binary)
+		c.awaitFormat(command.Version)
+		if release == firstRelease {
+			c.expectHistorySince(t.Context(), upgraded)
+		}
+		under("upgraded", func(*writes) {
+			kill9(c.nodes...)
+			c.startAll(c.nodes...)
+		})
+		c.nodes[0].expectTooNewFor(c.program)
+	})
+}
+
+// awaitFormat waits until all nodes write the given format.
+func (c *cluster) awaitFormat(want uint32) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		await(c.t, fmt.Sprint("format ", want), func() error {
+			s, err := n.status()
+			if err == nil && s.MinVersion != want {
+				err = fmt.Errorf("%s has format %d", n.id, s.MinVersion)
+			}
+			return err
+		})
+	}
+}
+
+// expectTooNewFor kills n, and checks that an old program refuses its directory.
+func (n *node) expectTooNewFor(program string) {
+	t := n.c.t
+	t.Helper()
+	kill9(n)
+	n.program = program
+	if err := n.launch(); err != nil {
+		t.Fatal(err)
+	}
+	if code := n.code(t); code == 0 || !strings.Contains(n.stderr.String(), "newer version of keyval: upgrade this node") {
+		t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, n.tail())
+	}
+}
+
+// expectMixedRestore checks that an old member neither prevents a restore, nor applies it differently.
+func (c *cluster) expectMixedRestore(upgraded, old *node) {
+	c.t.Helper()
+	file := filepath.Join(c.dir, "mixed.backup")
+	c.keyval("backup", file)
+	for _, via := range []*node{upgraded, old} {
+		c.expectNote(0, "older release", "restore", "-exact", "-endpoints", via.haddr, file)
+	}
+	c.awaitSameState()
+}
