@@ -86,7 +86,7 @@ chart: ## add the Helm chart to dist/packages, after make package: IMAGE=registr
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' -chart '$(or $(IMAGE),keyval)'
 
 kubernetes-check: build tools-kubernetes tools-helm ## run the chart and the manifests under Kubernetes' controllers: needs root, ip and age
-	cd deploy/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
+	cd robustness/external/deploy && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -vet=off -count=1 -timeout 1h -parallel 3 -v -run '^Test(Chart|Controllers)' . -controllers $(TESTFLAGS)
 
 DIR       ?= data
@@ -103,7 +103,6 @@ clean: ## delete all build output, including the tools
 
 # Modules with their own workspace: those written as third parties would write them, and those
 # with dependencies that only a comparison needs.
-APART := $(wildcard examples/*) bench/peers deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 # These run without the race detector, which would spend minutes on third-party engines and
 # simulated power cuts. Our own log store code is tested in the directories below storage, which
 # run with it.
@@ -112,7 +111,7 @@ STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/
 # and take seven times as long with it. Those of core/fsm that use goroutines run with it as well.
 SEQUENTIAL := apps/keyval apps/keyval/demo/scenes apps/keyval/interchange apps/keyval/walkthrough robustness/walkthrough core/fsm robustness/sim storage/internal/boltfile
 CONCURRENT := TestReadersDuringWrites|TestListingsWhileKeysAreDeleted
-RACELESS := deploy/kubernetes robustness/etcd/checker robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
+RACELESS := deploy/kubernetes robustness/external/checker robustness/external/clients robustness/external/kubernetes robustness/external/pages robustness/external/stores
 # The tests of these packages start first, so that none is left running alone at the end.
 SLOWEST := robustness/program apps/keyval/etcdapi core/httpapi core/node apps/keyval/clientcmd robustness/walkthrough \
 	robustness/operator robustness/etcd/conversion storage core/fsm robustness/sim robustness/process apps/keyval/offline \
@@ -180,8 +179,8 @@ corruption: ## damage a node's files, and write the table in docs/reliability.md
 
 # Takes up to half an hour on two processors.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
-	cd robustness/stores && $(GO) run . -speed 0 -dir "$$CLONE/bin/scorecard/stores"
-	cd robustness/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
+	cd robustness/external/stores && $(GO) run . -speed 0 -dir "$$CLONE/bin/scorecard/stores"
+	cd robustness/external/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
 
 # Takes minutes, because some transports hang, but uses little CPU.
 scorecard-transports: ## check transports against every rule, and write docs/bench/transports.md
@@ -227,17 +226,17 @@ history-model: ## check the history against a model: STEPS=1000000 SEED=1
 # their reasons.
 etcd-suites: build tools-etcd tools-etcdctl tools-kubernetes ## compare keyval with etcd through etcdctl, and run the test suites of etcd and Kubernetes
 	@failed=; for module in clients kubernetes; do \
-		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
+		(cd robustness/external/$$module && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
 			KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
 		robustness/etcd/suites/run.sh bin/keyval && [ -z "$$failed" ]
 
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
-	cd robustness/etcd/clients && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
+	cd robustness/external/clients && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
 		$(GO) test -tags long -count=1 -timeout 0 -v -run '^TestLikeEtcd$$' ./differential -requests 5000 -seed $(SEED) -hours $(HOURS)
 
 etcd-checker: ROUNDS = 200
 etcd-checker: build ## judge keyval under faults with etcd's own robustness checker: ROUNDS=200 SEED=1
-	cd robustness/etcd/checker && $(WITH_FIGURES) KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
+	cd robustness/external/checker && $(WITH_FIGURES) KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -count=1 -timeout 0 -v . -seed $(SEED) -rounds $(ROUNDS)
 
 etcd-conversion: SEEDS = 15
@@ -249,15 +248,15 @@ etcd-conversion: build tools-etcd34 tools-etcd35 tools-etcd36 tools-etcd tools-e
 MEGABYTES ?= 1000
 
 etcd-move: build tools-etcd tools-etcdctl tools-kubernetes ## move a control plane from etcd to keyval and back, and print the times: MEGABYTES=1000
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
+	cd robustness/external/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
 		$(GO) test -tags long -count=1 -timeout 2h -v -run '^TestMove$$' . -megabytes $(MEGABYTES)
 
 etcd-runaway: build tools-etcd tools-kubernetes ## fill the quota with one resource of a control plane, on keyval and on etcd, and print what still works
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
+	cd robustness/external/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" KEYVAL_TEST_ETCD="$$CLONE/bin/tools/etcd/server" \
 		$(GO) test -tags long -count=1 -v -run '^TestRunaway' . -runaway-on-etcd
 
 etcd-archive: build tools-kubernetes tools-seaweedfs ## rebuild a lost control plane from a bucket, and undo the deletion of a namespace: needs age and curl
-	cd robustness/etcd/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" $(GO) test -tags long -count=1 -timeout 30m -v -run '^TestArchive' . -archive
+	cd robustness/external/kubernetes && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" $(GO) test -tags long -count=1 -timeout 30m -v -run '^TestArchive' . -archive
 
 FUZZTIME ?= 10s
 
@@ -285,7 +284,7 @@ bench-steady: ## measure the log stores' tail latency across truncations, in ten
 STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
 
 bench-log-stores: ## compare single operations of the log stores, in a minute
-	@$(call go-bench,robustness/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
+	@$(call go-bench,robustness/external/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
 
 bench-backup: ## measure writes during backups of a million keys, in six minutes
 	@$(call go-bench,bench,-bench Backup -benchtime 1x)
@@ -334,7 +333,7 @@ bench-flood: build tools-etcd ## measure other writes while one prefix sends fiv
 	@$(call kubernetes-bench,flood)
 
 pictures: build ## retake the screenshots in docs/learn and docs/web, in seven minutes: needs Chromium
-	cd robustness/pages && CI=true KEYVAL_DOCS="$$CLONE/docs" KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
+	cd robustness/external/pages && CI=true KEYVAL_DOCS="$$CLONE/docs" KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .
 
 plots: ## plot the results, and write their tables into the documentation
@@ -354,13 +353,10 @@ lint: lint-go lint-proto lint-js lint-shell ## run the linters, go vet, and chec
 # The linters include go vet. With -trimpath, cached cgo output may name the files of another clone.
 lint-go: GOLANGCI = "$$CLONE/bin/tools/lint/golangci-lint"
 lint-go: tools-lint
-	$(GOLANGCI) run $$($(GO) work edit -json | sed -n 's|.*"DiskPath": "\(.*\)".*|\1/...|p')
+	$(GOLANGCI) run $$(sed -n 's|^[[:space:]]*\(\./[^ ]*\).*|\1/...|p' go.work)
 	CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI) run ./apps/keyval/timerslack
 	for module in tools tools/package; do \
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
-	done
-	for module in $(APART); do \
-		(cd "$$module" && $(GOLANGCI) run ./...) || exit; \
 	done
 
 lint-proto: tools-buf tools-generate

@@ -39,10 +39,6 @@ aliased() {
 	}'
 }
 
-modules() { # in go.work
-	"$go" work edit -json | sed -n 's|.*"DiskPath": "\./\(.*\)".*|\1|p'
-}
-
 # Prints each flag and subcommand at any depth below a command, as a command line.
 command_lines() ( # PROGRAM [COMMAND...]
 	program=$1
@@ -66,7 +62,7 @@ for commit in "$@"; do
 	git clone --quiet --shared --no-checkout . "$old/$commit"
 	git -C "$old/$commit" checkout --quiet --detach "$commit"
 
-	for module in $(cd "$old/$commit" && modules); do
+	for module in $(sh scripts/released.sh "$old/$commit"); do
 		path=$(sed -n "s/^module //p" "$module/go.mod")
 		(cd "$old/$commit/$module" && "$tools/apidiff" -m -w "$old/api" "$path") 2>"$old/said" || { cat "$old/said" >&2; exit 1; }
 		(cd "$module" && "$tools/apidiff" -m -incompatible "$old/api" "$path") 2>"$old/said" >"$old/changes" || { cat "$old/said" >&2; exit 1; }

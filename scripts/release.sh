@@ -1,14 +1,12 @@
 #!/bin/sh
 # usage: VERSION=v0.2.0 DRY_RUN=0 release.sh
 #
-# Releases every module of the workspace at one version: replaces the pins with that
+# Releases the modules at one version: replaces the pins with that
 # version, tags the commit, installs from it, and only then pushes. With DRY_RUN=1 it
 # prints the commands and changes nothing.
 #
 # A tag is permanent: module proxies cache its contents.
 set -eu
-
-GO=${GO:-go}
 
 fail() {
 	echo "release: $*" >&2
@@ -47,7 +45,7 @@ fi
 tags=
 trap '[ "$DRY_RUN" = 1 ] || [ -z "$tags" ] || git tag --delete $tags' EXIT
 trap 'exit 1' INT TERM
-modules=$("$GO" work edit -json | sed -n 's|.*"DiskPath": "\./\(.*\)".*|\1|p')
+modules=$(sh scripts/released.sh .)
 for module in $modules; do
 	run git tag -a "$module/$VERSION" -m "$module $VERSION"
 	tags="$tags $module/$VERSION"

@@ -8,7 +8,7 @@ require (
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270103013427-1df424ffe4d1
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
-	go.uber.org/zap v1.27.1
+	go.uber.org/zap v1.28.0
 	golang.org/x/sys v0.51.0
 	google.golang.org/grpc v1.86.0
 )

@@ -232,7 +232,7 @@ func (w workspace) staleRequirement(ctx context.Context, s shell, pinned, other 
 		return requires + ", which would win over the pin", nil
 	}
 	for _, m := range w.modules {
-		if m.requires(pinned) && !m.requires(other) {
+		if w.released(m) && m.requires(pinned) && !m.requires(other) {
 			return requires + ", which users of " + m.dir + " would get", nil
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // A fixture is a repository in which app requires mid and base, and mid requires base. The
-// module examples/one has its own workspace, and so has bench/nested, which lies in a module.
+// modules examples/one and bench/nested, which lies in another module, are not released.
 type fixture struct {
 	t *testing.T
 	shell
@@ -26,7 +26,7 @@ func newFixture(t *testing.T) fixture {
 	f.must("git", "config", "user.name", "test")
 	f.must("git", "config", "user.email", "test@example.com")
 	f.must("git", "commit", "--allow-empty", "--message=Start")
-	f.write("go.work", "go 1.26.0\nuse (\n./app\n./base\n./bench\n./mid\n)\n")
+	f.write("go.work", "go 1.26.0\nuse (\n./app\n./base\n./bench\n./bench/nested // unreleased\n./examples/one // unreleased\n./mid\n)\n")
 	f.module("base")
 	f.module("bench", "base")
 	f.module("mid", "base")
@@ -35,8 +35,6 @@ func newFixture(t *testing.T) fixture {
 	f.module("app", "base", "mid")
 	f.write("app/code.go", "package main\nimport (\n\""+repository+"/base\"\n_ \""+repository+"/mid\"\n\"fmt\"\n)\nfunc main() { fmt.Print(base.Old) }\n")
 	f.write("base/code.go", "package base\nconst Old = 1\n")
-	f.write("bench/nested/go.work", "go 1.26.0\nuse .\n")
-	f.write("examples/one/go.work", "go 1.26.0\nuse .\n")
 	f.check(f.workspace().require("v0.1.0"))
 	f.commit()
 	return f
@@ -280,7 +278,6 @@ func TestWorkspacesBuildWithStalePins(t *testing.T) {
 	f.check(f.workspace().tidy(ctx, tmp))
 	f.check(f.workspace().checkTidy(ctx, tmp))
 	fixture{t, f.with("GOWORK=")}.must("go", "build", "work")
-	fixture{t, f.in(filepath.Join(f.dir, "examples/one")).with("GOWORK=")}.must("go", "build", "work")
 
 	f.check(os.Remove(filepath.Join(f.dir, "bench/nested/code.go")))
 	before := f.must("git", "status", "--porcelain")
@@ -305,8 +302,7 @@ func TestStandaloneChecksTests(t *testing.T) {
 	check := func(imports, statement string) error {
 		f.write("mid/code_test.go", "//go:build long\n\npackage mid\nimport \""+repository+"/"+imports+"\"\nfunc _() { "+statement+" }\n")
 		w := f.workspace()
-		w.apart = nil
-		w.modules = slices.DeleteFunc(w.modules, func(m member) bool { return m.dir == "app" }) // it is slow to link
+		w.modules = slices.DeleteFunc(w.modules, func(m member) bool { return m.dir == "app" || !w.released(m) }) // it is slow to link
 		return w.standalone(t.Context(), t.TempDir())
 	}
 	f.check(check("base", "_ = base.New(1)"))
@@ -338,4 +334,16 @@ func TestLinkCacheHidesPrivatePaths(t *testing.T) {
 		_, err := os.Stat(filepath.Join(from.dir, name))
 		from.check(err)
 	}
+}
+
+func TestDependenciesHaveOneVersion(t *testing.T) {
+	f := newFixture(t)
+	require := func(dir, version string) {
+		f.write(dir+"/go.mod", f.must("git", "show", "HEAD:"+dir+"/go.mod")+"\nrequire example.com/library "+version+"\n")
+	}
+	require("base", "v1.0.0")
+	require("examples/one", "v1.0.0")
+	f.check(f.workspace().checkDependencies())
+	require("examples/one", "v1.1.0")
+	f.fails(f.workspace().checkTidy(t.Context(), t.TempDir()), "examples/one requires example.com/library v1.1.0, but base requires v1.0.0")
 }

@@ -34,7 +34,7 @@ func (w workspace) setRequirements(m member, versions map[string]string) {
 // files disagree, as they do after a new requirement, the version in go.work wins.
 func (w workspace) versions() map[string]string {
 	versions := make(map[string]string)
-	for _, m := range w.all() {
+	for _, m := range w.modules {
 		for _, r := range w.requirements(m) {
 			if semver.Compare(r.Mod.Version, versions[r.Mod.Path]) > 0 {
 				versions[r.Mod.Path] = r.Mod.Version
@@ -75,7 +75,7 @@ func (w workspace) setVersions(versions map[string]string) error {
 	return nil
 }
 
-// checkVersions fails if a go.mod requires one of our modules that a go.work does not locate,
+// checkVersions fails if a go.mod requires one of our modules that go.work does not locate,
 // because the go command would then try to download it.
 func (w workspace) checkVersions() error {
 	edits, err := w.edits(w.versions())
@@ -101,7 +101,7 @@ func (w workspace) edits(versions map[string]string) (map[string][]byte, error) 
 			edits[name] = after
 		}
 	}
-	for _, m := range w.all() {
+	for _, m := range w.modules {
 		edit(m.dir+"/go.mod", m.file.Syntax, func() { w.setRequirements(m, versions) })
 	}
 
@@ -114,25 +114,6 @@ func (w workspace) edits(versions map[string]string) (map[string][]byte, error) 
 		}
 	}
 	edit("go.work", w.work.Syntax, func() { w.setReplacements(w.work, lines) })
-
-	// The other workspaces replace all versions, so pins do not change them.
-	for _, m := range w.apart {
-		if len(w.requirements(m)) == 0 {
-			continue
-		}
-		work, err := readWork(filepath.Join(w.root, m.dir))
-		if err != nil {
-			return nil, err
-		}
-		up := strings.Repeat("../", strings.Count(m.dir, "/")+1)
-		var lines [][]string
-		for _, other := range w.modules {
-			if versions[other.path()] != "" || slices.Contains(imported, other.dir) {
-				lines = append(lines, []string{other.path(), "=>", up + other.dir})
-			}
-		}
-		edit(m.dir+"/go.work", work.Syntax, func() { w.setReplacements(work, lines) })
-	}
 	return edits, nil
 }
 

@@ -36,11 +36,6 @@ type workspace struct {
 	root    string
 	work    *modfile.WorkFile
 	modules []member
-
-	// apart holds the modules that have their own workspace: the examples, which stand for
-	// users' code, and the modules that need third-party programs. They are checked but
-	// not released.
-	apart []member
 }
 
 // findWorkspace reads the go.work in the working directory or the nearest one
@@ -64,7 +59,12 @@ func findWorkspace() (workspace, error) {
 }
 
 func readWorkspace(root string) (workspace, error) {
-	work, err := readWork(root)
+	name := filepath.Join(root, "go.work")
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return workspace{}, err
+	}
+	work, err := modfile.ParseWork(name, data, nil)
 	if err != nil {
 		return workspace{}, err
 	}
@@ -76,41 +76,7 @@ func readWorkspace(root string) (workspace, error) {
 		}
 		w.modules = append(w.modules, m)
 	}
-	w.apart, err = apart(root)
-	return w, err
-}
-
-func readWork(dir string) (*modfile.WorkFile, error) {
-	name := filepath.Join(dir, "go.work")
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	return modfile.ParseWork(name, data, nil)
-}
-
-func apart(root string) ([]member, error) {
-	var names []string
-	for _, dir := range []string{"examples", "bench", "deploy", "robustness", "robustness/etcd"} {
-		found, err := filepath.Glob(filepath.Join(root, dir, "*", "go.mod"))
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, found...)
-	}
-	var all []member
-	for _, name := range names {
-		dir, err := filepath.Rel(root, filepath.Dir(name))
-		if err != nil {
-			return nil, err
-		}
-		m, err := readMember(root, dir)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, m)
-	}
-	return all, nil
+	return w, nil
 }
 
 func readMember(root, dir string) (member, error) {
@@ -129,7 +95,12 @@ func readMember(root, dir string) (member, error) {
 	return member{filepath.ToSlash(filepath.Clean(dir)), file}, nil
 }
 
-func (w workspace) all() []member { return slices.Concat(w.modules, w.apart) }
+// released reports whether a release tags m. In go.work, the other modules have a comment.
+func (w workspace) released(m member) bool {
+	return slices.ContainsFunc(w.work.Use, func(use *modfile.Use) bool {
+		return use.Path == "./"+m.dir && len(use.Syntax.Suffix) == 0
+	})
+}
 
 func (w workspace) owns(path string) bool {
 	for _, m := range w.modules {
@@ -195,6 +166,9 @@ func (w workspace) checkTidy(ctx context.Context, tmp string) error {
 	if err := w.checkVersions(); err != nil {
 		return fmt.Errorf("%w (run make tidy to fix it)", err)
 	}
+	if err := w.checkDependencies(); err != nil {
+		return err
+	}
 	return w.each(func(m member) error {
 		name, err := w.outside(tmp, m)
 		if err != nil {
@@ -205,6 +179,25 @@ func (w workspace) checkTidy(ctx context.Context, tmp string) error {
 		}
 		return nil
 	})
+}
+
+// checkDependencies fails if two modules require different versions of a dependency. The workspace
+// tests only the higher one, and users of the other module would get the lower.
+func (w workspace) checkDependencies() error {
+	var errs []error
+	versions, dirs := map[string]string{}, map[string]string{}
+	for _, m := range w.modules {
+		for _, r := range m.file.Require {
+			path := r.Mod.Path
+			if versions[path] == "" {
+				versions[path], dirs[path] = r.Mod.Version, m.dir
+			} else if versions[path] != r.Mod.Version {
+				errs = append(errs, fmt.Errorf("%s requires %s %s, but %s requires %s: write the higher version in both, and run make tidy",
+					m.dir, path, r.Mod.Version, dirs[path], versions[path]))
+			}
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // tidy completes each go.mod and go.sum. A new requirement of one of our modules gets the
@@ -264,7 +257,7 @@ func (w workspace) write(m member, file *modfile.File, sums string) error {
 // each calls do for every module, continuing after failures.
 func (w workspace) each(do func(member) error) error {
 	var errs []error
-	for _, m := range w.all() {
+	for _, m := range w.modules {
 		err := do(m)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", m.dir, err)

@@ -1,5 +1,0 @@
-// Package kubernetes has manifests for a cluster on Kubernetes, and the tests for them and for the
-// Helm chart. The tests run each pod in a network namespace, with a stable name and a new address
-// at every start. Most of them simulate the controllers too. Those of make kubernetes-check use the
-// real API server, controllers, kubectl and helm.
-package kubernetes
