@@ -25,6 +25,7 @@ func TestFilesOfEarlierReleases(t *testing.T) {
 	replay(t, "testdata/version8", Summary{Index: 600, Term: 1, Revision: 490, Keys: 6, Checksum: 0xf41b46b5c596bc16})
 	replay(t, "testdata/version9", Summary{Index: 708, Term: 1, Revision: 0x66515768e0012, Keys: 3, Checksum: 0x5d03821f61e048f6})
 	replay(t, "testdata/version10", Summary{Index: 800, Term: 1, Revision: 0x66514bfa0c6d7, Keys: 5, Checksum: 0x3512c487cbcd4b9f})
+	replay(t, "testdata/version11", Summary{Index: 880, Term: 36, Revision: 0x66516a8ec2d1a, Keys: 6, Checksum: 0x79a185cd9cc0fbce})
 }
 
 // replay checks that the files in dir lead to the same state as in their release.
@@ -56,7 +57,8 @@ func replay(t *testing.T, dir string, want Summary) {
 		if err != nil {
 			t.Fatalf("entry %d: %v", index, err)
 		}
-		e := Entry{Index: index, Term: 1, Version: command.VersionOf(entry), Time: decoder.Time(), Commands: commands}
+		term := min(1+index/25, want.Term) // the logs before version 11 have one term
+		e := Entry{Index: index, Term: term, Version: command.VersionOf(entry), Time: decoder.Time(), Commands: commands}
 		results := all.ApplyEntry(e, nil)
 		if at, _ := middle.Index(); at+1 == index {
 			middle.ApplyEntry(e, nil)

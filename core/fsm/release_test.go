@@ -23,8 +23,9 @@ import (
 
 var release = flag.Bool("release", false, "write the files of this build's version to testdata")
 
-// The commands of a release's log. <a|b> is a random choice, and $REV a recent revision. They are text
-// so that this file also works in earlier releases, which skip those that they do not know.
+// The commands of a release's log. <a|b> is a random choice, $REV a recent revision, $TERM the
+// entry's term and $NOW the time. They are text so that this file also works in earlier releases, which
+// skip those that they do not know.
 var (
 	releaseSetup = []string{
 		`init_cluster{cluster_id:"one"}`,
@@ -54,6 +55,10 @@ var (
 		`change_access{set_password{user:"<anna|ben>" password:"$REV" <|etcd_password:"e"|as_etcd:true>}}`,
 		`change_access{<add_user{name:"ben" no_password:true}|delete_user:"ben" revoke_derived:true|grant{role:"a" right:RIGHT_ARCHIVE}>}`,
 		`stage_backup{id:<1|2> part:"<|part>"}`,
+		`tag_origin:1 tag_number:$REV tag_term:<1|$TERM> write{mutations{key:"$KEY" put:"tagged"}}`,
+		`age_leases{term:<1|$TERM|$TERM> elapsed_ms:<7000|40000>}`,
+		`announce_member{etcd_id:<7|8> peer_urls:"http://a:1" replaces:"node<0|1>" drained:<true|false>}`,
+		`report_archive{name:"<x|y>" keep_seconds:9000 earlier{cluster_id:"<two|three>" revision:$REV time_ms:$NOW}}`,
 	}
 )
 
@@ -75,6 +80,9 @@ func (l *releaseLog) must(err error) {
 	}
 }
 
+// releaseTerm returns the term of an entry. TestFilesOfEarlierReleases assumes the same.
+func releaseTerm(index uint64) uint64 { return 1 + index/25 }
+
 // add appends an entry with one of the templates, unless the version lacks the command.
 func (l *releaseLog) add(templates ...string) {
 	pick := func(all []string) string { return all[l.IntN(len(all))] }
@@ -85,6 +93,10 @@ func (l *releaseLog) add(templates ...string) {
 			return fmt.Sprintf("%c/%d", 'a'+l.IntN(2), l.IntN(4))
 		case "$VALUE":
 			return strings.Repeat("v", l.IntN(20)*l.IntN(20))
+		case "$TERM":
+			return strconv.FormatUint(releaseTerm(l.index+1), 10)
+		case "$NOW":
+			return strconv.FormatInt(l.now.UnixMilli(), 10)
 		}
 		return strconv.FormatUint(l.state.Revision()-min(l.state.Revision(), l.Uint64N(40)), 10)
 	})
@@ -108,7 +120,7 @@ func (l *releaseLog) apply(c *pb.Command) {
 	commands, err := command.Decode(entry)
 	l.must(err)
 	l.index++
-	r := l.state.ApplyEntry(fsm.Entry{Index: l.index, Term: 1, Version: uint32(l.version), Time: l.now, Commands: commands}, nil)[0]
+	r := l.state.ApplyEntry(fsm.Entry{Index: l.index, Term: releaseTerm(l.index), Version: uint32(l.version), Time: l.now, Commands: commands}, nil)[0]
 	l.state = cmp.Or(l.state.Successor(), l.state)
 	l.log = append(binary.AppendUvarint(l.log, uint64(len(entry))), entry...)
 	l.outcomes = fmt.Appendf(l.outcomes, "%t %d %x\n", r.Err == nil, r.Revision, l.state.Summary().Checksum)
@@ -154,13 +166,24 @@ func TestWriteFilesOfRelease(t *testing.T) {
 
 	l.version++
 	l.work(150)
-	own, other := l.snapshot(l.state), fsm.New()
-	other.Apply(1, 1, []*pb.Command{
-		command.InitCluster("two"), command.Configure(&pb.Settings{HistoryRevisions: new(uint64(20))}), command.Write(command.Put([]byte("a/0"), make([]byte, 1000))),
-	})
+	own := l.snapshot(l.state)
 	l.restore(older, "access:true")
-	l.restore(l.snapshot(other), "")
+
+	// The second backup of another cluster has access rules that are newer than those of the first.
+	other := &releaseLog{Rand: l.Rand, t: t, state: fsm.New(), version: l.version, now: l.now}
+	other.add(`init_cluster{cluster_id:"two"}`)
+	other.add(`configure{settings{history_revisions:20}}`)
+	other.add(`report_archive{name:"z" keep_seconds:9000}`)
+	for _, role := range []string{"b", "c"} {
+		other.apply(command.Write(command.Put([]byte("a/0"), make([]byte, 1000))))
+		other.add(`change_access{add_role{name:"` + role + `"}}`)
+		l.restore(l.snapshot(other.state), "")
+	}
+	l.add(`grant_lease{id:102 ttl_ms:600000}`)
 	l.work(100)
+	l.add(`age_leases{term:$TERM elapsed_ms:1000}`)
+	l.add(`announce_member{etcd_id:9 replaces:"node0" drained:true}`)
+	l.add(`report_archive{name:"x" keep_seconds:9000 earlier{cluster_id:"two" revision:9 time_ms:$NOW}}`)
 	middle := l.snapshot(l.state)
 	l.work(100)
 	l.restore(own, "exact:true")

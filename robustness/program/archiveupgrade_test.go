@@ -4,6 +4,7 @@ package program_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -71,6 +72,43 @@ func TestArchiveAcrossUpgrade(t *testing.T) {
 	}
 	archiver.Stop(time.Minute)
 	expectArchived(t, dir, checksums)
+}
+
+// The archiver of this release continues the archive of an earlier one, and the reverse.
+func TestArchiveOfEarlierReleaseIsContinued(t *testing.T) {
+	t.Parallel()
+	forReleasesSince(t, 10, func(t *testing.T, release string) {
+		old, c := buildRelease(t, release), newCluster(t, "", fast...)
+		c.program = old
+		n := c.found()
+		dir, checksums := filepath.Join(c.dir, "archive"), map[uint64]string{}
+		for turn, program := range []string{old, binary, old, binary} {
+			kill9(n)
+			n.program, n.env = program, []string{holdFormatOf(release)}
+			n.start()
+			n.awaitReady()
+			archiver, err := fleet.Start(fmt.Sprint(dir, turn, ".log"), program, "archive", "run", "-endpoints", n.haddr, "-interval", "1s", dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(archiver.Kill)
+			for range 2 { // the second write follows the base
+				n.put("turn", fmt.Sprint(turn))
+				s := n.mustStatus()
+				await(t, "the archive to have the write", func() error {
+					if r := run(t, "restore", "-endpoints", n.haddr, "-dry-run", "-archive", dir, "-at", fmt.Sprint("r", s.Revision)); r.code != 0 {
+						return errors.New(r.stderr)
+					}
+					return nil
+				})
+			}
+			s := n.mustStatus()
+			checksums[s.AppliedIndex] = s.Checksum
+			archiver.Stop(time.Minute)
+			c.oldCommand(program, "archive", "verify", dir)
+		}
+		expectArchived(t, dir, checksums)
+	})
 }
 
 // archiveDir reads the archive in a directory.

@@ -14,19 +14,25 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-var holdLastFormat = fmt.Sprint("KEYVAL_MAX_FORMAT=", lastFormat)
+// holdFormatOf returns the variable that holds the format of a release.
+func holdFormatOf(release string) string { return fmt.Sprint("KEYVAL_MAX_FORMAT=", releases[release]) }
 
-// A secured cluster of the last release is upgraded with its format held, is used, and returns to that
+// A secured cluster of a recent release is upgraded with its format held, is used, and returns to that
 // release. This fails if anything new reaches a file or a member before the format allows it, so
 // heldCluster.use should include each feature that stores something.
 func TestUpgradeIsUndone(t *testing.T) {
 	t.Parallel()
-	old := buildRelease(t, lastRelease)
-	h := startHeld(t, old, holdLastFormat)
+	forReleasesSince(t, 10, testUpgradeIsUndone)
+}
+
+func testUpgradeIsUndone(t *testing.T, release string) {
+	old, format := buildRelease(t, release), releases[release]
+	held := format < command.Version
+	h := startHeld(t, old, holdFormatOf(release))
 	h.grant(old, "before")
 	h.roll(binary)
-	if got := h.start(binary, "doctor"); got.code(t) > 1 || !strings.Contains(got.stdout.String(), fmt.Sprint("held at ", lastFormat)) {
-		t.Errorf("doctor does not show the hold: %s%s", got.stdout.String(), got.stderr.String())
+	if got := h.start(binary, "doctor"); got.code(t) > 1 || strings.Contains(got.stdout.String(), fmt.Sprint("held at ", format)) != held {
+		t.Errorf("doctor should show a hold: %t; got %s%s", held, got.stdout.String(), got.stderr.String())
 	}
 	h.use()
 	const report = `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`
@@ -36,7 +42,7 @@ func TestUpgradeIsUndone(t *testing.T) {
 	archiver := h.start(binary, "archive", "run", archive)
 	await(t, "the first base", func() error { return hasLogged(archiver, "stored a base") })
 	h.grant(binary, "meanwhile")
-	h.write(func(w *writes) { h.restart(h.leader(), binary, w) }) // followers must forward these without tags
+	h.write(func(w *writes) { h.restart(h.leader(), binary, w) }) // before format 11, followers must forward these without tags
 	h.must(binary, "backup", backup)
 	saved, revision := maps.Clone(h.acked), h.leader().mustStatus().Revision
 	await(t, "the archive to have all writes", func() error {
@@ -45,7 +51,7 @@ func TestUpgradeIsUndone(t *testing.T) {
 	})
 	archiver.terminate(t)
 	archiver.code(t)
-	h.awaitFormat(lastFormat)
+	h.awaitFormat(format)
 
 	h.roll(old)
 	h.write(func(*writes) {
@@ -65,6 +71,9 @@ func TestUpgradeIsUndone(t *testing.T) {
 		c.awaitKeys(saved, n)
 		kill9(n)
 	}
+	if !held {
+		return
+	}
 
 	// One member holds the format for all. Without it, there is no way back.
 	kill9(h.nodes...)
@@ -77,18 +86,18 @@ func TestUpgradeIsUndone(t *testing.T) {
 	await(t, "the hold", func() error { return hasLogged(holder.process, "holding the cluster's format") })
 	h.makeLeader(h.nodes[0])
 	h.write(func(*writes) { h.makeLeader(h.nodes[1]) })
-	h.awaitFormat(lastFormat)
+	h.awaitFormat(format)
 	holder.env = nil
 	h.write(func(w *writes) {
 		h.restart(holder, binary, w)
 		h.awaitFormat(command.Version)
 	})
-	if got := h.must(binary, "events"); !strings.Contains(got, fmt.Sprint("format rose from ", lastFormat)) {
+	if got := h.must(binary, "events"); !strings.Contains(got, fmt.Sprint("format rose from ", format)) {
 		t.Errorf("the timeline lacks the end of the upgrade:\n%s", got)
 	}
 	h.must(binary, "backup", backup+".new")
 	if _, err := h.run(old, "restore", "-dry-run", backup+".new"); err == nil || !strings.Contains(err.Error(), "newer") {
-		t.Errorf("the last release on a backup without the hold: got %v, want that it is too new", err)
+		t.Errorf("the old release on a backup without the hold: got %v, want that it is too new", err)
 	}
 	holder.expectTooNewFor(old)
 }
@@ -114,7 +123,7 @@ func TestMaxFormatAfterUpgrade(t *testing.T) {
 	o.members(o.nodes...)
 	moved := o.nodes[1]
 	kill9(moved)
-	moved.env, moved.raddr = []string{holdLastFormat}, freeAddr(t)
+	moved.env, moved.raddr = []string{holdFormatOf(releaseOfFormat10)}, freeAddr(t)
 	moved.start()
 	o.members(o.nodes...)
 	for _, n := range []*node{joined, moved} {
@@ -140,17 +149,19 @@ func TestMaxFormatWithEtcdFlags(t *testing.T) {
 		}
 	})
 	t.Run("converted", func(t *testing.T) {
-		c := realEtcd(t, 1)
-		n := c.nodes[0]
-		kill9(n)
-		n.program, n.env = "", []string{holdLastFormat}
-		c.begin(n)
-		c.oneCluster()
-		n.put("user1", "batman")
-		kill9(n)
-		c.program = buildRelease(t, lastRelease)
-		c.begin(n)
-		c.awaitKey("user1", "batman", n)
+		forReleasesSince(t, 10, func(t *testing.T, release string) {
+			c := realEtcd(t, 1)
+			n := c.nodes[0]
+			kill9(n)
+			n.program, n.env = "", []string{holdFormatOf(release)}
+			c.begin(n)
+			c.oneCluster()
+			n.put("user1", "batman")
+			kill9(n)
+			c.program = buildRelease(t, release)
+			c.begin(n)
+			c.awaitKey("user1", "batman", n)
+		})
 	})
 }
 
@@ -273,7 +284,7 @@ func (h *heldCluster) use() {
 		{"put", "-m", "a message", "team/secret", "old"},
 		{"put", "team/secret", "new"},
 		{"purge", "team/secret"},
-		{"put", "-ttl", "2s", "brief", "value"}, // the next leader inherits it, and must not log its age
+		{"put", "-ttl", "2s", "brief", "value"}, // the next leader inherits it, and logs its age only from format 11 on
 	} {
 		h.must(binary, args...)
 	}

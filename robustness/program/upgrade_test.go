@@ -19,19 +19,37 @@ import (
 
 // A cluster of any release from the first to the last must be able to upgrade to this one.
 const (
-	firstRelease     = "d1b1f53"
-	releaseOfFormat9 = "4ff60f14" // the last without archives and exact restores
-	lastRelease      = "b694278f"
-	lastFormat       = 10 // of lastRelease
+	firstRelease      = "d1b1f53"
+	releaseOfFormat9  = "4ff60f14" // the last without archives and exact restores
+	releaseOfFormat10 = "b694278f" // the last whose archives have no notes
+	lastRelease       = "31fbb36b"
 )
+
+// releases has the format of each release that the tests run.
+var releases = map[string]uint32{firstRelease: 1, releaseOfFormat9: 9, releaseOfFormat10: 10, lastRelease: 11}
+
+// forReleasesSince runs test in parallel for each release that has at least the given format.
+func forReleasesSince(t *testing.T, format uint32, test func(t *testing.T, release string)) {
+	t.Helper()
+	for release, has := range releases {
+		if has >= format {
+			t.Run(release, func(t *testing.T) {
+				t.Parallel()
+				test(t, release)
+			})
+		}
+	}
+}
 
 const root = "../.."
 
-var oldPrograms = map[string]func() (string, error){
-	firstRelease:     sync.OnceValues(func() (string, error) { return buildCommit(firstRelease) }),
-	releaseOfFormat9: sync.OnceValues(func() (string, error) { return buildCommit(releaseOfFormat9) }),
-	lastRelease:      sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) }),
-}
+var oldPrograms = func() map[string]func() (string, error) {
+	all := map[string]func() (string, error){}
+	for commit := range releases {
+		all[commit] = sync.OnceValues(func() (string, error) { return buildCommit(commit) })
+	}
+	return all
+}()
 
 func buildFirstRelease(t *testing.T) string {
 	t.Helper()
@@ -105,7 +123,7 @@ func keep(program, path string) error {
 
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for commit := range oldPrograms {
+	for commit := range releases {
 		t.Run(commit, func(t *testing.T) { testRollingUpgrade(t, commit) })
 	}
 }
@@ -167,7 +185,11 @@ func testRollingUpgrade(t *testing.T, release string) {
 			kill9(c.nodes...)
 			c.startAll(c.nodes...)
 		})
-		c.nodes[0].expectTooNewFor(c.program)
+		if releases[release] < command.Version {
+			c.nodes[0].expectTooNewFor(c.program)
+		} else {
+			replace(c.nodes[0], c.program)
+		}
 	})
 }
 
