@@ -260,7 +260,7 @@ func New(n Node, o Options) *Handler {
 	h.chunks = h.watches.NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
-		Node: batchNode{n, h.service}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
+		Node: batchNode{n, h}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
 		MaxBody: h.maxBody, Memory: h.memory.free, Congested: h.congested,
 	})
 	h.revisions = newKeptRevisions(h.optional.revisions)
@@ -359,6 +359,7 @@ type response struct {
 	probe    *probe          // checks whether the client is still connected; may be nil
 	reserved int64           // bytes reserved from the handler's memory
 	stream   *service.Caller // of the stream that carries the request; nil if there is none
+	client   departure       // only for a write
 	proof    proof
 	caller   service.Caller // refers to proof, so it must not outlive the request
 	place    ratelimit.Place

@@ -78,6 +78,9 @@ func (h *Handler) serve(w *response, r *http.Request) error {
 	if err := h.checkRequest(w, r, res); err != nil {
 		return err
 	}
+	if !isRead(r) {
+		w.client = h.departureOf(r)
+	}
 	if w.place, err = w.caller.Enter(policy); err != nil {
 		return err
 	}
@@ -295,7 +298,8 @@ type leaderCall struct {
 }
 
 // onLeader calls here if this node is the leader. Otherwise it proxies the request to the leader, or
-// refers the client there. A request that no leader has accepted waits for an election.
+// refers the client there. A request that no leader has accepted waits for an election, unless it is a
+// write whose client has left.
 func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func(ctx context.Context) error) error {
 	ctx, cancel := w.withTimeout(r, c.timeout)
 	defer cancel()
@@ -309,18 +313,36 @@ func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func
 		return w.caller.OnLeader(ctx, c.referable, here, elsewhere)
 	}
 	var unknown error // of a renewal, which is safe to repeat
+	tried := false
+	abandoned := func() bool {
+		retry := tried
+		tried = true
+		return !isRead(r) && w.client.abandoned(retry)
+	}
 	err := h.retrier.Do(ctx, func() (again bool, err error) {
 		begun := false
 		err = w.caller.OnLeader(ctx, c.referable, func(ctx context.Context) error {
+			if abandoned() {
+				return errAbandoned
+			}
 			begun = !c.referable // it may have several steps, as a leadership transfer has
 			return here(ctx)
-		}, elsewhere)
+		}, func(leader node.Peer, refer bool) error {
+			if abandoned() {
+				return errAbandoned
+			}
+			return elsewhere(leader, refer)
+		})
+		tried = true
 		if c.command.GetKeepLease() != nil && errors.Is(err, node.ErrUnknownOutcome) {
 			unknown = err
 			return true, err
 		}
-		return !begun && foundNoLeader(err), err
+		return !begun && foundNoLeader(err) && !errors.Is(err, errAbandoned), err
 	})
+	if !isRead(r) {
+		w.client.abandoned(false) // for the writes behind this one
+	}
 	if unknown != nil && foundNoLeader(err) {
 		return unknown
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -80,6 +81,7 @@ type connection struct {
 	overLimit bool          // accepted beyond the limit
 	idle      *list.Element // nil while it serves a request
 	counted   bool          // after it is hijacked: the handler calls closed
+	abandoned atomic.Bool   // see [departure.abandoned]
 
 	// A handler's ongoing use of the connection. It can outlive the request, as it does behind
 	// http.TimeoutHandler.

@@ -45,7 +45,7 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	defer conn.armDeadline()
 	// net/http cancels a request's context on any failed read, including one that the stream
 	// interrupts with a deadline.
-	ctx := withoutConn(context.WithoutCancel(r.Context()))
+	ctx := context.WithValue(withoutConn(context.WithoutCancel(r.Context())), streamKey{}, r)
 	quota := &streamQuota{from: w.streamCaller()}
 	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
 	all := operations{quota, h, r, common}
@@ -132,11 +132,16 @@ func (h *Handler) congested() bool { return h.optional.queue != nil && h.optiona
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.
 type batchNode struct {
 	Node
-	service *service.Service
+	h *Handler
 }
 
 func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
-	return n.service.ProposeAll(ctx, commands)
+	client, _ := n.h.streamDeparture(ctx)
+	if client.abandoned(false) {
+		return nil, errAbandoned
+	}
+	defer client.abandoned(false) // after a failure, the stream serves each write as if it had just arrived
+	return n.h.service.ProposeAll(ctx, commands)
 }
 
 // Serve implements [opstream.API].

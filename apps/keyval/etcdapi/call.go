@@ -125,17 +125,25 @@ func (s *Server) needsLeader(ctx context.Context) error {
 const electionPause = 10 * time.Millisecond
 
 // serve passes a request through the service, with [Caller.Serve]. Like etcd,
-// it waits while there is no leader. It never retries a request that may have had an effect.
+// it waits while there is no leader. It never retries a request that may have had an effect, nor a write
+// whose client has left.
 func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	c := callerIn(ctx)
 	var answer any
+	retry := false
 	here := func() (err error) {
+		if isAbandoned(ctx, name, retry) {
+			return rpctypes.ErrGRPCNoLeader
+		}
 		answer, err = handler(ctx, request)
 		return err
 	}
 	atLeader := func(leader node.Peer) (err error) {
+		if isAbandoned(ctx, name, retry) {
+			return rpctypes.ErrGRPCNoLeader
+		}
 		answer, err = s.forward(ctx, leader, name, request.(proto.Message))
 		return err
 	}
@@ -159,6 +167,7 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 		if !noLeader(err) || c.Forwarded() {
 			return nil, asStatus(err)
 		}
+		retry = true
 		select {
 		case <-time.After(electionPause):
 		case <-ctx.Done():
@@ -487,8 +496,11 @@ func subcall[Q proto.Message, A any](ctx context.Context, s *Server, name string
 
 // repeat retries a call if the leader failed before it responded. The call must be idempotent.
 func repeat[A any](ctx context.Context, call func() (A, error)) (A, error) {
-	for {
+	for again := false; ; again = true {
 		answer, err := call()
+		if again && errors.Is(err, rpctypes.ErrGRPCNoLeader) { // the earlier attempt may still commit
+			return answer, rpctypes.ErrGRPCTimeoutDueToLeaderFail
+		}
 		if !errors.Is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
 			return answer, err
 		}

@@ -317,7 +317,7 @@ func (c *contender) leave(ctx context.Context) {
 		Success: remove,
 	}
 	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
-	_, err := subcall(ctx, c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
+	_, err := subcall(withClient(ctx, nil), c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
 	if err != nil {
 		c.s.Logger.Info("could not remove a client from the queue: its key stays until its lease ends", "key", string(c.key), "error", err)
 	}

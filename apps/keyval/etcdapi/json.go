@@ -89,13 +89,14 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCall) {
+	abandoned := s.HTTP.TrackClient(r)
 	body, done, err := s.HTTP.ReadBody(w, r)
 	defer done()
 	if err != nil {
 		answerError(w, bodyError(err))
 		return
 	}
-	ctx, leave := context.WithCancel(grpcContext(r))
+	ctx, leave := context.WithCancel(withClient(grpcContext(r), abandoned))
 	defer leave()
 	if longLived[c.name] {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
@@ -107,11 +108,15 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 	if longLived[c.name] {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
-	if err != nil {
+	unknown := err != nil && mayYetCommit(err)
+	switch left := isAbandoned(ctx, c.name, unknown); {
+	case left && unknown: // other clients get etcd's 503
+		answerErrorWith(w, http.StatusGatewayTimeout, err)
+	case err != nil:
 		answerError(w, err)
-		return
+	default:
+		answerJSON(w, answer.(proto.Message))
 	}
-	answerJSON(w, answer.(proto.Message))
 }
 
 var typeJSON = []string{"application/json"}
@@ -169,7 +174,9 @@ func bodyError(err error) error {
 	return asStatus(err)
 }
 
-func answerError(w http.ResponseWriter, err error) {
+func answerError(w http.ResponseWriter, err error) { answerErrorWith(w, httpStatus(err), err) }
+
+func answerErrorWith(w http.ResponseWriter, code int, err error) {
 	why := status.Convert(err)
 	text, err := encodeJSON(why.Proto())
 	if err != nil { // the message is not valid UTF-8
@@ -179,7 +186,7 @@ func answerError(w http.ResponseWriter, err error) {
 	if why.Code() == codes.Unauthenticated {
 		w.Header().Set("WWW-Authenticate", why.Message())
 	}
-	w.WriteHeader(httpStatus(why.Err()))
+	w.WriteHeader(code)
 	_, _ = w.Write(text) // the client may have left
 }
 

@@ -1,6 +1,8 @@
 package etcdapi
 
 import (
+	"context"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
@@ -31,6 +33,25 @@ var answerFrom = map[string]func(s *Server, request proto.Message, r *fsm.Result
 	pb.Lease_LeaseRevoke_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
 		return &pb.LeaseRevokeResponse{Header: s.header(r.Revision)}
 	},
+}
+
+type clientKey struct{}
+
+// withClient returns a context whose writes stop once abandoned returns true: see httpapi.Handler.TrackClient.
+// A gRPC call needs none, because its context ends. With nil, the writes go on.
+func withClient(ctx context.Context, abandoned func(retry bool) bool) context.Context {
+	return context.WithValue(ctx, clientKey{}, abandoned)
+}
+
+// isAbandoned reports whether the next attempt of a call must not start.
+func isAbandoned(ctx context.Context, name string, retry bool) bool {
+	abandoned, _ := ctx.Value(clientKey{}).(func(bool) bool)
+	return abandoned != nil && name != pb.KV_Range_FullMethodName && abandoned(retry)
+}
+
+// mayYetCommit reports whether the status of a write leaves its outcome unknown.
+func mayYetCommit(err error) bool {
+	return sameStatus(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) || sameStatus(err, rpctypes.ErrGRPCTimeout)
 }
 
 // decodeRefusal returns the error that [Server.Call] has encoded.

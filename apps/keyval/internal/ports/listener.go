@@ -240,6 +240,9 @@ type prefixConn struct {
 	first []byte
 }
 
+// NetConn lets package httpapi find the socket.
+func (c *prefixConn) NetConn() net.Conn { return c.Conn }
+
 // Read implements net.Conn.
 func (c *prefixConn) Read(p []byte) (int, error) {
 	if len(c.first) == 0 {
@@ -300,6 +303,9 @@ type sniffConn struct {
 	closed func()
 	expiry expiryTimer
 }
+
+// NetConn lets package httpapi find the socket.
+func (c *sniffConn) NetConn() net.Conn { return c.Conn }
 
 // Close implements net.Conn.
 func (c *sniffConn) Close() error {

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package httpapi
+
+func socketClosed(uintptr) (closed, known bool) { return false, false }
