@@ -114,6 +114,33 @@ func TestCallsPayOnlyForTheirRange(t *testing.T) {
 	}
 }
 
+// A page at an old revision steps over the deleted keys in its range, which must not cost a search each.
+func TestSmallPageCostsNoMoreThanLargePage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCostTrial(t, 1)
+		for i := range 10 {
+			c.fill(fmt.Sprint("anna/queue/", i, "-"), 500, 0)
+			c.do(`DELETE /keys?prefix=anna/queue/`)
+		}
+		c.fill("anna/queue/last", 20, 0)
+		c.old = c.fill("anna/", 1, 0)
+		c.fill("anna/", 2, 0)
+		for _, request := range []string{
+			`GET /keys?prefix=anna/queue/&rev=OLD&limit=LIMIT`,
+			`GET /keys?prefix=anna/queue/&rev=OLD&delimiter=/&keys_only=true&limit=LIMIT`,
+			`GET /keys?prefix=anna/queue/&at_revision=OLD&limit=LIMIT`,
+			`POST /v3/kv/range {"key":"<anna/queue/>","range_end":"<anna/queue0>","revision":OLD,"limit":LIMIT}`,
+		} {
+			allocations := func(limit string) float64 {
+				return testing.AllocsPerRun(3, func() { c.do(strings.Replace(request, "LIMIT", limit, 1)) })
+			}
+			if small, large := allocations("1"), allocations("1000"); small > 2*large || large > 2500 {
+				t.Errorf("%s: %.0f allocations with a limit of 1, and %.0f with 1000, for 5,000 deleted keys", request, small, large)
+			}
+		}
+	})
+}
+
 type cost struct{ steps, bytes uint64 }
 
 //go:norace
