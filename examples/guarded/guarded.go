@@ -22,7 +22,7 @@ func Start(c *raft.Config, fsm raft.FSM, snapshots raft.SnapshotStore, t raft.Tr
 		return nil, nil, err
 	}
 	wire, g := wireguard.Wrap(t)
-	r, err := raft.NewRaft(c, fsm, store, g.StableStore(store), snapshots, wire)
+	r, err := raft.NewRaft(c, fsm, g.LogStore(store), g.StableStore(store), snapshots, wire)
 	if err != nil {
 		return nil, nil, errors.Join(err, store.Close())
 	}

@@ -3,7 +3,7 @@
 // to the Raft that uses it:
 //
 //	guarded, g := guard.Wrap(transport)
-//	r, err := raft.NewRaft(config, fsm, logs, g.StableStore(stable), snapshots, guarded)
+//	r, err := raft.NewRaft(config, fsm, g.LogStore(logs), g.StableStore(stable), snapshots, guarded)
 //	if err != nil {
 //		return err
 //	}
@@ -21,6 +21,8 @@
 //   - formerleader.go (sender): a deposed leader sends a mix of its log and the next leader's
 //   - latesnapshot.go (receiver): a delayed snapshot rolls the state back
 //   - appliedprefix.go (receiver): a follower refuses the entries that directly follow a snapshot
+//   - replacedlog.go (receiver, with [Guard.LogStore]): a log that a snapshot replaces is kept,
+//     or assumed to exist
 //   - latetransfer.go (receiver; the sender adds its term): a delayed leadership transfer
 //     deposes a later leader
 //   - heartbeatterm.go (receiver): a heartbeat returns a node to an earlier term
@@ -39,6 +41,9 @@
 // Without [Guard.StableStore], a heartbeat can still return a node to an earlier term in
 // one case: when it is handled just as the node starts an election on its own, or learns
 // of a later term from a response.
+//
+// A node that is killed after it has installed a snapshot, but before it has dropped its log,
+// restarts with both. [Guard.LogStore] does not repair that.
 //
 // A request is already read and decoded when the guard sees it. So the transport itself
 // must bound how much memory a peer can make a node allocate, as transport/tcp does.

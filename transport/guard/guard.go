@@ -3,6 +3,7 @@ package guard
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,6 +16,9 @@ type Guard struct {
 	queued   chan raft.RPC // heartbeats that must not bypass other requests
 	terms    termGate
 	closed   chan struct{}
+
+	replacesLog atomic.Bool               // whether LogStore was called
+	raft        atomic.Pointer[raft.Raft] // nil until Attach
 
 	mu       sync.Mutex
 	replica  replica // nil until Attach
@@ -39,6 +43,7 @@ func (g *Guard) Attach(r *raft.Raft) {
 	if r == nil {
 		panic("transport/guard: Attach needs the Raft that raft.NewRaft returned, and got nil")
 	}
+	g.raft.CompareAndSwap(nil, r)
 	g.attach(live{Raft: r, requests: g.requests, closed: g.closed})
 }
 

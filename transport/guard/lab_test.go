@@ -24,6 +24,7 @@ type lab struct {
 	sender  bool // whether the test's nodes are guarded
 	guarded bool // whether the Raft node is guarded
 	stable  bool // whether its StableStore is guarded too
+	logs    bool // and its LogStore
 }
 
 // ways are the guarded configurations in which a scenario runs.
@@ -107,6 +108,9 @@ func (l *lab) start(s setup, others ...string) *node {
 	}
 	if l.stable {
 		stable = g.StableStore(stable)
+	}
+	if l.logs {
+		logs = g.LogStore(logs)
 	}
 	var servers []raft.Server
 	for _, id := range append([]string{"node"}, others...) {

@@ -7,7 +7,7 @@
 // a test beside it. The test also runs against unmodified hashicorp/raft, and fails unless the
 // fault shows there. Faults with entries and snapshots:
 //
-//   - replacedlog.go: a log that a snapshot replaces is kept, or assumed to exist
+//   - replacedlog.go: a log that a snapshot replaces is kept, or assumed to exist (fixed in transport/guard)
 //   - uncutlog.go: a log outlives the snapshot that replaces it when the node is killed
 //   - oldersnapshot.go: a damaged snapshot is skipped, and entries are lost
 //   - damagedsnapshot.go: a snapshot that is damaged in transit becomes the newest on disk

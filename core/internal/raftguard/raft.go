@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -179,7 +178,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	}
 	r.snapshots.SnapshotStore, r.snapshots.raft, r.snapshots.suspect = snaps, r, make(chan struct{}, 1)
 	terms := termStore{ballotStore{&r.stored, r}, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{replacedLog{r.Log, r}, r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{&r.snapshots, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.guard.LogStore(r.Log), r}, voteStore{r.guard.StableStore(terms), r}, sizedSnapshots{&r.snapshots, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
@@ -245,10 +244,6 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		if request.Term == 0 { // no leader has term 0: this is a reachability probe
 			heard := r.config.Hears != nil && r.config.Hears(raft.ServerID(request.ID))
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex(), Success: heard}, nil)
-			return false
-		}
-		if slices.ContainsFunc(request.Entries, isPlaceholder) {
-			rpc.Respond(new(raft.AppendEntriesResponse), errPlaceholders)
 			return false
 		}
 		if !IsHeartbeat(request) && r.stored.flush(r.stopped) != nil {

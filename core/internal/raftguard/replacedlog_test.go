@@ -11,6 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// noEntry is the type of transport/guard's placeholders.
+const noEntry = raft.LogType(0xff)
+
+func isPlaceholder(l *raft.Log) bool { return l.Type == noEntry }
+
 // A deposed leader has entries that no other node has, and is sent a snapshot that replaces them. It
 // would send them to others if it became the leader again.
 func TestSnapshotReplacesLog(t *testing.T) {

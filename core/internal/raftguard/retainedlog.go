@@ -19,7 +19,7 @@ type retainedLog struct {
 	raft *Raft
 }
 
-// IsMonotonic returns true, as replacedLog does.
+// IsMonotonic returns true, as the guard's LogStore does.
 func (retainedLog) IsMonotonic() bool { return true }
 
 // DeleteRange keeps only entries that a snapshot of this node covers. A leader deletes no others.
