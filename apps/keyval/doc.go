@@ -18,7 +18,9 @@
 //   - bootstrap: forms one cluster from nodes that start together
 //   - membership: joins a cluster, and keeps the node's record there current
 //   - datadir: the data directory, its lock and its marker file
+//   - internal/logcheck: refuses a log that is lost, or is not the node's
 //   - snapshots: the snapshot files
+//   - internal/snapshotname: the term and index in their names
 //   - timerslack: fewer wakeups of an idle process
 //
 // # Security

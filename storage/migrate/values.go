@@ -82,6 +82,7 @@ var nodeKeys = []nodeKey{
 	{"keyval/Lease", true},   // how long the node must not vote after a start
 	{"UsesClusterCA", true},  // the node must not serve plain text
 	{"JoinedCluster", false}, // the node must not vote before its admission
+	{"keyval/Owner", false},  // the node and the incarnation that the log belongs to
 }
 
 // A nodeValue is the value of a nodeKey. It is zero if the key is missing.

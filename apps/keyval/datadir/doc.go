@@ -4,6 +4,7 @@
 //	DIR/keyval.json     the marker: which node owns this directory
 //	DIR/LOCK            locked by the process that uses the directory
 //	DIR/log/            the log store's files; DIR/log.2/ and so on after a migration
+//	DIR/owner.json      which log the node last ran with, see package logcheck
 //	DIR/migration.json  describes an unfinished migration
 //	DIR/snapshots/      managed by hashicorp/raft's FileSnapshotStore
 //	DIR/security/       certificates and keys of a secured cluster's node, see package authority

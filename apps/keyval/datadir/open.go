@@ -185,8 +185,12 @@ func (d *Dir) load(o Options) error {
 	if err != nil {
 		return err
 	}
+	missing := !exists(d.LogDir())
 	if err := d.makeDir(d.Marker().logDir()); err != nil {
 		return err
+	}
+	if missing { // a log that is moved back must not end up inside it
+		d.made.dirs = append(d.made.dirs, d.LogDir())
 	}
 	return d.hide(d.LogDir(), d.ShadowDir())
 }
@@ -448,6 +452,7 @@ func (d *Dir) Discard() error {
 		remove(os.RemoveAll(d.ShadowDir()))
 		remove(os.RemoveAll(d.file(securityName)))
 		remove(os.Remove(d.file(forcedName)))
+		remove(os.Remove(d.file(ownerName)))
 		remove(os.Remove(d.file(markerName)))
 	}
 	if made.guard != "" {

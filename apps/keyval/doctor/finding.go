@@ -139,6 +139,7 @@ type Condition struct {
 var Conditions = []Condition{
 	{"directory-vanished", Critical, "a member's data directory was deleted, replaced or unmounted while it ran", "if there is no leader, save the data in the memory of NODE with keyval backup -stale before it stops"},
 	{"unchecked", Critical, "the cluster that the data directory belongs to cannot be checked", "run the command as the directory's owner; start the cluster's nodes, or specify running ones with -endpoints"},
+	{"log-lost", Critical, "the log in a stopped node's data directory is gone, damaged or another's, so the node does not start", "mount its disk, move the node's own files back (never an older copy), or run keyval rejoin DIR"},
 	{"claimed", Critical, "another cluster lists a node as its member, so clients may write to both: the node has lost its data and founded an empty cluster, or old members still run after a recovery", "find out which cluster has the current data, and stop the nodes of the other"},
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, differs from other members' after the same writes, or is that of another cluster", "if the other members agree with each other, stop NODE, run keyval rejoin DIR there, and start it again; otherwise first compare the output of keyval export on each"},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,9 +14,11 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/storage/guard"
 )
 
 // A Machine describes the local data directory of an existing or future node.
@@ -88,6 +91,7 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 	var snapshots int64
 	if d, err := datadir.Inspect(m.Dir); err == nil {
 		logDir = d.LogDir()
+		m.judgeLog(r, d)
 		old, err := d.OldLogs()
 		if err != nil {
 			r.missing("logs left over from a migration", err.Error())
@@ -109,6 +113,42 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 	judgeFiles(r, m.Dir, info)
 	environmentOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
 	return logDir, nil
+}
+
+func (m Machine) judgeLog(r *Report, d *datadir.Dir) {
+	err := m.checkLog(d)
+	if refused, ok := errors.AsType[*logcheck.Error](err); ok {
+		r.add("log-lost", ThisMachine, "%s", refused.Problem)
+		r.last().Remedy = refused.Remedy()
+	} else if errors.Is(err, guard.ErrDamaged) || errors.Is(err, fs.ErrNotExist) && d.Marker().Member {
+		r.add("log-lost", ThisMachine, "the log in %s is damaged: see keyval log verify %s", d.LogDir(), m.Dir)
+	}
+}
+
+// checkLog returns why the node would not start with its log. It opens the log only if the node is stopped, and
+// no custom store, whose settings are not stored.
+func (m Machine) checkLog(d *datadir.Dir) (err error) {
+	if d.Rejoining() {
+		return nil
+	}
+	name := d.Marker().LogStore
+	builtin := plugs.Table{LogStores: m.LogStores}.IsBuiltin(name)
+	if err := logcheck.CheckFiles(d, m.Dir, builtin); err != nil || !builtin {
+		return err
+	}
+	if empty, err := logcheck.IsEmpty(d.LogDir()); err != nil || empty {
+		return err
+	}
+	if d, err = datadir.OpenForReading(m.Dir); err != nil {
+		return err
+	}
+	defer d.Close() //nolint:errcheck // it is only read
+	store, err := guard.Opener(m.LogStores[name], guard.Options{})(d.LogDir(), logstore.Options{ReadOnly: true, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	defer store.Close() //nolint:errcheck // likewise
+	return logcheck.Check(d, m.Dir, store)
 }
 
 // setAsideAdvice says whether the set-aside files can be deleted, which only the directory itself tells.

@@ -261,7 +261,7 @@ func TestOtherClusterIsNotExamined(t *testing.T) {
 func TestEveryConditionIsTested(t *testing.T) {
 	made := []string{ // by the tests above
 		"slow-disk", "faster-store", "disk-hangs", "old-log", "data-readable", "secrets-readable", "wrong-owner", "volatile-disk", "clock-free", "network-disk",
-		"unchecked", "unsafe-store",
+		"unchecked", "unsafe-store", "log-lost",
 	}
 	for _, f := range faults() {
 		made = append(made, strings.Fields(f.code)...)

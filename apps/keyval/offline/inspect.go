@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -82,6 +83,9 @@ func (p program) inspectDir(dir *datadir.Dir, given plugs.Choice, selected entry
 	in, err := inspect(dir, store)
 	if err != nil {
 		return err
+	}
+	if err := logcheck.Check(dir, dir.Path(), store); err != nil {
+		p.warn("%v", err)
 	}
 	if p.json != nil {
 		err = selected.each(store, in, func(v entryView) error { in.Entries = append(in.Entries, v); return nil })

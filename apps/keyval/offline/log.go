@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
@@ -241,11 +242,11 @@ func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (logstore.Store, 
 		return nil, cmdline.Usagef("%s uses the log store %s, but -log-store is %s: omit the flag, or use it for that store's settings",
 			dir.Path(), m.LogStore, given.Name)
 	}
-	empty, err := isEmpty(dir.LogDir())
+	empty, err := logcheck.IsEmpty(dir.LogDir())
 	if err != nil {
 		return nil, err
 	}
-	if empty { // the node never opened its log
+	if empty { // the node never opened its log, or has lost it
 		return memstore.New(), nil
 	}
 	return p.openWhole(dir, plugs.Choice{Name: m.LogStore, Arg: given.Arg})
@@ -268,21 +269,6 @@ func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool)
 		return nil, cmdline.Usagef("%w", err)
 	}
 	return nil, err
-}
-
-func isEmpty(dir string) (bool, error) {
-	f, err := os.Open(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return true, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	_, err = f.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
-		return true, f.Close()
-	}
-	return false, errors.Join(err, f.Close())
 }
 
 // Some storage engines replay their write-ahead log only when opened for writing. Opened read-only,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -118,6 +119,9 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
+	if err := logcheck.Check(m.dir, m.dir.Path(), from); err != nil {
+		return err
+	}
 	span, err := m.span(ctx, from, marker)
 	if err != nil {
 		return err
@@ -195,8 +199,7 @@ func (m *migration) span(ctx context.Context, from logstore.Store, marker datadi
 	newest := all.NewestGood()
 	switch {
 	case span.Len() == 0 && marker.Member && newest == 0:
-		return span, fmt.Errorf("%s belongs to a member of cluster %s, but its Raft log is gone: move it back (never an older copy), or run keyval rejoin %[1]s",
-			m.dir.Path(), marker.ClusterID)
+		return span, logcheck.Lost(m.dir, m.dir.Path())
 	case span.Len() > 0 && span.First > newest+1:
 		return span, fmt.Errorf("%s is unchanged: entries %d to %d are missing: the log begins at %d and no readable snapshot reaches it: restore the snapshots, or run keyval rejoin %[1]s",
 			m.dir.Path(), newest+1, span.First-1, span.First)

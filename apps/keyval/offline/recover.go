@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
@@ -119,6 +120,12 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
 	}
 	remains, err := p.readRemains(dir, given, wholeLog)
+	if lost := err; errors.Is(lost, logcheck.ErrLost) {
+		p.damaged = true
+		if remains, err = p.readRemains(dir, given, wholeLog); err == nil {
+			p.warn("%s: a recovery lacks the writes that only that log had, so mount its disk or move it back instead, if you can", withoutRemedy(lost))
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %w", dir.Path(), explainUnreadable(err, dir.Path()))
 	}
@@ -174,6 +181,11 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice, until uint64)
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	if !p.damaged {
+		if err := logcheck.Check(dir, dir.Path(), store); err != nil {
+			return nil, err
+		}
+	}
 	all, err := snapshots.Read(dir.SnapshotBase())
 	if err != nil {
 		return nil, err

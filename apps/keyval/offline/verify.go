@@ -13,6 +13,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
+	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -232,12 +234,15 @@ func (v *verifier) restore(s snapshots.File) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	v.checkCluster("snapshot "+s.ID, state.ClusterID())
+	v.checkCluster("snapshot "+s.ID, s.Index, state.ClusterID())
 	return nil
 }
 
 // checkCluster compares a cluster ID found in the data with the marker's.
-func (v *verifier) checkCluster(where, id string) {
+func (v *verifier) checkCluster(where string, index uint64, id string) {
+	if from, recovered := rejoin.ReadRecovery(v.dir); recovered && index <= from.Index {
+		return // it is from the former cluster
+	}
 	if own := v.dir.Marker().ClusterID; id != "" && id != own {
 		v.problem(where, fmt.Sprintf("it belongs to cluster %s, but the marker says %q", id, own),
 			"the marker or the data belongs to another node: restore the right one")
@@ -275,7 +280,7 @@ func (v *verifier) checkLog(ctx context.Context, store logstore.Store) (err erro
 	if v.last == 0 {
 		if m.Member && v.covered == 0 {
 			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker lists this node as a member of cluster %s, but its log is empty", m.ClusterID),
-				"move the log back (never an older copy); otherwise "+fixRejoin)
+				"mount its disk, or move the log back (never an older copy); otherwise "+fixRejoin)
 		}
 		return nil
 	}
@@ -350,7 +355,7 @@ func (v *verifier) checkFounding(index uint64, data []byte) {
 	}
 	for _, c := range commands {
 		if init, ok := c.GetOp().(*pb.Command_InitCluster); ok {
-			v.checkCluster(entryAt(index), init.InitCluster.GetClusterId())
+			v.checkCluster(entryAt(index), index, init.InitCluster.GetClusterId())
 		}
 	}
 }
@@ -364,14 +369,23 @@ func (v *verifier) checkEnd(newest uint64) {
 	}
 }
 
-// checkState compares the stored term and vote with the log.
+// checkState checks that the log is the node's, and compares the stored term and vote with it.
 func (v *verifier) checkState(store logstore.Store) {
 	var err error
 	if v.state, err = migrate.ReadState(store); err != nil {
 		v.problem("term and vote", withoutRemedy(err), fixRejoin)
 		return
 	}
-	if newest := max(v.lastTerm, v.coveredTerm); v.state.Term < newest {
+	err = logcheck.Check(v.dir, v.dir.Path(), store)
+	if refused, ok := errors.AsType[*logcheck.Error](err); ok {
+		v.problem(v.dir.LogDir(), refused.Problem, refused.Remedy())
+		return
+	}
+	if err != nil {
+		v.problem(v.dir.LogDir(), withoutRemedy(err), fixRejoin)
+	}
+	// Without a later entry, the check has found that a recovery or a conversion wrote the snapshot.
+	if newest := max(v.lastTerm, v.coveredTerm); v.state.Term < newest && v.last > v.covered {
 		v.problem("term", fmt.Sprintf("it is %d, but the log or a snapshot has term %d", v.state.Term, newest), fixRejoin)
 	}
 	if v.state.Voted && v.state.VoteTerm > v.state.Term {

@@ -264,7 +264,7 @@ func (s *server) recoverAlone(ctx context.Context) error {
 			others = append(others, m.RaftAddr)
 		}
 	}
-	if len(others) == 0 && len(state.Members) == 1 && state.ClusterID == s.id.clusterID {
+	if len(others) == 0 && len(state.Members) == 1 && state.ClusterID == s.id.clusterID && !s.id.lostLog {
 		return nil
 	}
 	if len(state.Members) == len(others) {

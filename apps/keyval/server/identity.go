@@ -10,7 +10,6 @@ import (
 	mathrand "math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
@@ -43,6 +43,7 @@ type identity struct {
 	snapshots   raft.SnapshotStore
 	transport   rafttransport.Transport
 	stateful    bool // has Raft state from an earlier run
+	lostLog     bool // has only its snapshot, from which it is to be recovered
 	founding    bool // is founding a new cluster
 	joining     bool // is joining an existing cluster
 
@@ -73,11 +74,9 @@ func (s *server) openStorage(context.Context) (err error) {
 	})
 	m := dir.Marker()
 	s.id = identity{nodeID: m.NodeID, logStore: m.LogStore, clusterID: m.ClusterID, incarnation: m.Incarnation, dir: dir}
-	if s.id.store, err = s.openGuarded(dir); err != nil {
+	if err := s.openCheckedLog(dir); err != nil {
 		return err
 	}
-	s.id.closeStore = sync.OnceValue(s.id.store.Close)
-	s.onClose(s.id.closeStore)
 	if s.id.snapshots, err = snapshots.OpenShared(dir.SnapshotBase(), s.log, dir.SetSharedSnapshots); err != nil {
 		return err
 	}
@@ -252,8 +251,7 @@ func (s *server) found() error {
 		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or found another cluster in a new directory", s.cfg.Dir)
 	}
 	if m.Member {
-		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: move it back (never an older copy), or run keyval rejoin %[1]s; if no other member is left, restore a backup into a node with a new directory",
-			s.cfg.Dir, m.ClusterID)
+		return logcheck.Lost(id.dir, s.cfg.Dir)
 	}
 	id.clusterID = rand.Text()
 	return id.dir.SetCluster(id.clusterID)

@@ -289,6 +289,7 @@ func (s *server) open(ctx context.Context) error {
 		s.openTransport,
 		s.announce,
 		s.security.JoinAtStep,
+		s.claimLog,
 		s.openNode,
 		s.security.EnableAuth,
 		s.configure,

@@ -14,6 +14,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/snapshotname"
 )
 
 // File is one snapshot in a data directory, in hashicorp/raft's layout. Raft's own store cannot
@@ -50,7 +52,7 @@ func Read(base string) (all Files, err error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		term, index, ok := parseName(e.Name())
+		term, index, ok := snapshotname.Parse(e.Name())
 		if !ok || !e.IsDir() {
 			continue
 		}

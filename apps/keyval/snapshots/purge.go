@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/snapshotname"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -61,6 +62,6 @@ func (s store) predates(name string, index uint64) bool {
 
 // writtenBefore reports whether a directory or a link is named after a snapshot before index.
 func writtenBefore(name string, index uint64) bool {
-	_, at, ok := parseName(strings.TrimSuffix(strings.TrimSuffix(name, partial), linkSuffix))
+	_, at, ok := snapshotname.Parse(strings.TrimSuffix(strings.TrimSuffix(name, partial), linkSuffix))
 	return ok && at < index
 }

@@ -15,10 +15,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/snapshotname"
 )
 
 // partial is the suffix of a snapshot's directory until the snapshot is complete.
-const partial = ".tmp"
+const partial = snapshotname.Partial
 
 // sink is a snapshot that is being written to dir. When the disk is full, hashicorp/raft leaves the
 // partial snapshot, or removes it but keeps the file open (Cancel and Close in its
@@ -92,7 +93,7 @@ func tidy(dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if _, _, ok := parseName(strings.TrimSuffix(e.Name(), partial)); ok && strings.HasSuffix(e.Name(), partial) {
+		if _, _, ok := snapshotname.Parse(strings.TrimSuffix(e.Name(), partial)); ok && strings.HasSuffix(e.Name(), partial) {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 				return fmt.Errorf("remove a partial snapshot: %w", err)
 			}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/samedir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/snapshotname"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -72,7 +73,7 @@ func (s store) List() ([]*raft.SnapshotMeta, error) {
 	}
 	newest := uint64(0)
 	for _, m := range metas {
-		if term, index, ok := parseName(m.ID); ok {
+		if term, index, ok := snapshotname.Parse(m.ID); ok {
 			m.Term, m.Index = term, index
 		}
 		if p, err := readParts(filepath.Join(s.dir, m.ID)); err == nil && p != nil {
@@ -85,7 +86,7 @@ func (s store) List() ([]*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		if term, index, ok := parseName(e.Name()); ok && e.IsDir() && index > newest {
+		if term, index, ok := snapshotname.Parse(e.Name()); ok && e.IsDir() && index > newest {
 			metas = append(metas, &raft.SnapshotMeta{ID: e.Name(), Term: term, Index: index})
 		}
 	}
@@ -106,7 +107,7 @@ func (s store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", filepath.Join(s.dir, id), err)
 	}
-	term, index, ok := parseName(id)
+	term, index, ok := snapshotname.Parse(id)
 	if ok && (meta.Term != term || meta.Index != index || meta.ID != id) {
 		_ = rc.Close() // nothing was written
 		return nil, nil, fmt.Errorf("%s is damaged: it says that the snapshot is %s, of term %d and index %d",
@@ -164,23 +165,8 @@ func (s store) openParts(id string, p *parts) (*raft.SnapshotMeta, io.ReadCloser
 
 // Newest returns the index of the newest snapshot below base, or 0. That snapshot may be damaged.
 func Newest(base string) (newest uint64, err error) {
-	entries, err := os.ReadDir(filepath.Join(base, "snapshots"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	for _, e := range entries {
-		if _, index, ok := parseName(e.Name()); ok && e.IsDir() {
-			newest = max(newest, index)
-		}
-	}
+	_, newest, err = snapshotname.Newest(filepath.Join(base, "snapshots"))
 	return newest, err
-}
-
-// parseName parses TERM-INDEX-MILLISECONDS, hashicorp/raft's name for a complete snapshot.
-func parseName(name string) (term, index uint64, ok bool) {
-	var at uint64
-	n, err := fmt.Sscanf(name, "%d-%d-%d", &term, &index, &at)
-	return term, index, n == 3 && err == nil && !strings.HasSuffix(name, partial)
 }
 
 // sumFile holds the checksum of a snapshot's metadata. hashicorp/raft checksums only the state, and
@@ -295,7 +281,7 @@ func (s store) reap(keep int) error {
 		return err
 	}
 	for _, e := range entries {
-		if _, index, ok := parseName(e.Name()); ok && e.IsDir() && !kept[e.Name()] && index <= good[0].Index {
+		if _, index, ok := snapshotname.Parse(e.Name()); ok && e.IsDir() && !kept[e.Name()] && index <= good[0].Index {
 			err = errors.Join(err, s.remove(e.Name()))
 		}
 	}

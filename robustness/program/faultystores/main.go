@@ -30,6 +30,7 @@ func main() {
 	p.LogStores["slow"] = openSlow
 	p.LogStores["undeletable"] = openUndeletable
 	p.LogStores["unsynced"] = openUnsynced
+	p.LogStores["volatile"] = func(string, logstore.Options) (logstore.Store, error) { return memstore.New(), nil }
 	addTransports(p.Transports)
 	app.Main(p)
 }

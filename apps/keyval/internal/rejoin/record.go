@@ -17,6 +17,9 @@ type Record struct {
 	RaftAddrs []string `json:"raft_addrs"` // of the other members
 	Link      Link     `json:"link"`
 
+	// Incarnation is the one that had caught up when it wrote the record. Earlier releases omit it.
+	Incarnation uint64 `json:"incarnation,string,omitempty"`
+
 	// ListenHTTP and ListenRaft are the node's own -haddr and -raddr.
 	ListenHTTP string `json:"listen_http,omitempty"`
 	ListenRaft string `json:"listen_raft,omitempty"`

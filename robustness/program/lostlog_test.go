@@ -1,0 +1,259 @@
+//go:build long
+
+package program_test
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+const logIsGone = "its Raft log is gone"
+
+// snapshotted writes until the node has a snapshot. Its files are in home.
+func (n *node) snapshotted(home string) {
+	t := n.c.t
+	t.Helper()
+	await(t, "a snapshot of "+n.id, func() error {
+		n.put("filler", "value")
+		found, err := filepath.Glob(filepath.Join(home, "snapshots", "*[0-9]"))
+		if err == nil && len(found) == 0 {
+			return fs.ErrNotExist
+		}
+		return err
+	})
+}
+
+// moveAway moves a file or directory elsewhere, and returns a function that replaces whatever is then in its place.
+func moveAway(t *testing.T, path string) (back func()) {
+	t.Helper()
+	away := filepath.Join(t.TempDir(), "away")
+	if err := os.Rename(path, away); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		t.Helper()
+		if err := errors.Join(os.RemoveAll(path), os.Rename(away, path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A member without its log does not start, and changes nothing. Once it has rejoined, its old log is refused.
+func TestMemberWithoutItsLog(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(t *testing.T, n *node) (first string){
+		"wal":       func(*testing.T, *node) string { return "" },
+		"unguarded": func(_ *testing.T, n *node) string { n.flags = []string{"-log-store=bolt", "-log-guard=off"}; return "" },
+		"released":  func(t *testing.T, _ *node) string { return buildRelease(t, lastRelease) },
+		"custom": func(t *testing.T, n *node) string {
+			n.flags, n.program = []string{"-log-store=dying:0"}, faultyStores(t)
+			return n.program
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, "", eager...)
+			n := c.node()
+			first := prepare(t, n)
+			program := n.program
+			n.program = first
+			n.start()
+			c.join(n)
+			c.join(n)
+			n.put("user1", "batman")
+			n.snapshotted(n.dir)
+			was := n.incarnation(n)
+			n.term()
+			n.program = program
+
+			log := filepath.Join(n.dir, "log")
+			oldLog := moveAway(t, log)
+			for range 2 { // missing, and then empty
+				before := tree(t, n.dir)
+				n.refusesToStart(1, []string{logIsGone, "mount its disk", "keyval rejoin " + n.dir})
+				if after := tree(t, n.dir); !maps.Equal(before, after) {
+					t.Errorf("the directory changed from %v to %v", before, after)
+				}
+				if err := os.MkdirAll(log, 0o700); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			n.start("-auto-rejoin", "-join", c.leader().haddr)
+			c.members(c.nodes...)
+			c.awaitKey("user1", "batman", n)
+			if n.incarnation(n) == was {
+				t.Errorf("it has kept the incarnation %s", was)
+			}
+
+			n.term()
+			ownLog := moveAway(t, log)
+			oldLog()
+			n.refusesToStart(1, []string{"the Raft log in " + log, "keyval rejoin " + n.dir})
+			ownLog()
+			n.start()
+			c.awaitKey("user1", "batman", n)
+		})
+	}
+}
+
+// Without a snapshot, the node has no state. It returns as a new incarnation.
+func TestMemberWithoutAnyState(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 3, fast...)
+	n, other := c.nodes[0], c.nodes[1]
+	n.put("user1", "batman")
+	for _, flags := range [][]string{{"-join", other.haddr}, {"-auto-rejoin"}} {
+		n.awaitPeers(c.nodes[1:]...)
+		n.term()
+		oldLog := moveAway(t, filepath.Join(n.dir, "log"))
+		n.refusesToStart(1, []string{logIsGone})
+		n.start(flags...)
+		c.members(c.nodes...)
+		c.awaitKey("user1", "batman", n)
+
+		n.term()
+		ownLog := moveAway(t, filepath.Join(n.dir, "log"))
+		oldLog()
+		n.refusesToStart(1, []string{"another incarnation"})
+		ownLog()
+		n.start()
+	}
+}
+
+// The last node continues from its snapshot only if the operator says so, and only once.
+func TestRecoveryWithoutLog(t *testing.T) {
+	t.Parallel()
+	t.Run("keyval recover", func(t *testing.T) {
+		t.Parallel()
+		n := newCluster(t, "", eager...).found()
+		n.recoverWithoutLog(n.dir, func() {
+			succeedsIn(t, n.c.dir, "recover", n.dir)
+			n.start()
+		})
+	})
+	t.Run("force-new-cluster", func(t *testing.T) {
+		t.Parallel()
+		c := etcdCluster(t, "wal", "http")
+		line := c.line
+		c.line = func(n *node) []string { return slices.Concat(frequentSnapshots, line(n)) }
+		n := c.node()
+		c.begin(n)
+		c.oneCluster()
+		n.recoverWithoutLog(filepath.Join(n.dir, "member", "keyval"), func() {
+			n.flags = []string{"--force-new-cluster"}
+			c.begin(n)
+			c.oneCluster()
+		})
+	})
+}
+
+func (n *node) recoverWithoutLog(home string, recoverAndStart func()) {
+	t := n.c.t
+	t.Helper()
+	n.put("user1", "batman")
+	n.snapshotted(home)
+	old := n.mustStatus().ClusterID
+	loseLog := func() {
+		t.Helper()
+		n.term()
+		moveAway(t, filepath.Join(home, "log"))
+		n.refusesToStart(1, []string{logIsGone})
+	}
+	loseLog()
+	recoverAndStart()
+	n.c.awaitKey("user1", "batman", n)
+	n.put("user2", "robin")
+	if n.mustStatus().ClusterID == old {
+		t.Errorf("it has kept the cluster %s", old)
+	}
+	loseLog()
+}
+
+// A custom store that keeps nothing starts from its snapshot, as it always has.
+func TestVolatileCustomStoreRestarts(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "volatile", append([]string{"-log-guard=off"}, eager...)...)
+	c.program = faultyStores(t)
+	n := c.found()
+	n.put("user1", "batman")
+	n.snapshotted(n.dir)
+	n.term()
+	n.start()
+	c.awaitKey("user1", "batman", n)
+	if err := hasLogged(n.process, "acknowledged writes may be lost"); err != nil {
+		t.Error(err)
+	}
+
+	// An unguarded store that does keep its log is not mistaken for one.
+	n = c.found("-log-store=dying:0")
+	n.snapshotted(n.dir)
+	n.term()
+	moveAway(t, filepath.Join(n.dir, "log"))
+	n.refusesToStart(1, []string{logIsGone})
+}
+
+// Each part of a member's directory is removed, emptied, and replaced with another member's. The node either
+// refuses to start, or is the same member as before.
+func TestPartsOfDirectory(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 3, eager...)
+	n, other := c.nodes[1], c.nodes[2]
+	n.put("user1", "batman")
+	n.snapshotted(n.dir)
+	other.snapshotted(other.dir)
+	n.awaitPeers(other)
+	other.awaitPeers(n)
+	other.term()
+	foreign := t.TempDir()
+	if err := os.CopyFS(foreign, os.DirFS(other.dir)); err != nil {
+		t.Fatal(err)
+	}
+	other.start()
+	was := n.incarnation(other)
+	n.term()
+	n.unnamed = true
+	for part, refusals := range map[string][3]string{
+		"log":         {logIsGone, logIsGone, "belongs to node node2"},
+		"keyval.json": {"no keyval.json", "cannot be read", "its keyval.json is that of node node2"},
+		"owner.json":  {},
+		"peers.json":  {},
+		"timeline":    {},
+		"LOCK":        {},
+	} {
+		path, from := filepath.Join(n.dir, part), filepath.Join(foreign, part)
+		changes := [3]func() error{
+			func() error { return nil },
+			func() error { return os.Mkdir(path, 0o700) },
+			func() error { return os.CopyFS(path, os.DirFS(from)) },
+		}
+		if b, err := os.ReadFile(from); err == nil {
+			changes[1] = func() error { return os.WriteFile(path, nil, 0o600) }
+			changes[2] = func() error { return os.WriteFile(path, b, 0o600) }
+		}
+		for i, change := range changes {
+			back := moveAway(t, path)
+			if err := change(); err != nil {
+				t.Fatal(err)
+			}
+			if refusals[i] != "" {
+				n.refusesToStart(1, []string{refusals[i]})
+			} else {
+				n.start()
+				c.awaitKey("user1", "batman", n)
+				n.term()
+			}
+			back()
+		}
+	}
+	n.start()
+	c.members(c.nodes...)
+	if is := n.incarnation(other); is != was {
+		t.Errorf("got the incarnation %s, want %s", is, was)
+	}
+}
