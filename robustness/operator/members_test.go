@@ -5,10 +5,12 @@ package operator
 // This file has the procedures that concern nodes and their directories.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +28,42 @@ func restartAll(c *cluster) { pick(c.rand, c.stop, c.kill)(c.nodes...) }
 func wipeOne(c *cluster) {
 	n, _ := c.split()
 	c.wipe(n)
+}
+
+// loseLog hides the log of a node that has a snapshot, as a disk that is not mounted does. The log returns,
+// either in time or after the node has rejoined.
+func loseLog(c *cluster) {
+	n, _ := c.split()
+	c.await(n.id+" to take a snapshot", func() error {
+		if found, err := filepath.Glob(filepath.Join(n.data, "snapshots", "*[0-9]")); len(found) == 0 {
+			return cmp.Or(err, errors.New("it has none"))
+		}
+		return nil
+	})
+	refuses := func(reason string) (words string) {
+		c.start(n)
+		if words = c.lastWords(n); !strings.Contains(words, reason) {
+			c.fail("%s exited without saying %q: %s", n.id, reason, words)
+		}
+		return words
+	}
+	pick(c.rand, c.stop, c.kill)(n)
+	log, hidden := filepath.Join(n.data, "log"), c.newPath("log")
+	c.record("%s loses its log", n.id)
+	c.must(os.Rename(log, hidden))
+	words := refuses("its Raft log is gone")
+	if c.rand.IntN(2) == 0 {
+		c.must(os.Rename(hidden, log))
+		return
+	}
+	c.rejoin(n, advice("rejoin", words))
+	c.bringUp(c.nodes...)
+	c.stop(n)
+	c.record("the earlier log of %s hides its own", n.id)
+	own := c.newPath("log")
+	c.must(errors.Join(os.Rename(log, own), os.Rename(hidden, log)))
+	refuses("another incarnation")
+	c.must(errors.Join(os.RemoveAll(log), os.Rename(own, log)))
 }
 
 // vanish deletes the directories of running nodes, and returns what each then recommends.

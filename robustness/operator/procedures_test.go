@@ -23,6 +23,7 @@ var procedures = []procedure{
 	{"restart a node", restartOne},
 	{"restart every node at once", restartAll},
 	{"replace a node's disk", wipeOne},
+	{"lose a node's log directory, and find it again", loseLog},
 	{"delete a running node's directory", vanishOne},
 	{"delete every running node's directory", vanishAll},
 	{"remove the wrong member", removeOne},
