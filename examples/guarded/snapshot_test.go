@@ -109,8 +109,9 @@ func TestDeposedLeaderDropsUncommittedEntries(t *testing.T) {
 			a.raft.Apply([]byte("uncommitted"), 0)
 		}
 		connect(all, b, c)
+		next := leader(b, c)
 		for range 80 {
-			must(leader(b, c).Apply([]byte("committed"), 0).Error())
+			must(next.Apply([]byte("committed"), 0).Error())
 		}
 		settle()
 		must(b.raft.Snapshot().Error())

@@ -398,7 +398,7 @@ func (s *session) checkMake(target string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	if target == "test" && !strings.Contains(string(out), "scripts/test.sh quick ''") {
+	if target == "test" && !strings.Contains(string(out), "scripts/test.sh quick 'work'") {
 		return fmt.Errorf("it does not test every module:\n%s", out)
 	}
 	return nil
