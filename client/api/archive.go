@@ -47,8 +47,8 @@ type Archive struct {
 	LastGap time.Time `json:"last_gap,omitzero"`
 	// Error is why the archiver currently fails.
 	Error string `json:"error,omitempty"`
-	// Earlier is the cluster that was archived before a recovery or a rebuild. An [ArchiveStatus] has it only
-	// while this cluster lacks some of its log entries.
+	// Earlier is another history in the archive: that before a recovery, a rebuild or a rollback of the
+	// disks, or that of a clone. An [ArchiveStatus] has it only while this cluster lacks some of its log entries.
 	Earlier EarlierCluster `json:"earlier,omitzero"`
 
 	// Verified is when the archive was last verified, and VerifyError why that failed.
@@ -56,13 +56,17 @@ type Archive struct {
 	VerifyError string    `json:"verify_error,omitempty"`
 }
 
-// EarlierCluster is the end of another cluster's log in an archive.
+// EarlierCluster is the end of a log in an archive, other than the running cluster's. After a rollback, and
+// for a clone, it has the running cluster's id.
 type EarlierCluster struct {
 	ClusterID string `json:"cluster_id"`
+	// Timeline has that log. With it, the archiver says that the cluster lacks some of its entries. Earlier
+	// releases omit it, and leave the comparison to the cluster.
+	Timeline string `json:"timeline,omitempty"`
 	// Revision is that of the state after the last entry, and Time that of the entry.
 	Revision uint64    `json:"revision"`
 	Time     time.Time `json:"time"`
-	// KeptRevision is the revision from which this cluster continued. An archiver omits it.
+	// KeptRevision is the revision from which this cluster continued, if that is known. An archiver omits it.
 	KeptRevision uint64 `json:"kept_revision,omitempty"`
 }
 
@@ -70,7 +74,7 @@ type EarlierCluster struct {
 type ArchiveStatus struct {
 	Archive
 	// Started is the time of the first report. It is zero for an archive that is known only from the restored
-	// backup of another cluster, and is not monitored.
+	// backup of another cluster.
 	Started  time.Time `json:"started"`
 	Warnings []Warning `json:"warnings,omitempty"`
 }

@@ -45,7 +45,7 @@ const (
 	WarningArchiveBehind     = "archive_behind"     // the store has acknowledged nothing recent
 	WarningArchiveFailing    = "archive_failing"    // the archiver reports an error, but is not behind
 	WarningArchiveGap        = "archive_gap"        // a period within the last day cannot be restored
-	WarningArchiveNewer      = "archive_newer"      // it has entries that a recovery or a rebuild has left out
+	WarningArchiveNewer      = "archive_newer"      // it has entries that are not in the cluster's history
 	WarningArchiveUnverified = "archive_unverified" // the last verification failed, or is a week old
 )
 

@@ -16,23 +16,41 @@ const maxArchives = 8
 
 // Archives returns copies of what has been reported about each archive, ordered by name. Like the
 // members, the reports belong to the running cluster, so a restore keeps them. An archive without
-// a start time is known only from the restored backup of another cluster.
+// a start time is known only from the restored backup of another cluster. Its ToMs is the time of
+// the last restore, after which it has nothing of this cluster.
 //
 // A copy has its earlier cluster only if this state lacks some of that cluster's entries.
 func (s *State) Archives() (all []*pb.Archive) {
 	for _, a := range s.currentCluster().archives {
 		a = proto.CloneOf(a)
-		if a.Earlier != nil {
-			s.mu.RLock()
-			kept, lacks := s.lacksEarlier(a)
-			s.mu.RUnlock()
-			if a.Earlier.KeptRevision = kept; !lacks {
-				a.Earlier = nil
-			}
-		}
+		s.completeArchive(a)
 		all = append(all, a)
 	}
 	return all
+}
+
+// completeArchive adds what readers need to the copy of a record.
+func (s *State) completeArchive(a *pb.Archive) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	c := &s.clock
+	if a.GetStartedMs() == 0 && len(c.restores) > 0 {
+		a.ToMs = c.wall(c.restores[len(c.restores)-1].time)
+	}
+	if a.Earlier == nil {
+		return
+	}
+	kept, lacks := s.lacksEarlier(a)
+	// An archiver that names a timeline has compared it, so only a restore since then can have changed that.
+	if id, _, compared := strings.Cut(a.Earlier.GetClusterId(), "/"); compared {
+		lacks = !c.continues(s.cluster, id, mark{a.Earlier.GetRevision(), a.Earlier.GetTimeMs()})
+		if id == s.cluster.id {
+			kept = 0
+		}
+	}
+	if a.Earlier.KeptRevision = kept; !lacks {
+		a.Earlier = nil
+	}
 }
 
 // lacksEarlier reports whether a recovery or a restore within the archive's retention has skipped the end

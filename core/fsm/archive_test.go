@@ -125,7 +125,7 @@ func TestRebuildInheritsArchives(t *testing.T) {
 	l := &limited{State: New(), t: t, now: time.UnixMilli(1_800_000_000_000)}
 	backup := snapshotOf(t, follow(t, New(), command.InitCluster("old"), report))
 	l.restore(backup, false)
-	if got, want := l.Archives(), (&pb.Archive{Name: "a", KeepSeconds: 9, IntervalSeconds: 1}); len(got) != 1 || !proto.Equal(got[0], want) {
+	if got, want := l.Archives(), (&pb.Archive{Name: "a", KeepSeconds: 9, IntervalSeconds: 1, ToMs: l.now.UnixMilli()}); len(got) != 1 || !proto.Equal(got[0], want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	l.must(report)

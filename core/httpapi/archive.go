@@ -88,6 +88,9 @@ func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byt
 	}
 	var earlier *commandpb.EarlierCluster
 	if e := a.Earlier; e.ClusterID != "" {
+		if e.Timeline != "" { // format 11 has no field for it, and no cluster's id has a slash
+			e.ClusterID += "/" + e.Timeline
+		}
 		earlier = &commandpb.EarlierCluster{ClusterId: printable(e.ClusterID), Revision: e.Revision, TimeMs: toMillis(e.Time)}
 	}
 	return proposal{reply: h.sendWritten, command: command.ReportArchive(&commandpb.Archive{
@@ -125,8 +128,11 @@ func (h *Handler) Archives() (all []api.ArchiveStatus) {
 			Verified: fromMillis(a.GetVerifiedMs()), VerifyError: a.GetVerifyError(),
 		}}
 		e := a.GetEarlier()
-		s.Earlier = api.EarlierCluster{ClusterID: e.GetClusterId(), Revision: e.GetRevision(), Time: fromMillis(e.GetTimeMs()), KeptRevision: e.GetKeptRevision()}
-		s.Warnings = archiveWarnings(s, h.opts.Now())
+		s.Earlier = api.EarlierCluster{Revision: e.GetRevision(), Time: fromMillis(e.GetTimeMs()), KeptRevision: e.GetKeptRevision()}
+		s.Earlier.ClusterID, s.Earlier.Timeline, _ = strings.Cut(e.GetClusterId(), "/")
+		if s.Warnings = archiveWarnings(s, h.opts.Now()); s.Started.IsZero() {
+			s.To = time.Time{} // that of the restore, which the archive does not have
+		}
 		all = append(all, s)
 	}
 	return all
@@ -134,13 +140,19 @@ func (h *Handler) Archives() (all []api.ArchiveStatus) {
 
 // archiveWarnings is the one place that judges an archive, for keyval doctor, the alerts and the web page.
 func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
-	if a.Started.IsZero() {
-		return nil
-	}
 	warn := func(code, format string, args ...any) {
 		all = append(all, api.Warning{Code: code, Message: "the archive " + a.Name + " " + fmt.Sprintf(format, args...)})
 	}
 	age := func(t time.Time) time.Duration { return max(0, now.Sub(cmp.Or(t, a.Started))).Round(time.Second) }
+	if a.Started.IsZero() {
+		if !a.To.IsZero() && age(a.To) > maxArchiveLag {
+			warn(api.WarningArchiveBehind, "has had no archiver since this cluster was restored %v ago: if this is a copy for tests, run keyval archive forget, and start no archiver", age(a.To))
+		}
+		if a.VerifyError != "" {
+			warn(api.WarningArchiveUnverified, "failed its last verification: %s", a.VerifyError)
+		}
+		return all
+	}
 	cause := ""
 	if a.Error != "" {
 		cause = "; its archiver last reported: " + a.Error
@@ -156,10 +168,8 @@ func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
 	if !a.LastGap.IsZero() && age(a.LastGap) < recentGap {
 		warn(api.WarningArchiveGap, "has a gap that ended %v ago", age(a.LastGap))
 	}
-	if e := a.Earlier; e.Revision > e.KeptRevision {
-		warn(api.WarningArchiveNewer, "has writes that this cluster lacks: cluster %s reached r%d, but this one continued from r%d", e.ClusterID, e.Revision, e.KeptRevision)
-	} else if e.ClusterID != "" {
-		warn(api.WarningArchiveNewer, "has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings; only a restore with -access applies revocations", e.ClusterID)
+	if a.Earlier.ClusterID != "" {
+		warn(api.WarningArchiveNewer, "%s", describeLacking(a.Earlier))
 	}
 	if a.VerifyError != "" {
 		warn(api.WarningArchiveUnverified, "failed its last verification: %s", a.VerifyError)
@@ -167,4 +177,20 @@ func archiveWarnings(a api.ArchiveStatus, now time.Time) (all []api.Warning) {
 		warn(api.WarningArchiveUnverified, "has not been verified for %d days", age(a.Verified)/(24*time.Hour))
 	}
 	return all
+}
+
+// describeLacking says what an archive has beyond the cluster's history.
+func describeLacking(e api.EarlierCluster) string {
+	where := ""
+	if e.Timeline != "" {
+		where = "; its timeline is " + e.Timeline
+	}
+	switch {
+	case e.Timeline != "" && e.KeptRevision == 0:
+		return fmt.Sprintf("has writes or other log entries that this cluster lacks: the timeline %s of cluster %s reached r%d at %s; the members' disks were lost or rolled back, or a copy of the cluster writes to this archive",
+			e.Timeline, e.ClusterID, e.Revision, e.Time.Format(time.RFC3339))
+	case e.Revision > e.KeptRevision:
+		return fmt.Sprintf("has writes that this cluster lacks: cluster %s reached r%d, but this one continued from r%d%s", e.ClusterID, e.Revision, e.KeptRevision, where)
+	}
+	return fmt.Sprintf("has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings; only a restore with -access applies revocations%s", e.ClusterID, where)
 }

@@ -261,6 +261,16 @@ groups:
           description: "The archive {{ $labels.archive }} cannot restore a period within the last day."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivegap
 
+      - alert: KeyvalArchiveNewer
+        expr: |
+          cluster:keyval_archive_warning:leader{code="archive_newer"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A keyval cluster lacks log entries that its continuous backup has
+          description: "The archive {{ $labels.archive }} has writes or revocations that are not in the cluster's history."
+          runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivenewer
+
       - alert: KeyvalArchiveUnverified
         expr: |
           cluster:keyval_archive_warning:leader{code="archive_unverified"}

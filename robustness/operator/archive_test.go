@@ -5,9 +5,11 @@ package operator
 // This file has the procedures that use an archive.
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strings"
 
@@ -133,18 +135,139 @@ func recoverBehindArchive(c *cluster) {
 	plan := c.succeed("keyval recover %s", n.data).output
 	c.succeed("%s", advice("archive list", plan))
 	c.bringUp(c.nodes...)
-	warns := func(code string) bool { return strings.Contains(c.run("keyval doctor -o json").output, `"`+code) }
-	c.await("keyval doctor to name the archive", func() error {
-		if !warns("archive-newer") {
-			return errors.New("it does not")
-		}
-		return nil
-	})
+	c.awaitNewer(dir)
 	c.replaced(c.keysThrough(math.MaxUint64), c.number(restoredAt, c.succeed("%s", advice("restore", plan))))
 	clear(c.announced) // the archive has the revocation too
-	if warns("archive-") {
+	if len(c.archiveFindings(dir)) > 0 {
 		c.fail("keyval doctor still warns after the archive was restored")
 	}
 	archiver.Stop(patience)
+	c.succeed("keyval archive forget %s", dir)
+}
+
+// archiveFindings returns the messages of keyval doctor about an archive, by their codes.
+func (c *cluster) archiveFindings(dir string) map[string]string {
+	var report struct {
+		Findings []struct{ Code, Message string }
+	}
+	output := c.run("keyval doctor -o json").output
+	c.must(json.NewDecoder(strings.NewReader(output[max(0, strings.Index(output, "{")):])).Decode(&report))
+	found := map[string]string{}
+	for _, f := range report.Findings {
+		if strings.Contains(f.Message, dir+" ") {
+			found[f.Code] = f.Message
+		}
+	}
+	return found
+}
+
+// awaitNewer returns the timeline that keyval doctor names because the cluster lacks its entries.
+func (c *cluster) awaitNewer(dir string) (timeline string) {
+	c.await("keyval doctor to name a timeline", func() error {
+		findings := c.archiveFindings(dir)
+		if timeline = find(`timeline (?:is )?(\d+T[\w-]+)`, findings["archive-newer"]); timeline == "" {
+			return fmt.Errorf("it reports %v", findings)
+		}
+		return nil
+	})
+	return timeline
+}
+
+// snapshotDisks stops the cluster, and returns a copy of each node's disk.
+func (c *cluster) snapshotDisks() map[*node]string {
+	c.pause()
+	c.stop(c.nodes...)
+	copies := map[*node]string{}
+	for _, n := range c.nodes {
+		copies[n] = c.newPath("disk")
+		c.record("%s is copied to %s", n.id, copies[n])
+		c.must(os.CopyFS(copies[n], os.DirFS(n.data)))
+	}
+	return copies
+}
+
+// swapDisks restarts the cluster on other disks. Their paths then hold the disks that it had.
+func (c *cluster) swapDisks(disks map[*node]string) {
+	c.kill(c.nodes...)
+	for n, other := range disks {
+		c.record("%s swaps its disk with %s", n.id, other)
+		c.must(errors.Join(os.Rename(n.data, other+".old"), os.Rename(other, n.data), os.Rename(other+".old", other)))
+	}
+	c.bringUp(c.nodes...)
+}
+
+// rollBackBehindArchive returns all disks to snapshots. The timeline that keyval doctor names must have every
+// write and revocation since then.
+func rollBackBehindArchive(c *cluster) {
+	dir, archiver := c.startArchiver()
+	defer archiver.Kill()
+	snapshots := c.snapshotDisks()
+	c.bringUp(c.nodes...)
+	c.replaceAdmin()
+	c.resume()
+	c.awaitWrites()
+	c.pause()
+	c.awaitArchived(dir, c.acknowledged())
+	c.swapDisks(snapshots)
+	timeline := c.awaitNewer(dir)
+	c.refuse("lacks", "keyval archive verify %s", dir)
+	c.refuse("-timeline", "keyval restore -archive %s", dir)
+	if r := c.succeed("keyval restore -dry-run -archive %s -timeline %s", dir, timeline); c.secured && !strings.Contains(r.output, "without -access") {
+		c.fail("want a warning of the revocations, but %v", r)
+	}
+	restored := c.succeed("keyval restore -access -no-save -archive %s -timeline %s", dir, timeline)
+	c.replaced(c.keysThrough(math.MaxUint64), c.number(restoredAt, restored))
+	clear(c.announced) // the archive has the revocation too
+	c.await("the warning to end", func() error {
+		if message := c.archiveFindings(dir)["archive-newer"]; message != "" {
+			return errors.New(message)
+		}
+		return nil
+	})
+	c.succeed("keyval archive verify %s", dir)
+	if c.secured {
+		c.refuse("not compared with the cluster", "env KEYVAL_TOKEN=%s keyval archive verify %s", c.admins[len(c.admins)-2].token, dir)
+	}
+	archiver.Stop(patience)
+	c.succeed("keyval archive forget %s", dir)
+}
+
+// archiveClone lets a clone with test data write to the archive. It runs at the original's addresses while that
+// is stopped, as it would in a network of its own.
+func archiveClone(c *cluster) {
+	dir, archiver := c.startArchiver()
+	disks := c.snapshotDisks()
+	c.bringUp(c.nodes...)
+	c.resume()
+	floor, _ := c.archivedMoment(dir)
+	c.pause()
+	archiver.Stop(patience)
+
+	c.swapDisks(disks)
+	var revision uint64
+	for i := 0; revision <= c.acknowledged(); i++ { // until it looks newer
+		revision = c.number(`revision (\d+)`, c.succeed("keyval put %stest%d x", dataPrefix, i))
+	}
+	archiver = c.archiveTo(dir)
+	original := c.awaitNewer(dir)
+	c.awaitArchived(dir, revision)
+	archiver.Stop(patience)
+
+	c.swapDisks(disks)
+	path := c.newPath("backup")
+	c.refuse("-timeline", "keyval backup -archive %s %s", dir, path)
+	c.refuse("lacks", "keyval archive verify %s", dir)
+	c.succeed("keyval backup -archive %s -timeline %s %s", dir, original, path)
+	c.backedUp(path, floor)
+	archiver = c.archiveTo(dir)
+	defer archiver.Kill()
+	if clone := c.awaitNewer(dir); clone == original {
+		c.fail("keyval doctor names the cluster's own timeline %s", original)
+	}
+	archiver.Stop(patience)
+	r := c.succeed("keyval archive verify -accept-loss %s", dir)
+	if clone := find(`accepted the loss .* timeline (\S+)`, r.output); clone == "" || strings.Contains(r.output, "verified the timeline "+clone) {
+		c.fail("want the original's history, but %v", r)
+	}
 	c.succeed("keyval archive forget %s", dir)
 }

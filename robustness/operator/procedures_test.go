@@ -42,4 +42,6 @@ var procedures = []procedure{
 	{"lose every disk while the archiver runs, and restore its archive", rebuildFromArchive},
 	{"delete all keys, and revert them from an archive", revertFromArchive},
 	{"recover a node that is behind the archive", recoverBehindArchive},
+	{"roll back every disk while the archiver runs, and restore its archive", rollBackBehindArchive},
+	{"let a clone archive into the same place", archiveClone},
 }

@@ -136,6 +136,51 @@ func TestArchiveCommands(t *testing.T) {
 	)
 }
 
+func TestVerificationThatCannotRunHasFailed(t *testing.T) {
+	node := serveInMemory(t)
+	dir := archived(t, node, nil, "put a 1")
+	play(t, node,
+		step{"archive verify -identity missing.key " + dir, "exit code 2"},
+		step{"status -o json", `"verify_error":"[^"]*missing.key`},
+	)
+}
+
+func TestClusterRestoredFromArchiveExpectsArchiver(t *testing.T) {
+	node, rebuilt := serveInMemory(t), serveInMemory(t)
+	play(t, node, step{"put a 1", ""})
+	dir := archived(t, node, nil, "put a 2")
+	play(t, rebuilt,
+		step{"history", ""},
+		step{"restore -at r1 -archive " + dir, "restored 1 key"}, // the base may precede the first report
+		step{"status -o json", `"archives":.."name":`},
+		step{"archive verify " + dir, "only other clusters.*copy for tests, run keyval archive forget.*\nexit code 1"},
+	)
+	resp, err := http.Get("http://" + rebuilt.HTTPAddr + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // it is only read
+	if metrics, _ := io.ReadAll(resp.Body); !strings.Contains(string(metrics), "\nkeyval_archive_warning{") {
+		t.Error("the metrics have no warning about the archive")
+	}
+	play(t, rebuilt, step{"archive forget " + dir, "no longer monitors"})
+	if notes, _ := filepath.Glob(strings.Trim(dir, "'") + "/*/*/0-chosen_*"); len(notes) != 1 {
+		t.Errorf("got the notes %q, want one of the chosen revision", notes)
+	}
+}
+
+func TestPurgeSaysThatPruningWaits(t *testing.T) {
+	node := serveInMemory(t)
+	playAll(t, node, "history", "put a 1", "put a 2")
+	const report = `{"name":"/a","keep_seconds":60,"earlier":{"cluster_id":"lost","timeline":"T","revision":9}}`
+	resp, err := http.Post("http://"+node.HTTPAddr+"/archives", "application/json", strings.NewReader(report))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	play(t, node, step{"purge a", "its pruning waits.*-accept-loss"})
+}
+
 // printedCommand runs a dry run, and returns the command that applies it.
 func printedCommand(t *testing.T, node server.Config, dryRun step) string {
 	t.Helper()

@@ -39,7 +39,8 @@ type Archive struct {
 	unlisted   map[*folder]error      // folders that may only seem empty
 	reported   map[string]api.Archive // by cluster
 	timelines  []*timeline
-	spans      []*span // of all timelines, in the order in which they end
+	spans      []*span     // of all timelines, in the order in which they end
+	compared   *comparison // nil before Compare
 }
 
 // Open lists an archive. The identities are needed only to read encrypted objects.
@@ -122,6 +123,7 @@ func (a *Archive) findTimelines() {
 			}
 		}
 	}
+	a.markLacked()
 	markAhead(a.spans)
 	slices.SortStableFunc(a.spans, func(a, b *span) int { return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.last, b.last)) })
 }
@@ -148,8 +150,9 @@ type span struct {
 	bases, segments []*object // likewise
 	eras            []*era    // from the first base on
 	after, last     uint64
-	revision, until int64   // at last
-	ahead           periods // what a wrong clock showed at its end, after until
+	revision, until int64       // at last
+	ahead           periods     // what a wrong clock showed at its end, after until
+	lackedBy        []*timeline // whose archivers found that their cluster's log lacks its end
 }
 
 func (t *timeline) split() (spans []*span) {

@@ -116,8 +116,7 @@ func (a *archiver) begin(ctx context.Context) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.status.begin(head.ClusterID)
-	a.status.noteEarlier(listed)
+	a.status.begin(head.ClusterID, listed.reported[head.ClusterID].Earlier)
 	if a.settings == (settings{}) {
 		if err := a.configure(listed, head.ClusterID); err != nil {
 			return nil, err
@@ -173,14 +172,19 @@ func (a *archiver) configure(listed *Archive, cluster string) error {
 	return nil
 }
 
-// resume returns a run that continues the cluster's newest timeline if it can.
+// resume returns a run that continues the newest timeline whose end the cluster has. A newer one may be a clone's.
 func (a *archiver) resume(ctx context.Context, listed *Archive, cluster string) (*run, error) {
 	f := &folder{cluster: cluster, id: folderID(time.Now().UTC().Format(runTimeLayout)+"-"+rand.Text()[:6], 0)}
 	if parseFolder(f.name()) == nil {
 		return nil, fmt.Errorf("the cluster's id %q cannot be the name of a folder", f.cluster)
 	}
-	if spans := filter(listed.spansOf(f.cluster), func(s *span) bool { return len(s.segments) > 0 }); len(spans) > 0 {
-		s := spans[len(spans)-1]
+	var gap []any
+	tried := map[*timeline]bool{}
+	for _, s := range slices.Backward(listed.spansOf(f.cluster)) {
+		if len(s.segments) == 0 || tried[s.timeline] {
+			continue
+		}
+		tried[s.timeline] = true
 		tip := *s.segments[len(s.segments)-1]
 		_, err := a.readAfter(ctx, f.cluster, tip.last, tip.hash)
 		if err == nil {
@@ -191,7 +195,12 @@ func (a *archiver) resume(ctx context.Context, listed *Archive, cluster string) 
 		if !errors.Is(err, errDiscontinued) {
 			return nil, err
 		}
-		a.Logger.Warn("the archive has a gap until the next base", "since", time.UnixMilli(s.until), "error", err)
+		if gap == nil {
+			gap = []any{"since", time.UnixMilli(s.until), "error", err}
+		}
+	}
+	if gap != nil {
+		a.Logger.Warn("the archive has a gap until the next base", gap...)
 	}
 	// The listing may have taken longer than the members keep an entry.
 	head, err := a.readLog(ctx, 0)

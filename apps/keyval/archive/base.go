@@ -58,7 +58,8 @@ func (r *run) maintain(ctx, grace context.Context) {
 		}
 		before := clock
 		clock = r.stored.Load().lastTime
-		if r.status.verified.Swap(false) || surveys.due() || wentBack(before, clock) || r.shortened(ctx) {
+		rechecks := r.status.verified.Swap(false) || len(r.verdicts) > 0 && r.restored.Load()
+		if rechecks || surveys.due() || wentBack(before, clock) || r.shortened(ctx) {
 			survey(ctx)
 		}
 		if !bases.due() || !r.needsBase(base) {
@@ -166,17 +167,26 @@ func spoolError(err error) error {
 }
 
 // downloadBase writes a backup, and checks it meanwhile.
-func (r *run) downloadBase(ctx context.Context, w io.Writer) (fsm.Description, error) {
+func (r *run) downloadBase(ctx context.Context, w io.Writer) (d fsm.Description, err error) {
+	err = streamBase(ctx, r.cluster, w, func(base io.Reader) (err error) {
+		d, err = fsm.Describe(base)
+		return err
+	})
+	return d, err
+}
+
+// streamBase passes a backup to both a writer and a parser.
+func streamBase(ctx context.Context, c Cluster, w io.Writer, parse func(io.Reader) error) error {
 	from, to := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := r.cluster.LogBase(ctx, io.MultiWriter(w, to))
+		err := c.LogBase(ctx, io.MultiWriter(w, to))
 		_ = to.CloseWithError(err) // always returns nil
 		done <- err
 	}()
-	d, err := fsm.Describe(from)
+	err := parse(from)
 	_ = from.CloseWithError(err) // likewise
-	return d, cmp.Or(<-done, err)
+	return cmp.Or(<-done, err)
 }
 
 // awaitStored reports whether the run has stored the entries up to an index before it ended.

@@ -103,6 +103,9 @@ func markAhead(spans []*span) {
 			if s.until <= began+minLeap || s.last >= next.after || s.timeline.cluster != next.timeline.cluster {
 				continue
 			}
+			if s.differsFrom(next) { // the clock was right, and next is a clone
+				continue
+			}
 			own := s.objects[0].folder.started()
 			if archiverAhead := started <= now && now < own; own > started && !archiverAhead {
 				continue

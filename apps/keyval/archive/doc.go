@@ -22,6 +22,16 @@
 // running archiver know of it, and it is neither listed, given up nor expired. That is computed from each
 // listing, so a loss ends when its objects return.
 //
+// # Histories
+//
+// Rolled-back disks and clones keep the cluster's id, and a rebuild changes it. So each survey and each
+// verification compares the ends of the other timelines with the running cluster. An end is the cluster's own if
+// its log has that entry. If the log begins later, the names decide, and then the times of the revisions in a
+// backup. A backup also shows whether a restore or a recovery has continued from that end.
+//
+// An end that the cluster lacks is reported, and stops all automatic pruning until a note settles it. The
+// archiver also notes it as foreign, so that a reader without a cluster does not take a fork for a gap.
+//
 // # Invariants
 //
 //   - A run stores its segments in order, so a crash leaves no hole.

@@ -4,47 +4,76 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"time"
+	"fmt"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// earlier returns the end of the cluster that another has replaced, or the zero value. Of several, it is
-// the one with the highest revision: each recovery raises the revision, and an empty cluster in between has
-// a low one.
-func (a *Archive) earlier(cluster string) api.EarlierCluster {
-	spans := filter(a.spans, func(s *span) bool { return s.timeline.cluster != cluster && len(s.bases) > 0 })
-	if len(spans) == 0 {
-		return api.EarlierCluster{}
+// compareHistory compares a listing with the history of the run's cluster. Verdicts may be nil.
+func (r *run) compareHistory(ctx context.Context, listed *Archive, verdicts map[entryID]bool) (*comparison, error) {
+	f := r.start.folder
+	if len(filter(listed.timelines, func(t *timeline) bool { return t.id() != f.run() })) == 0 {
+		return &comparison{cluster: f.cluster}, nil
 	}
-	s := slices.MaxFunc(spans, func(a, b *span) int {
-		return cmp.Or(cmp.Compare(a.lastRevision(), b.lastRevision()), cmp.Compare(a.last, b.last))
-	})
-	base := s.bases[len(s.bases)-1]
-	last := base.until
-	for _, o := range s.segments {
-		if o.last > base.last {
-			last = cmp.Or(o.lastTime, last) // until also advances while the cluster is idle
+	c, err := (&comparer{Archive: listed, source: r.cluster, keep: r.settings.keep, writer: f.run(), verdicts: verdicts}).run(ctx)
+	if err == nil && c.cluster != f.cluster {
+		return nil, fmt.Errorf("the cluster %s answers instead of %s", c.cluster, f.cluster)
+	}
+	return c, err
+}
+
+// surveyHistory reports what the cluster lacks of the archive, and notes what later readers must know. It
+// returns false if the archive may have the only copy of some entries, and so must not be pruned.
+func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder) (mayPrune bool, err error) {
+	if r.restored.Swap(false) {
+		clear(r.verdicts)
+	}
+	c, err := r.compareHistory(ctx, listed, r.verdicts)
+	if err != nil {
+		return false, err
+	}
+	r.status.setEarlier(c.worst(), c.err())
+	var notes []note
+	for _, s := range c.foreign {
+		if s.timeline.cluster == c.cluster {
+			notes = append(notes, s.end().note(noteForeign))
 		}
 	}
-	return api.EarlierCluster{ClusterID: s.timeline.cluster, Revision: uint64(s.lastRevision()), Time: time.UnixMilli(last)}
+	for _, s := range c.lacking {
+		notes = append(notes, s.end().note(noteForeign))
+	}
+	err = cmp.Or(listed.folders[current.key()], &current).addNotes(ctx, r.store, notes...)
+	for _, s := range c.settled {
+		if err == nil {
+			err = s.settle(ctx, r.store)
+		}
+	}
+	return len(c.lacking) == 0, err
 }
 
-// noteEarlier adds the earlier cluster to the reports. Only the members know whether they have its writes.
-func (s *status) noteEarlier(listed *Archive) {
+// setEarlier notes the end of a history that the cluster lacks, or the zero value.
+func (s *status) setEarlier(e api.EarlierCluster, lacking error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.report.Earlier = listed.earlier(s.cluster)
+	changed := e.Timeline != s.report.Earlier.Timeline
+	s.report.Earlier = e
+	s.mu.Unlock()
+	if changed && lacking != nil {
+		s.log.Error("pruning waits", "error", lacking)
+	}
 }
 
-// sendReport omits the earlier cluster if the leader's release does not know that field.
+// sendReport omits what the leader's release does not know: the timeline, or the whole earlier cluster.
 func sendReport(ctx context.Context, c Cluster, report api.Archive) error {
 	err := c.ReportArchive(ctx, report)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "unknown_field" {
+	refused, ok := errors.AsType[*client.Error](err)
+	switch {
+	case !ok || refused.Code != "unknown_field" || report.Earlier.ClusterID == "":
+		return err
+	case report.Earlier.Timeline != "":
+		report.Earlier.Timeline = ""
+	default:
 		report.Earlier = api.EarlierCluster{}
-		return c.ReportArchive(ctx, report)
 	}
-	return err
+	return sendReport(ctx, c, report)
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,55 @@ func TestReportsEarlierCluster(t *testing.T) {
 		time.Sleep(2 * surveyEvery)
 		if got := c.reported().Earlier; got.ClusterID != "" {
 			t.Errorf("after its folder was deleted: got %+v, want none", got)
+		}
+	})
+}
+
+// format11Cluster runs a release whose earlier clusters have no timeline.
+type format11Cluster struct{ *fakeCluster }
+
+func (c format11Cluster) ReportArchive(ctx context.Context, report api.Archive) error {
+	if report.Earlier.Timeline != "" {
+		return &client.Error{Problem: api.Problem{Status: 400, Code: "unknown_field"}}
+	}
+	return c.fakeCluster.ReportArchive(ctx, report)
+}
+
+func TestLastReleaseGetsEarlierCluster(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		archiveWrites(t, lost, s, Options{}, 1)
+		c := format11Cluster{newCluster("NEW")}
+		if start(t, c, s, Options{}); c.reported().Earlier.ClusterID != "ONE" {
+			t.Errorf("got the report %+v, want one about ONE", c.reported())
+		}
+	})
+}
+
+// recordingCluster notes the earlier cluster of each report.
+type recordingCluster struct {
+	*fakeCluster
+	earlier *[]string
+}
+
+func (c recordingCluster) ReportArchive(ctx context.Context, report api.Archive) error {
+	c.with(func() { *c.earlier = append(*c.earlier, report.Earlier.ClusterID) })
+	return c.fakeCluster.ReportArchive(ctx, report)
+}
+
+// Members may keep what an earlier release has reported, unless a report names no cluster. Any other such
+// report would interrupt the alert.
+func TestOnlyEarlierReleasesReportIsCleared(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		archiveWrites(t, lost, s, Options{}, 1)
+		c := recordingCluster{newCluster("NEW"), new([]string)}
+		c.report.Earlier.ClusterID = "OLD"
+		for _, want := range []bool{true, false} {
+			*c.earlier = nil
+			stop := start(t, c, s, Options{})
+			time.Sleep(2 * reportEvery)
+			if must(0, stop()); slices.Contains(*c.earlier, "") != want || c.reported().Earlier.ClusterID != "ONE" {
+				t.Errorf("got reports about %q, want one without a cluster: %t", *c.earlier, want)
+			}
 		}
 	})
 }

@@ -17,7 +17,7 @@ func (a *Archive) Expect(cluster string, reported api.Archive) {
 }
 
 // AcceptLoss records that the missing restore points for which [Archive.Verify] fails are no longer expected.
-// It describes each lost period.
+// After [Archive.Compare], it also gives up the entries that the cluster lacks. It describes each loss.
 func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []string, err error) {
 	for _, head := range a.checkedHeads(timeline) {
 		lost := a.lost(head.cluster)
@@ -26,6 +26,18 @@ func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []s
 		}
 		for _, p := range lost {
 			accepted = append(accepted, p.String())
+		}
+	}
+	if c := a.compared; c != nil {
+		for _, s := range slices.Clone(c.lacking) {
+			if timeline != c.cluster && !slices.Contains(a.spansOf(timeline), s) {
+				continue
+			}
+			if err := s.settle(ctx, a.store); err != nil {
+				return accepted, err
+			}
+			c.lacking = slices.DeleteFunc(c.lacking, func(other *span) bool { return other == s })
+			accepted = append(accepted, "in "+describeEnd(s.report()))
 		}
 	}
 	return accepted, nil
@@ -143,7 +155,8 @@ func (a *Archive) silentlyPruned(cluster string) (pruned periods) {
 			pruned = pruned.with(period{n.values[0], base.until - 1})
 		}
 	}
-	if base.folder.isWholeRun() && len(base.folder.notes) == 0 { // there may never have been notes
+	fromArchiver := func(n note) bool { return n.kind != noteSettled && n.kind != noteChosen }
+	if base.folder.isWholeRun() && !slices.ContainsFunc(base.folder.notes, fromArchiver) { // there may never have been notes
 		return pruned.with(earlierThan(base.until))
 	}
 	return pruned

@@ -24,6 +24,11 @@ const (
 	noteHeld     noteKind = "held"     // this period could be restored
 	noteReleased noteKind = "released" // this period was pruned, or its loss was accepted
 	noteFuture   noteKind = "future"   // the cluster's clock leapt to this time, ahead of the archiver's
+
+	noteCompared noteKind = "compared" // the archiver compares histories, which earlier releases did not
+	noteForeign  noteKind = "foreign"  // this entry ended another timeline, and is not in this folder's history
+	noteSettled  noteKind = "settled"  // a cluster had this timeline up to this entry, or its loss was accepted
+	noteChosen   noteKind = "chosen"   // instead of this last entry, a user has chosen this revision and time
 )
 
 // notePrefix sorts before all objects, and so before their delete markers.

@@ -58,7 +58,7 @@ func (a *Archive) planPruning(cluster string, before time.Time, full bool) *Prun
 	var remaining []*span
 	kept := map[*object]bool{} // false for a remnant
 	for i, t := range timelines {
-		if i < len(timelines)-1 && !t.reaches(horizon) {
+		if writtenLast := i == len(timelines)-1 && !a.isAbandoned(t); !writtenLast && !t.reaches(horizon) {
 			continue
 		}
 		if anchors[i].base {

@@ -14,7 +14,7 @@ import (
 
 func TestRetention(t *testing.T) {
 	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
-		archiveWrites(t, newCluster("OTHER"), s, Options{}, 2)
+		archiveWrites(t, newCluster("OTHER"), s, Options{}, 0)
 		s.objects["ONE/notes/readme.txt"] = nil
 		foreign := s.names("")
 		c.poll = 10 * time.Minute
@@ -183,7 +183,7 @@ func TestFullStoreIsPrunedFirst(t *testing.T) {
 				c.write(1, time.Second)
 				archiveWrites(t, c, b, Options{}, 1)
 				wantAll(t, s.open(), c, inWindow)
-				if wantLoss(t, c, s, false); c.bases != 4 || len(s.names(".base")) != tt.left {
+				if wantLoss(t, c, s, false); !tt.gap && c.bases != 4 || len(s.names(".base")) != tt.left {
 					t.Errorf("got %q, want %d bases", s.names(".base"), tt.left)
 				}
 			})

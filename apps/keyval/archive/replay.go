@@ -62,7 +62,7 @@ func (a *Archive) Restore(ctx context.Context, t Target) (Restored, error) {
 	return s.result(), a.explain(first, damaged...)
 }
 
-var errOnlyOthers = errors.New("the archive has only other clusters, which may have writes that this one is missing: start the archiver, verify again, and run keyval doctor")
+var errOnlyOthers = errors.New("the archive has only other clusters or histories, which may have writes that this one is missing: start the archiver, verify again, and run keyval doctor; if this cluster is a copy for tests, run keyval archive forget instead")
 
 // verifiedPeriod lets nightly verifications overlap, even if their times vary.
 const verifiedPeriod = 26 * time.Hour
@@ -71,11 +71,18 @@ const verifiedPeriod = 26 * time.Hour
 // later base equals the replayed state. After damage it continues at the next base, and reports the newest damage.
 // It fails if the cluster has lost restore points of any age, until they expire or [Archive.AcceptLoss] is called.
 // Without a timeline, or for the cluster given to [Archive.Expect], the losses of all clusters count.
+// Of histories that differ, it checks that of the cluster given to [Archive.Compare], or asks for a timeline.
 func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restored, error) {
 	heads := a.checkedHeads(timeline)
-	if spans := a.spansOf(timeline); len(spans) > 0 {
+	spans, lacking, err := a.verifiable(timeline)
+	switch {
+	case err != nil:
+		return Restored{}, withRanges(err, a.spansOf(timeline))
+	case len(spans) > 0:
 		timeline = spans[len(spans)-1].timeline.id()
-	} else if len(heads) > 0 {
+	case lacking != nil && len(a.spansOf(timeline)) > 0:
+		return Restored{}, withRanges(lacking, a.spans)
+	case len(heads) > 0:
 		return Restored{}, withRanges(errOnlyOthers, a.spans)
 	}
 	s, err := a.choose(ctx, Target{Timeline: timeline})
@@ -98,7 +105,35 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 			return s.result(), withRanges(err, a.spans)
 		}
 	}
+	if lacking != nil {
+		return s.result(), withRanges(lacking, a.spans)
+	}
 	return r, nil
+}
+
+// verifiable returns the spans of a timeline or a cluster that belong to one history, and what the running
+// cluster lacks.
+func (a *Archive) verifiable(id string) (spans []*span, lacking, err error) {
+	all := a.spansOf(id)
+	if c := a.compared; c != nil && c.cluster == id {
+		return filter(all, func(s *span) bool { return !slices.Contains(c.foreign, s) }), c.err(), nil
+	}
+	givenUp := func(s *span) bool {
+		return s.isSettled() && slices.ContainsFunc(all, func(other *span) bool { return slices.Contains(s.lackedBy, other.timeline) })
+	}
+	if spans = slices.DeleteFunc(slices.Clone(all), givenUp); len(spans) == 0 {
+		spans = all
+	}
+	for _, s := range spans {
+		newest := spans[len(spans)-1]
+		if _, running := a.reported[newest.timeline.cluster]; running && s.timeline.cluster != newest.timeline.cluster {
+			continue
+		}
+		if s.differsFrom(newest) || s.ranBeside(newest) {
+			return nil, nil, errors.New("the archive has histories that differ: choose one with -timeline, or let verify reach the cluster")
+		}
+	}
+	return spans, nil, nil
 }
 
 // replayAll replays from each base to the next, and explains the last error.

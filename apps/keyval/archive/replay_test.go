@@ -86,7 +86,9 @@ func TestCopyAtSameIndexBeginsTimeline(t *testing.T) {
 		copied := c.copyAt(2)
 		copied.write(3, time.Second)
 		archiveWrites(t, copied, s, Options{}, 2)
-		wantAll(t, s.open(), copied, 5)
+		wantState(t, s.open(), Target{Timeline: s.open().Ranges()[1].Timeline}, copied, len(copied.log))
+		wantState(t, s.open(), Target{Time: copied.times[5]}, copied, 6)
+		wantRefusal(t, s.open(), Target{}, "choose one of 2 timelines")
 	})
 }
 

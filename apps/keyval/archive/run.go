@@ -43,6 +43,9 @@ type run struct {
 	lookedAt     time.Time // for that base
 	restorableTo int64     // the end of the run at the last survey, or 0 if it lacked a base
 	large        bool      // it found more than manyFolders
+	verdicts     map[entryID]bool
+
+	restored atomic.Bool // the log has had a restore since the last survey, which outdates the verdicts
 
 	batches chan api.Log
 	queue   chan segment
@@ -69,7 +72,7 @@ func (s segment) weight() int64 { return min(int64(len(s.data)), queueBytes) }
 
 func (a *archiver) newRun(start object, baseDue time.Time) *run {
 	return &run{
-		archiver: a, start: start, baseDue: baseDue,
+		archiver: a, start: start, baseDue: baseDue, verdicts: map[entryID]bool{},
 		batches: make(chan api.Log), queue: make(chan segment, queueSegments), room: semaphore.NewWeighted(queueBytes),
 		cutSoon: make(chan struct{}, 1), rotate: make(chan struct{}, 1), progress: make(chan struct{}, 1),
 	}
@@ -257,6 +260,9 @@ func (c *cutter) add(ctx context.Context, r record) error {
 			return fmt.Errorf("cannot read entry %d; the archiver's release must be as new as the members': %w", r.Index, err)
 		}
 		purge = slices.ContainsFunc(commands, func(c *pb.Command) bool { return c.GetPurge() != nil })
+		if slices.ContainsFunc(commands, func(c *pb.Command) bool { return c.GetRestoreBackup() != nil }) {
+			c.restored.Store(true)
+		}
 		if t := c.decoder.Time(); !t.IsZero() {
 			at = t.UnixMilli()
 		}

@@ -41,6 +41,7 @@ type status struct {
 	until      time.Time // of the newest segment in the store; zero before the first
 	restorable bool      // that segment follows a base
 	refused    bool      // the start was refused, and the cluster monitors the archive
+	cleared    bool      // the cluster holds no earlier cluster without a timeline
 	loss       string
 	failures   map[task]string
 	logged     map[task]time.Time
@@ -69,14 +70,15 @@ func (s *status) setLoss(err error) {
 	}
 }
 
-// begin notes a new run.
-func (s *status) begin(cluster string) {
+// begin notes a new run. What the cluster is known to lack stays in the reports until the first survey.
+func (s *status) begin(cluster string, lacking api.EarlierCluster) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if cluster != s.cluster {
 		s.report.From, s.report.To, s.report.LastGap = time.Time{}, time.Time{}, time.Time{}
 	}
-	s.cluster, s.restorable = cluster, false
+	lacking.KeptRevision = 0
+	s.cluster, s.restorable, s.report.Earlier, s.cleared = cluster, false, lacking, lacking.Timeline != ""
 }
 
 func (s *status) stored(until time.Time) {
@@ -201,7 +203,7 @@ func (s *status) checkVerification(ctx context.Context, c Cluster) {
 
 func (s *status) send(ctx context.Context, c Cluster) error {
 	s.mu.Lock()
-	report, started := s.report, s.refused || !s.until.IsZero()
+	report, started, cleared := s.report, s.refused || !s.until.IsZero(), s.cleared
 	failure := cmp.Or(report.Error, s.failures[taskSegments], s.failures[taskBases], s.failures[taskSurvey], s.failures[taskLog])
 	if report.Error = cmp.Or(s.loss, failure); s.loss != "" && failure != "" {
 		report.Error += "; " + failure
@@ -209,6 +211,17 @@ func (s *status) send(ctx context.Context, c Cluster) error {
 	s.mu.Unlock()
 	if !started { // the cluster would keep warning of a mistyped URL
 		return nil
+	}
+	// The members keep a predecessor that an earlier release has reported, unless a report names none.
+	if !cleared && report.Earlier.Timeline != "" {
+		without := report
+		without.Earlier = api.EarlierCluster{}
+		if err := sendReport(ctx, c, without); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		s.cleared = true
+		s.mu.Unlock()
 	}
 	return sendReport(ctx, c, report)
 }

@@ -85,20 +85,27 @@ func (r *run) survey(ctx context.Context) error {
 		return err
 	}
 	r.large = len(listed.folders) > manyFolders
-	r.status.noteEarlier(listed)
 	unnoted := r.writeNotes(ctx, listed, *newest.folder)
+	mayPrune, uncompared := r.surveyHistory(ctx, listed, *newest.folder)
 	own := filter(listed.spansOf(newest.folder.id), func(s *span) bool { return len(s.bases) > 0 && s.last >= newest.last })
 	if r.restorableTo = 0; own == nil {
 		r.baseDue = time.Time{}
 	} else {
 		r.restorableTo = max(own[0].until, own[0].restorable().end())
 	}
-	plan := listed.planPruning(cluster, r.pruneBefore(listed, cluster, max(r.began, newest.until)), false)
+	before := time.UnixMilli(0)
+	if mayPrune {
+		before = r.pruneBefore(listed, cluster, max(r.began, newest.until))
+	}
+	plan := listed.planPruning(cluster, before, false)
 	r.status.surveyed(plan.Ranges, own != nil)
 	if r.oldestBase = ""; plan.oldest != nil {
 		r.oldestBase = plan.oldest.name()
 	}
-	return cmp.Or(r.prune(ctx, plan), unnoted)
+	if mayPrune {
+		err = r.prune(ctx, plan)
+	}
+	return cmp.Or(err, unnoted, uncompared)
 }
 
 // expectUpTo adds to the inventory what the run has stored since the last survey.
@@ -132,7 +139,7 @@ func (r *run) writeNotes(ctx context.Context, listed *Archive, current folder) e
 	}
 	released, _ := listed.released(cluster)
 	pruned := listed.silentlyPruned(cluster).without(released...)
-	notes := slices.Concat([]note{r.settings.note()}, periodNotes(noteHeld, held), listed.releaseNotes(cluster, pruned))
+	notes := slices.Concat([]note{r.settings.note(), {kind: noteCompared}}, periodNotes(noteHeld, held), listed.releaseNotes(cluster, pruned))
 	err := f.addNotes(ctx, r.store, notes...)
 	for _, f := range listed.foldersOf(cluster) {
 		for _, base := range f.bases() {
@@ -206,6 +213,9 @@ func (r *run) makeRoom(ctx context.Context, full bool) bool {
 	}
 	plan := listed.planPruning(head.ClusterID, r.windowStart(head.Time.UnixMilli()), full)
 	if plan.Objects == 0 {
+		return false
+	}
+	if c, err := r.compareHistory(ctx, listed, nil); err != nil || len(c.lacking) > 0 {
 		return false
 	}
 	r.status.pruned(plan.Ranges)

@@ -117,8 +117,7 @@ func (a *Archive) supersedes(ctx context.Context, newer, older *span, t Target) 
 	case newer.timeline.cluster != older.timeline.cluster:
 		return false
 	case older.last <= newer.after:
-		rolledBack := len(newer.bases) > 0 && newer.bases[0].revision < older.lastRevision()
-		return t.Time.IsZero() && !rolledBack // a time is in both only if a clock has shown it twice
+		return t.Time.IsZero() && newer.followsGap(older) // a time is in both only if a clock has shown it twice
 	case len(older.segments) == 0:
 		return false
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/objectstore"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -204,8 +205,9 @@ const archiveVerifyAbout = `Proves that a restore works. It replays at least the
 with the members' checksums and with each later base. It needs as much memory as a node.
 The exit code is 1 if an object is damaged, or if restore points of any age have vanished without a prune.
 
-It needs no cluster. If the archived cluster is reachable, it also checks that the archive has all that the
-archiver has reported, and records the result for keyval doctor.
+It needs no cluster. If the archived cluster is reachable, it verifies that cluster's history, and records
+the result for keyval doctor. It then also fails if the archive lacks what the archiver has reported, if the
+archive has log entries that the cluster lacks, or if the cluster refuses the credentials.
 
 ` + archiveURLAbout
 
@@ -218,7 +220,7 @@ func archiveVerifyCommand() *command {
 		settings: []*cmdline.Setting{
 			keys.identitySetting("archive"), from.timelineSetting(),
 			{Name: "all", NoEnv: true, Usage: "replay the timeline from its oldest base", Parse: cmdline.Bool(&all)},
-			{Name: "accept-loss", NoEnv: true, Usage: "stop reporting the restore points that are missing now; writes to the archive", Parse: cmdline.Bool(&acceptLoss)},
+			{Name: "accept-loss", NoEnv: true, Usage: "stop reporting the restore points that are missing now, and the entries that the cluster lacks; writes to the archive", Parse: cmdline.Bool(&acceptLoss)},
 		},
 		run: func(ctx context.Context, s *session) error {
 			return s.verifyArchive(ctx, from.timeline, all, acceptLoss, &keys)
@@ -237,24 +239,24 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all, accep
 	var r archive.Restored
 	a, err := s.openArchive(ctx, s.args[0], keys)
 	if err == nil {
-		if a.Expect(cluster, reported); acceptLoss {
-			err = s.acceptLoss(ctx, a, cmp.Or(timeline, cluster))
+		if unknown != nil && !slices.ContainsFunc(a.Ranges(), func(r archive.Range) bool { return r.Cluster == cluster }) {
+			cluster = "" // it has nothing to do with this archive
 		}
+		a.Expect(cluster, reported)
+		if cluster != "" && (timeline == "" || timeline == cluster || acceptLoss) {
+			if err = a.Compare(ctx, s.Client); err != nil {
+				err = fmt.Errorf("cannot compare the archive with the cluster: %s", cause(err))
+			}
+		}
+	}
+	if err == nil && acceptLoss {
+		err = s.acceptLoss(ctx, a, cmp.Or(timeline, cluster))
 	}
 	if err == nil {
 		r, err = a.Verify(ctx, cmp.Or(timeline, cluster), all)
 	}
-	if timeline == "" && ctx.Err() == nil && !errors.As(err, new(cmdline.ExitError)) {
-		report := api.Archive{Name: at.String(), Verified: time.Now()}
-		if err != nil {
-			report.VerifyError, _, _ = strings.Cut(err.Error(), "; these ranges")
-		}
-		if unknown == nil {
-			unknown = s.ReportArchive(ctx, report)
-		}
-		if unknown != nil {
-			s.note("the result is not recorded in a cluster: %s", cause(unknown))
-		}
+	if timeline == "" && ctx.Err() == nil {
+		err = s.recordVerification(ctx, at.String(), err, unknown)
 	}
 	if err != nil {
 		return err
@@ -264,6 +266,24 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all, accep
 		fields{"cluster_id": r.Cluster, "timeline": r.Timeline, "to": r.End.UTC(), "keys": r.State.Keys(), "revision": r.State.Revision(), "entries": r.Entries, "checksums": r.Checksums},
 		fmt.Sprintf("verified the timeline %s up to %s: %s at revision %d (entries replayed: %d, checksums compared: %d)",
 			r.Timeline, zonedTime(r.End), keyCount(r.State.Keys()), r.State.Revision(), r.Entries, r.Checksums))
+}
+
+// recordVerification tells the cluster the result, unless it could not be asked before. It returns the final result.
+func (s *session) recordVerification(ctx context.Context, name string, failed, unknown error) error {
+	report := api.Archive{Name: name, Verified: time.Now()}
+	if failed != nil {
+		report.VerifyError, _, _ = strings.Cut(failed.Error(), "; these ranges")
+	}
+	if unknown == nil {
+		unknown = s.ReportArchive(ctx, report)
+	}
+	if failed == nil && errors.As(unknown, new(refusedError)) {
+		return fmt.Errorf("the archive can be replayed, but was not compared with the cluster: %s; to verify it without the cluster, use -timeline", cause(unknown))
+	}
+	if unknown != nil {
+		s.note("the result is not recorded in a cluster: %s", cause(unknown))
+	}
+	return failed
 }
 
 func (s *session) acceptLoss(ctx context.Context, a *archive.Archive, timeline string) error {
@@ -288,12 +308,16 @@ func (s *session) noteUnverified(a *archive.Archive, r archive.Restored, reporte
 	}
 }
 
-// reportedArchive returns the cluster's id and what it knows of an archive. It uses a client of its own,
-// because the session's would cancel the command if no node is reachable.
+// A refusedError means that a cluster answers, but that the credentials are not good for it.
+type refusedError struct{ error }
+
+// reportedArchive returns the cluster's id and what it knows of an archive. If that is nothing, the id may come
+// with the error. It uses a client of its own, because the session's would cancel the command if no node is
+// reachable.
 func (s *session) reportedArchive(ctx context.Context, name string) (cluster string, reported api.Archive, err error) {
 	to, err := s.route(ctx, s.endpoints)
 	if err != nil {
-		return "", reported, err
+		return "", reported, refusedError{err}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -302,22 +326,28 @@ func (s *session) reportedArchive(ctx context.Context, name string) (cluster str
 		return "", reported, err
 	}
 	defer c.Close()
+	explain := func(err error) error {
+		refused := errors.Is(err, client.ErrUnauthorized) || errors.Is(err, client.ErrForbidden) || errors.As(context.Cause(ctx), new(*insecureError))
+		if refused && (to.login != nil || s.emptyToken) {
+			return refusedError{failure(ctx, err)}
+		}
+		return failure(ctx, err)
+	}
 	archives, err := c.Archives(ctx)
 	if err != nil {
-		return "", reported, failure(ctx, err)
+		return "", reported, explain(err)
 	}
-	for _, a := range archives {
-		if a.Name == name && !a.Started.IsZero() {
-			head, err := c.Log(ctx, 0)
-			return head.ClusterID, a.Archive, err
-		}
+	head, err := c.Log(ctx, 0)
+	if i := slices.IndexFunc(archives, func(a api.ArchiveStatus) bool { return a.Name == name }); i >= 0 {
+		return head.ClusterID, archives[i].Archive, explain(err)
 	}
-	return "", reported, fmt.Errorf("no archiver has reported %s to %s", name, s.describeCluster(""))
+	return head.ClusterID, reported, fmt.Errorf("no archiver has reported %s to %s", name, s.describeCluster(""))
 }
 
 const archivePruneAbout = `Deletes what is needed only to restore states before a time, for example to remove a purged secret. The
 newest base up to that time stays, with all that follows it. The archiver takes a base after each purge,
-and prunes by itself according to -keep. Needs neither a cluster nor the private key.
+and prunes by itself according to -keep, except while keyval doctor reports archive-newer. This command
+deletes those entries too. Needs neither a cluster nor the private key.
 
 ` + archiveURLAbout
 
@@ -406,7 +436,7 @@ func (p *archivePruner) apply(ctx context.Context, s *session, plan *archive.Pru
 func archiveForgetCommand() *command {
 	return &command{
 		name: "archive forget", args: "URL", summary: "stop monitoring an archive that is no longer written",
-		about: "The cluster no longer warns that the archive is behind. Its objects stay. Stop its archiver first, which\nwould report it again. Requires the settings permission.\n",
+		about: "The cluster no longer warns that the archive is behind. Its objects stay. Stop its archiver first, which\nwould report it again. Also run it in a copy for tests that was restored from an archive.\nRequires the settings permission.\n",
 		run: func(ctx context.Context, s *session) error {
 			at, err := parseArchiveURL(s.args[0])
 			if err != nil {

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
+	"github.com/forkbikash/keyval/client/api"
+	corecommand "github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -17,6 +21,7 @@ type archiveSource struct {
 	flag          *cmdline.Setting
 	url, timeline string
 	at            momentFlag
+	opened        *archive.Archive // by restore
 }
 
 func (f *archiveSource) settings() []*cmdline.Setting {
@@ -57,6 +62,7 @@ func (f *archiveSource) restore(ctx context.Context, s *session, keys *ageOption
 	if err != nil {
 		return r, err
 	}
+	f.opened = a
 	for _, known := range a.Ranges() {
 		if err := f.at.checkNumber(known.LastRevision); err != nil {
 			return r, err
@@ -102,6 +108,51 @@ func (f *archiveSource) save(ctx context.Context, s *session, file string, keys,
 		d, err = describeWritten(func(parser io.Writer) error { return writeState(io.MultiWriter(encrypted, parser), r.State) })
 		return d, cmp.Or(err, encrypted.Close())
 	})
+}
+
+// nameArchive makes a replayed state know its archive, so that a cluster that is rebuilt from it expects an
+// archiver. A state from before the archiver's first report does not.
+func (r *restorer) nameArchive(ctx context.Context) {
+	at, err := parseArchiveURL(r.from.url)
+	state := r.replayed.State
+	if err != nil || len(state.Archives()) > 0 || r.ownsReplayed(ctx) {
+		return
+	}
+	index, term := state.Index()
+	report := corecommand.ReportArchive(&commandpb.Archive{Name: at.String()})
+	state.ApplyEntry(fsm.Entry{Index: index, Term: term, Time: state.Time(), Commands: []*commandpb.Command{report}}, nil) // an older format refuses it
+}
+
+func (r *restorer) ownsReplayed(ctx context.Context) bool {
+	target, err := r.Members(ctx)
+	return err == nil && target.ClusterID == r.replayed.Cluster
+}
+
+// noteChoice keeps the entries after -at from being reported as lost.
+func (r *restorer) noteChoice(ctx context.Context) {
+	if !r.from.at.given() {
+		return
+	}
+	target, err := r.Members(ctx)
+	if err == nil {
+		err = r.from.opened.NoteChoice(ctx, r.replayed, target.ClusterID)
+	}
+	if err != nil {
+		r.note("if this cluster is archived there, keyval doctor will report the archive's later entries until you run keyval archive verify -accept-loss: %s", cause(err))
+	}
+}
+
+// noteRolledBackAccess warns that a restore without -access leaves the users of rolled-back disks. Unlike after
+// a recovery, the cluster cannot tell that later.
+func (r *restorer) noteRolledBackAccess(ctx context.Context) {
+	if !r.from.given() || r.options.Access || r.backup.Users == 0 {
+		return
+	}
+	archives, _ := r.Archives(ctx) // the restore reports an unreachable cluster
+	lacked := func(a api.ArchiveStatus) bool { return a.Earlier.Timeline == r.replayed.Timeline }
+	if slices.ContainsFunc(archives, lacked) && r.ownsReplayed(ctx) {
+		r.note("warning: without -access, users and tokens that were revoked in this timeline stay valid, and keyval doctor no longer reports that")
+	}
 }
 
 // noteArchives names the archives of the cluster that is being rebuilt from a backup file.

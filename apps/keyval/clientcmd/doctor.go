@@ -162,8 +162,9 @@ func (s *session) printReport(r *doctor.Report) error {
 			return err
 		}
 	}
+	noLeader := slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.Code == "no-leader" })
 	for _, a := range r.Archives {
-		if err := s.line("the archive", a.Name, restorable(a)); err != nil {
+		if err := s.line("the archive", a.Name, restorable(a, noLeader)); err != nil {
 			return err
 		}
 	}
@@ -198,10 +199,10 @@ func (s *session) printReport(r *doctor.Report) error {
 }
 
 // restorable describes the range that can be restored from an archive. The range is in doubt after an error,
-// and if no archiver updates it.
-func restorable(a api.ArchiveStatus) string {
+// and if no archiver updates it, which takes a leader.
+func restorable(a api.ArchiveStatus, noLeader bool) string {
 	if a.Started.IsZero() {
-		return "is known only from a restored backup: start its archiver, or run keyval archive forget"
+		return "is known only from a restored backup: start its archiver, unless this cluster is a copy for tests; then run keyval archive forget"
 	}
 	if a.From.IsZero() || a.To.IsZero() {
 		return "has nothing to restore yet"
@@ -211,7 +212,7 @@ func restorable(a api.ArchiveStatus) string {
 		text += ", with gaps before " + exactTime(a.LastGap)
 	}
 	behind := slices.ContainsFunc(a.Warnings, func(w api.Warning) bool { return w.Code == api.WarningArchiveBehind })
-	if behind || a.Error != "" || a.VerifyError != "" {
+	if behind || noLeader || a.Error != "" || a.VerifyError != "" {
 		return "was last reported to range " + text + "; keyval archive list shows what it has now"
 	}
 	return "can be restored " + text

@@ -93,6 +93,10 @@ func (s *session) noteArchivedVersions(ctx context.Context) {
 			s.note("the archive %s of an earlier cluster may hold the purged versions until you delete that cluster's folder", a.Name)
 			continue
 		}
+		if a.Earlier.ClusterID != "" {
+			s.note("the archive %s holds the purged versions indefinitely, because its pruning waits while it has entries that this cluster lacks: restore those, or give them up with keyval archive verify -accept-loss URL; keyval archive prune URL -before now deletes without waiting, once its archiver has stored a base; the folders of earlier clusters stay until you delete them", a.Name)
+			continue
+		}
 		until := time.Now().Add(time.Duration(a.KeepSeconds)*time.Second + time.Hour)
 		s.note("the archive %s still holds the purged versions until about %s, or longer if its archiver stops: to remove them now, with every earlier restore point, wait until its archiver has stored a base, and run keyval archive prune URL -before now; the folders of earlier clusters stay until you delete them", a.Name, zonedTime(until))
 	}

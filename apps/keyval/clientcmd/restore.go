@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/client"
@@ -42,8 +43,9 @@ It builds that state in this machine's memory.
 type restorer struct {
 	gate
 	replacement
-	dryRun bool
-	from   archiveSource
+	dryRun   bool
+	from     archiveSource
+	replayed archive.Restored // from it
 
 	file   *unchangedFile
 	built  stateFile     // the source of file if the backup is built in memory
@@ -83,6 +85,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		return fmt.Errorf("%s: %w; nothing was changed", name, err)
 	}
 	r.noteArchives(ctx)
+	r.noteRolledBackAccess(ctx)
 	if r.limits, err = r.readLimits(ctx); err != nil {
 		return err
 	}
@@ -112,6 +115,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if err := r.recheckAccess(ctx); err != nil {
 		return err
 	}
+	r.noteChoice(ctx)
 	return r.restore(ctx)
 }
 
@@ -129,8 +133,10 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 	if _, err := r.Settings(ctx); err != nil { // fail before a long replay if the cluster is unreachable
 		return nil, "", err
 	}
-	replayed, err := r.from.restore(ctx, r.session, &r.age)
-	r.built.state = replayed.State
+	if r.replayed, err = r.from.restore(ctx, r.session, &r.age); err == nil {
+		r.nameArchive(ctx)
+	}
+	r.built.state = r.replayed.State
 	return &r.built, "the archive", err
 }
 

@@ -39,13 +39,15 @@ func (x *Examination) Diagnose(r *Report) {
 	}
 	x.judgeForeign(r)
 	x.judgeQuota(r)
-	x.judgeArchives(r)
 	x.judgeFormat(r)
 	x.judgeBuilds(r)
+	if x.Cluster.ClusterID != "" {
+		x.judgeQuorum(r)
+	}
+	x.judgeArchives(r)
 	if x.Cluster.ClusterID == "" {
 		return // no node reported the membership
 	}
-	x.judgeQuorum(r)
 	x.judgeForeignLeader(r)
 	x.judgeRoles(r)
 	x.judgeAnnouncements(r)
@@ -180,6 +182,12 @@ func (x *Examination) judgeArchives(r *Report) {
 	for _, m := range x.Members {
 		if s := m.Status; s != nil && s.AppliedIndex > applied {
 			applied, r.Archives = s.AppliedIndex, s.Archives
+		}
+	}
+	if !x.hasLeader() || has(r.Findings, "no-leader") { // no report can commit, so the archive may even be ahead
+		r.Archives = slices.Clone(r.Archives)
+		for i, a := range r.Archives {
+			r.Archives[i].Warnings = filter(a.Warnings, func(w api.Warning) bool { return w.Code != api.WarningArchiveBehind })
 		}
 	}
 	for _, a := range r.Archives {

@@ -154,7 +154,7 @@ var Conditions = []Condition{
 	{"wrong-owner", Critical, "files in the data directory have a different owner than the directory, as after running as root", "chown -R the data directory to the user that runs keyval"},
 	{"volatile-disk", Critical, "the data directory is in memory, and is lost when the machine restarts", "use a directory on a disk"},
 
-	{"archive-newer", Warning, "an archive has writes or other log entries that were left out when the cluster was recovered or rebuilt", "see what differs with keyval restore -dry-run -access -archive URL -timeline ID, with that cluster's id; without -dry-run, it also discards the writes since the recovery; to accept the loss, pass -ignore archive-newer"},
+	{"archive-newer", Warning, "an archive has writes or other log entries that are not in the cluster's history, as after a recovery, lost or rolled-back disks, or if a clone writes to it; its pruning waits", "see what differs with keyval restore -dry-run -access -archive URL -timeline ID; without -dry-run, it also discards the cluster's own later writes; to give those entries up, stop the archiver of any clone, and run keyval archive verify -accept-loss URL"},
 	{"prefix-full", Warning, "a prefix uses 90% of its quota, or all of its share of the cluster's", "see keyval usage; delete what has piled up and stop its source, or raise the limit that keyval quota list shows with keyval quota set"},
 	{"shortage", Warning, "the quota, disk space or file descriptors are running out", "give NODE more capacity"},
 	{"raft-unreachable", Warning, "a node cannot reach another at its Raft address, which it needs to win an election", "check that address (-raddr-adv) and the firewalls between the two"},
@@ -166,7 +166,7 @@ var Conditions = []Condition{
 	{"announced", Warning, "a member was added with etcdctl member add more than ten minutes ago, and has not joined", "start it, or remove it with etcdctl member remove"},
 	{"behind", Warning, "a member is many log entries behind, or has been catching up for several seconds", "check the disk, CPU and network of NODE"},
 	{"ahead", Warning, "a member has applied entries that the leader has not committed: the leader is new and slow, or they are another cluster's", "if this persists, save the data of NODE with keyval backup -stale, stop it, and run keyval rejoin DIR there"},
-	{"archive-behind", Warning, "an archive lacks more than five minutes beyond its interval, which would be lost with the cluster", "start its archiver, or check its log; if the archive is retired, run keyval archive forget URL"},
+	{"archive-behind", Warning, "an archive lacks more than five minutes beyond its interval, which would be lost with the cluster, or has had no archiver for five minutes after a restore", "start its archiver, or check its log; if the archive is retired, or this cluster is a copy for tests, run keyval archive forget URL instead"},
 	{"archive-failing", Warning, "an archiver reports an error, such as a failed upload, or restore points that have vanished", "check the archiver's log, and the store's credentials and free space"},
 	{"archive-unverified", Warning, "an archive has failed its last verification, or has had none for a week", "run keyval archive verify URL every night; if it fails, take a backup with keyval backup"},
 	{"archive-gap", Warning, "a period within the last day cannot be restored from an archive", "see keyval archive list URL for what can be restored, and the archiver's log for the cause"},

@@ -152,6 +152,12 @@ func faults() []fault {
 				m.Status.Leader, m.Status.Node.State = nil, "candidate"
 			}
 		}, "no leader elected yet: 3 of 3 voters are up"},
+		{"no-leader", 3, func(x *Examination) { // the archive only seems behind
+			archive(api.WarningArchiveBehind)(x)
+			for _, m := range x.Members {
+				m.Status.Leader, m.Status.Node.State = nil, "candidate"
+			}
+		}, "no leader elected yet"},
 		{"state", 3, func(x *Examination) {
 			x.Members[1].Readiness = check("this node's state differs from that of the majority (node0, node2): stop it", "state")
 		}, "from that of the majority (node0, node2)"},

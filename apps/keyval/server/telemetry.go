@@ -85,7 +85,7 @@ func (s *server) stateAge() (age time.Duration, known bool) {
 
 func (s *server) archives() []api.ArchiveStatus {
 	if h := s.api.Load(); h != nil {
-		return slices.DeleteFunc(h.Archives(), func(a api.ArchiveStatus) bool { return a.Started.IsZero() })
+		return h.Archives()
 	}
 	return nil
 }

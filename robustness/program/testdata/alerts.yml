@@ -222,6 +222,7 @@ tests:
       - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_behind"}', values: "_x20 1x40"}
       - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_failing"}', values: "_x20 1x40"}
       - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_gap"}', values: "_x20 1x40"}
+      - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_newer"}', values: "_x20 1x40"}
       - {series: 'keyval_archive_warning{job="keyval", instance="a:1", archive="/a", code="archive_unverified"}', values: "_x20 1x40"}
     alert_rule_test:
       - {eval_time: 19m, alertname: KeyvalArchiveBehind}
@@ -249,6 +250,14 @@ tests:
               summary: The continuous backup of a keyval cluster has a gap
               description: "The archive /a cannot restore a period within the last day."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivegap
+      - eval_time: 40m
+        alertname: KeyvalArchiveNewer
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, archive: /a, code: archive_newer}
+            exp_annotations:
+              summary: A keyval cluster lacks log entries that its continuous backup has
+              description: "The archive /a has writes or revocations that are not in the cluster's history."
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchivenewer
       - eval_time: 40m
         alertname: KeyvalArchiveUnverified
         exp_alerts:

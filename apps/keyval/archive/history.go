@@ -1,0 +1,227 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// A comparison is how an archive relates to the history of the running cluster.
+type comparison struct {
+	cluster string
+	// foreign are the spans that are known to be no part of the cluster's log.
+	foreign []*span
+	// lacking are those of them whose entries the cluster has not restored, and whose loss was not accepted.
+	lacking []*span
+	// settled are the spans that need no further comparison, but have no note that says so yet.
+	settled []*span
+}
+
+// Compare compares the archive with the history of the running cluster. [Archive.Verify] then checks that
+// cluster's own timeline, and fails if others have entries that it lacks. Compare may download a backup.
+func (a *Archive) Compare(ctx context.Context, c Cluster) (err error) {
+	a.compared, err = (&comparer{Archive: a, source: c}).run(ctx)
+	return err
+}
+
+// A comparer makes a comparison.
+type comparer struct {
+	*Archive
+	comparison
+	source Cluster
+	keep   time.Duration // 0 for the archive's
+	writer string        // the run that follows the cluster's log, if the caller is one
+	// verdicts, if set, remembers which ends the cluster lacks. They hold until it restores a backup.
+	verdicts map[entryID]bool
+	ancestry *fsm.Ancestry // nil until it is needed
+}
+
+func (c *comparer) run(ctx context.Context) (*comparison, error) {
+	head, err := c.source.Log(ctx, 0) // after the listing, so that the log has all of the cluster's own entries
+	if err != nil {
+		return nil, err
+	}
+	c.cluster = head.ClusterID
+	c.keep = cmp.Or(c.keep, c.settingsOf(c.cluster).keep)
+	own, unknown, err := c.checkLog(ctx, head.Previous)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range c.spans {
+		if s.timeline.cluster != c.cluster && c.isLast(s) || slices.Contains(unknown, s) && c.departs(s, own) {
+			c.foreign = append(c.foreign, s)
+		}
+		foreign := slices.Contains(c.foreign, s)
+		if !foreign && !slices.Contains(unknown, s) || len(s.bases) == 0 || s.isSettled() {
+			continue
+		}
+		switch lacks, err := c.lacks(ctx, s, foreign); {
+		case err != nil:
+			return nil, err
+		case !lacks:
+			c.settled = append(c.settled, s)
+		case !foreign:
+			c.foreign = append(c.foreign, s)
+			fallthrough
+		default:
+			c.lacking = append(c.lacking, s)
+		}
+	}
+	return &c.comparison, nil
+}
+
+// checkLog looks up the last entry of each of the cluster's spans. It returns those that the log has, and those
+// for which it begins too late. The rest are foreign.
+func (c *comparer) checkLog(ctx context.Context, head api.LogEntry) (own, unknown []*span, err error) {
+	for _, s := range slices.Backward(filter(c.spans, func(s *span) bool { return s.timeline.cluster == c.cluster })) {
+		precedes := func(later *span) bool { return later.timeline == s.timeline && later.last > s.last }
+		if s.timeline.id() == c.writer || slices.ContainsFunc(own, precedes) {
+			own = append(own, s)
+			continue
+		}
+		if s.last > head.Index {
+			c.foreign = append(c.foreign, s)
+			continue
+		}
+		switch e, err := c.entryAt(ctx, s.end().index, head); {
+		case errors.Is(err, client.ErrLogGone), err == nil && len(s.segments) == 0:
+			unknown = append(unknown, s)
+		case err != nil:
+			return nil, nil, err
+		case idOf(e.Index, entryHash(e)) == s.end():
+			own = append(own, s)
+		default:
+			c.foreign = append(c.foreign, s)
+		}
+	}
+	return own, unknown, nil
+}
+
+func (c *comparer) entryAt(ctx context.Context, index uint64, head api.LogEntry) (api.LogEntry, error) {
+	if index == head.Index { // the cluster would wait for the next one
+		return head, nil
+	}
+	log, err := c.source.Log(ctx, index)
+	if err == nil && log.ClusterID != c.cluster {
+		err = fmt.Errorf("the cluster %s answers instead of %s", log.ClusterID, c.cluster)
+	}
+	return log.Previous, err
+}
+
+// departs reports whether the names show that a span is no part of the history that has others. A note counts
+// across a gap too, unless it is from a timeline that was given up.
+func (c *comparer) departs(s *span, own []*span) bool {
+	return slices.ContainsFunc(own, s.differsFrom) || slices.ContainsFunc(s.lackedBy, func(t *timeline) bool {
+		return t.cluster == c.cluster && !c.isAbandoned(t)
+	})
+}
+
+// isLast reports whether no span of the same cluster continues one, if only after a gap.
+func (a *Archive) isLast(s *span) bool {
+	return s.isDisputed() || !slices.ContainsFunc(a.spans, func(next *span) bool {
+		return next.timeline.cluster == s.timeline.cluster && next.last > s.last && len(next.bases) > 0 && !s.differsFrom(next)
+	})
+}
+
+// lacks reports whether the cluster lacks entries of a span that its log does not have.
+func (c *comparer) lacks(ctx context.Context, s *span, foreign bool) (lacks bool, err error) {
+	if s.predatesComparisons(c.keep) {
+		return false, nil
+	}
+	if lacks, known := c.verdicts[s.end()]; known {
+		return lacks, nil
+	}
+	if c.ancestry == nil {
+		if c.ancestry, err = readAncestry(ctx, c.source); err != nil {
+			return false, err
+		}
+	}
+	end := s.report()
+	chosen := slices.ContainsFunc(s.notesOnEnd(noteChosen), func(n note) bool {
+		return c.ancestry.Continues(c.cluster, uint64(n.values[2]), time.UnixMilli(n.values[3])) // exactly that state
+	})
+	lacks = !chosen && !c.ancestry.Continues(end.ClusterID, end.Revision, end.Time) && (foreign || c.ancestry.Contradicts(end.Revision, end.Time))
+	if c.verdicts != nil {
+		c.verdicts[s.end()] = lacks
+	}
+	return lacks, nil
+}
+
+func readAncestry(ctx context.Context, c Cluster) (ancestry *fsm.Ancestry, err error) {
+	err = streamBase(ctx, c, io.Discard, func(r io.Reader) (err error) {
+		ancestry, err = fsm.ReadAncestry(r)
+		return err
+	})
+	return ancestry, err
+}
+
+// predatesComparisons reports whether a span had expired before any archiver could notice its loss.
+func (s *span) predatesComparisons(keep time.Duration) bool {
+	compared := slices.ContainsFunc(s.timeline.folders, func(f *folder) bool { return f.notesOf(noteCompared) != nil })
+	return !compared && s.lackedBy == nil && time.Since(time.UnixMilli(s.until)) > keep
+}
+
+// worst returns the end of the lacking span with the highest revision, or the zero value. Each recovery raises
+// the revision, and a cluster that was started empty has a low one.
+func (c *comparison) worst() api.EarlierCluster {
+	if len(c.lacking) == 0 {
+		return api.EarlierCluster{}
+	}
+	return slices.MaxFunc(c.lacking, func(a, b *span) int {
+		return cmp.Or(cmp.Compare(a.lastRevision(), b.lastRevision()), cmp.Compare(a.last, b.last))
+	}).report()
+}
+
+// err returns nil if the cluster lacks nothing.
+func (c *comparison) err() error {
+	if len(c.lacking) == 0 {
+		return nil
+	}
+	e, others := c.worst(), ""
+	if len(c.lacking) > 1 {
+		others = fmt.Sprintf(", and %d more", len(c.lacking)-1)
+	}
+	return fmt.Errorf("the archive has log entries that the cluster lacks, in %s%s: if the cluster has lost them, see keyval restore -dry-run -access -archive URL -timeline %s; if a clone wrote them, stop its archiver; to give them up, run keyval archive verify -accept-loss",
+		describeEnd(e), others, e.Timeline)
+}
+
+func describeEnd(e api.EarlierCluster) string {
+	return fmt.Sprintf("the timeline %s of cluster %s (up to r%d at %s)", e.Timeline, e.ClusterID, e.Revision, formatTime(e.Time))
+}
+
+// report describes the end of a span that has a base.
+func (s *span) report() api.EarlierCluster {
+	base := s.bases[len(s.bases)-1]
+	last := base.until
+	for _, o := range s.segments {
+		if o.last > base.last && (o.lastTime > last || wentBack(last, o.lastTime)) {
+			last = o.lastTime // until also advances while the cluster is idle
+		}
+	}
+	return api.EarlierCluster{ClusterID: s.timeline.cluster, Timeline: s.timeline.id(), Revision: uint64(s.lastRevision()), Time: time.UnixMilli(last)}
+}
+
+// NoteChoice records that a state before the end of its timeline is about to be restored into a cluster on
+// purpose. Once the cluster has that state, the later entries cause no warning. It writes to the archive only
+// if they would.
+func (a *Archive) NoteChoice(ctx context.Context, r Restored, cluster string) error {
+	index, _ := r.State.Index()
+	for _, s := range a.spansOf(r.Timeline) {
+		if s.last > index && !s.isSettled() && (r.Cluster != cluster || s.isDisputed()) {
+			n := s.end().note(noteChosen)
+			n.values[2], n.values[3] = int64(r.State.Revision()), max(0, r.State.Time().UnixMilli())
+			if err := s.timeline.folders[0].addNotes(ctx, a.store, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"io"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+// An Ancestry tells whether a state's history includes the end of a log that is stored elsewhere, such as
+// in an archive. An end is the revision after the log's last entry, and the time of that entry.
+type Ancestry struct {
+	cluster  cluster // only its id and predecessors
+	clock    clock
+	revision uint64
+}
+
+// ReadAncestry reads a whole snapshot, without building the state in memory.
+func ReadAncestry(r io.Reader) (*Ancestry, error) {
+	a := new(Ancestry)
+	err := new(Description).read(r, func(kind byte, raw []byte) (err error) {
+		var h snapshotpb.Header
+		var j snapshotpb.Journal
+		switch kind {
+		case blockSnapshotHeader:
+			err = unmarshalKnown(raw, &h)
+			a.cluster.id, a.cluster.predecessors, a.revision = h.GetClusterId(), h.GetPredecessors(), h.GetRevision()
+		case blockJournal:
+			err = unmarshalKnown(raw, &j)
+			a.addTimes(&j)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+func (a *Ancestry) addTimes(j *snapshotpb.Journal) {
+	c := &a.clock
+	c.thinned = max(c.thinned, j.GetThinned())
+	for _, m := range j.GetMarks() {
+		c.marks = append(c.marks, markOf(m))
+	}
+	for _, m := range j.GetStamps() {
+		c.addStamp(stamp{revision: m.GetRevision(), time: m.GetTimeMs()})
+	}
+	for _, e := range j.GetEras() {
+		c.eras = append(c.eras, era{e.GetRevision(), e.GetStartMs(), e.GetPreviousMs(), e.GetOffsetMs()})
+	}
+	for _, r := range j.GetRestores() {
+		gap := restoreGap{backup: markOf(r.GetBackup()), stamp: stamp{revision: r.GetStamp().GetRevision(), time: r.GetStamp().GetTimeMs()}}
+		if r.GetAccess() != nil {
+			gap.access = new(markOf(r.GetAccess()))
+		}
+		c.restores = append(c.restores, gap)
+	}
+}
+
+func endAt(revision uint64, at time.Time) mark {
+	return mark{revision, at.UnixMilli()} //nolint:forbidigo // the history shows wall-clock times
+}
+
+// Continues reports whether a recovery or a restore has brought all of a cluster's log up to an end into this
+// history. For the state's own cluster, the end is that of another history, such as a clone's, and only a
+// restore of exactly that state counts.
+func (a *Ancestry) Continues(clusterID string, revision uint64, at time.Time) bool {
+	return a.clock.continues(&a.cluster, clusterID, endAt(revision, at))
+}
+
+// Contradicts reports whether the state's own cluster cannot have reached an end on its way to this state.
+// After a later restore it reports false, because that has replaced the history on purpose.
+func (a *Ancestry) Contradicts(revision uint64, at time.Time) bool {
+	return revision > a.revision || a.clock.gapAbove(revision) == nil && a.clock.madeAfter(endAt(revision, at))
+}
+
+func (c *clock) continues(own *cluster, id string, end mark) bool {
+	if id == own.id {
+		return slices.ContainsFunc(c.restores, func(g restoreGap) bool {
+			return g.backup.revision >= end.revision && c.wall(g.backup.time) == end.time
+		})
+	}
+	if skipped, _ := c.gapBefore(end); skipped != nil {
+		return false
+	}
+	if end.revision == 0 { // a cluster that was started empty, between a disaster and the restore
+		return true
+	}
+	gap := c.gapAbove(end.revision)
+	if gap == nil || gap.backup.revision < end.revision || c.madeAfter(end) {
+		return false
+	}
+	return c.wall(gap.backup.time) >= end.time || gap.backup.revision > end.revision && own.descendsFrom(id, 0)
+}
+
+// gapAbove returns the first restore or recovery that continued above a revision, or nil.
+func (c *clock) gapAbove(revision uint64) *restoreGap {
+	if i := slices.IndexFunc(c.restores, func(g restoreGap) bool { return g.revision > revision }); i >= 0 {
+		return &c.restores[i]
+	}
+	return nil
+}
+
+// madeAfter reports whether this history is known to have made the revision of an end only after its time.
+func (c *clock) madeAfter(end mark) bool {
+	wentBack := len(c.eras) > 1 && c.eras[len(c.eras)-1].revision >= end.revision
+	if wentBack || end.time <= 0 || end.revision <= c.thinned {
+		return false
+	}
+	st, exact := c.stampOf(end.revision)
+	slack := ClockTolerance.Milliseconds()
+	if !exact {
+		slack += minute
+	}
+	return st.time != 0 && c.wall(st.time) > end.time+slack
+}
