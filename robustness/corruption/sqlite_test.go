@@ -1,4 +1,4 @@
-//go:build !race
+//go:build long && !race
 
 package corruption
 
@@ -7,6 +7,6 @@ import (
 	"github.com/forkbikash/keyval/sqlitestore"
 )
 
-// more are log stores that take a minute to build with the race detector, which finds nothing more
-// here.
+// more are log stores that take a minute to build, too long for the quick tests. The race detector
+// finds nothing more here.
 var more = map[string]logstore.Opener{"sqlite": sqlitestore.Open}
