@@ -1,4 +1,4 @@
-# Benchmarks, which need an idle machine. Each runs three alternating rounds. The results are in
+# Benchmarks, which need an idle machine. Each runs three or more alternating rounds. The results are in
 # docs/bench, and make plots copies them into the documentation.
 # The Makefile includes this file, so paths are relative to the repository.
 
@@ -7,13 +7,13 @@
 go-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
 	sh -ec 'for round in 1 2 3; do $(GO) test -C $(1) -tags long -run "^$$" $(2); done'
 
-bench-commit: ## compare log stores, cluster sizes and networks, in nine minutes
+bench-commit: ## compare log stores, cluster sizes and networks, in five minutes
 	@$(call go-bench,bench,-bench Commit)
 
 STEADY_FLAGS ?=
 
 # This benchmark has its own rounds.
-bench-steady: ## measure the log stores' tail latency across truncations, in ten minutes: STEADY_FLAGS=-steady.duration=1m
+bench-steady: ## measure the log stores' tail latency across truncations, in twenty minutes: STEADY_FLAGS=-steady.duration=1m
 	@sh scripts/measured.sh docs/bench/steady.txt 'make $@$(if $(STEADY_FLAGS), STEADY_FLAGS="$(STEADY_FLAGS)")' \
 		$(GO) test -C bench -run '^$$' -bench Steady -timeout 0 -steady.value=128,16KiB,512KiB -steady.duration=10s -steady.series $(STEADY_FLAGS)
 

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"flag"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,6 +29,81 @@ func BenchmarkSteady(b *testing.B) {
 	stores := app.Builtin().LogStores
 	delete(stores, inMemory)
 	RunSteady(b, app.Plugs{LogStores: stores})
+}
+
+// startWarm starts a cluster that runs until tb ends, and warms it up.
+func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
+	tb.Helper()
+	c, err := start(tb.TempDir(), plugs, s)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := c.close(); err != nil {
+			tb.Error(err)
+		}
+	})
+	if err := c.warmUp(0); err != nil {
+		tb.Fatal(err)
+	}
+	return c
+}
+
+// recorded is a store that reports each of its appends.
+type recorded struct {
+	logstore.Store
+	appended func()
+}
+
+func (s recorded) StoreLogs(logs []*raft.Log) error {
+	s.appended()
+	return s.Store.StoreLogs(logs)
+}
+
+func TestBackendsOfRowAlternate(t *testing.T) {
+	setFlag(t, "benchtime", "52x")
+	var mu sync.Mutex
+	var order []string
+	plugs, vetted := app.Builtin(), verdicts{"broken": {err: errBroken}}
+	row := []setup{{"broken", "tcp", 3, 1, 128, local}}
+	for _, name := range []string{"a", "b"} {
+		plugs.LogStores[name] = func(dir string, o logstore.Options) (logstore.Store, error) {
+			s, err := plugs.LogStores["bolt"](dir, o)
+			return recorded{s, func() {
+				mu.Lock()
+				defer mu.Unlock()
+				order = append(order, name)
+			}}, err
+		}
+		vetted[name], row = verdict{}, append(row, setup{name, "tcp", 3, 1, 128, local})
+	}
+	for _, got := range measureRow(t, plugs, vetted, row) {
+		if broken := got.store == "broken"; got.failed != broken || !broken && len(got.writes.latencies) != 52 {
+			t.Errorf("%s: got %d writes and error %v", got.store, len(got.writes.latencies), got.err)
+		}
+	}
+	if turns := regexp.MustCompile("a{3,}b{3,}").FindAllString(strings.Join(order, ""), -1); len(turns) < minRounds {
+		t.Errorf("the stores appended in the order %s, want %d rounds", strings.Join(order, ""), minRounds)
+	}
+}
+
+func TestStoreSettings(t *testing.T) {
+	var got string
+	stores := map[string]logstore.Opener{"mine": func(_ string, o logstore.Options) (logstore.Store, error) {
+		got = o.Arg
+		return nil, errBroken
+	}}
+	if err := addSettings(stores, []string{"mine:a=1,b=c:d"}); err != nil || len(stores) != 2 {
+		t.Fatalf("got %d stores and error %v, want the store with and without settings", len(stores), err)
+	}
+	if _, err := stores["mine:a=1,b=c:d"]("", logstore.Options{}); !errors.Is(err, errBroken) || got != "a=1,b=c:d" {
+		t.Errorf("the store got the settings %q, and returned %v", got, err)
+	}
+	for _, flag := range []string{"other:a=1", "mine", "mine:"} {
+		if err := addSettings(stores, []string{flag}); err == nil {
+			t.Errorf("-bench.store=%s is accepted", flag)
+		}
+	}
 }
 
 func TestWritesAreCounted(t *testing.T) {

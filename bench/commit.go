@@ -1,11 +1,9 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -13,10 +11,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
 )
 
-// Run measures how long commits take, and prints a table of the results after the usual benchmark
-// lines. A commit is a write of 128 bytes that is durable on a majority and applied.
+// Run measures how long commits take, and prints the results after the usual benchmark lines:
+// first a table for one machine, and then one for distant nodes. A commit is a write of 128 bytes that
+// is durable on a majority and applied. The backends of a row alternate for five rounds.
 //
-// The table has a column for each log store of plugs, over the transport tcp, and one for each other
+// A table has a column for each log store of plugs, over the transport tcp, and one for each other
 // transport, with the log store wal. If plugs has no tcp or wal, the first by name takes its place,
 // or the built-in one if it has none at all. The rows are clusters of 3 and 5 nodes in this
 // process, with 1 and 64 clients, on three networks:
@@ -32,7 +31,8 @@ import (
 //
 // Each log store is vetted first. One that fails when a node truncates its log fails the benchmark,
 // and one that seems not to sync is marked in the table. One whose opener returns
-// [errors.ErrUnsupported] is left out.
+// [errors.ErrUnsupported] is left out. The flag -bench.store=wal:segment=64MiB of go test adds a column
+// for a store with those settings, and may be repeated.
 //
 // The benchmark lines report p50-µs, p99-µs and writes/s. Their names have the form
 // store=wal/nodes=3/clients=1/net=zones, with transport=tcp after the store if plugs has several.
@@ -41,28 +41,46 @@ func Run(b *testing.B, plugs app.Plugs) {
 	plugs = supported(b, plugs)
 	all := matrix(plugs, testing.Short())
 	name := func(s setup) string { return s.name(len(plugs.Transports) > 1) }
-	announce(b, all, name, func(s setup) time.Duration { return s.estimate(benchtime()) })
-	var results []result
+	announce(b, all, name, func(s setup) time.Duration { return s.estimate(len(backends(plugs))) })
+	all = slices.DeleteFunc(all, func(s setup) bool { return !selected(b.Name() + "/" + name(s)) })
 	vetted := verdicts{}
-	for _, s := range all {
-		useFirstCPUs()
-		b.Run(name(s), func(b *testing.B) {
-			l, err := measureLimit(b.TempDir(), s)
-			if err != nil {
-				b.Fatal(err)
+	for _, table := range groupBy(all, func(s setup) bool { return s.network.delayed() }) {
+		var measured results
+		for _, row := range groupBy(table, setup.row) {
+			var repeated [][]*trial // for each value of -count and -cpu
+			for column, s := range row {
+				repetition := -1
+				useFirstCPUs()
+				b.Run(name(s), func(b *testing.B) {
+					// The first benchmark of a row measures all of it. Package testing begins each
+					// repetition with an N of 1; the calls with a higher N only report again.
+					if b.N == 1 {
+						if repetition++; repetition == len(repeated) {
+							repeated = append(repeated, measureRow(b, plugs, vetted, row))
+						}
+						measured = append(measured, repeated[repetition][column].result)
+					}
+					repeated[repetition][column].reportMetrics(b)
+				})
 			}
-			r := result{setup: s, cpus: runtime.GOMAXPROCS(0), limit: l, verdict: vetted.of(b, plugs, s.store)}
-			defer func() { // b.Skip and b.Fatal do not return
-				r.skipped, r.failed = b.Skipped(), b.Failed()
-				results = append(results, r)
-			}()
-			if r.verdict.err != nil {
-				b.Fatal(r.verdict.err)
-			}
-			measure(b, plugs, &r)
-		})
+		}
+		fmt.Print(report(measured))
 	}
-	fmt.Print(report(results))
+}
+
+func (t *trial) reportMetrics(b *testing.B) {
+	b.Helper()
+	switch {
+	case t.skipped:
+		b.Skip(t.err)
+	case t.failed:
+		b.Fatal(t.err)
+	}
+	b.N = len(t.writes.latencies) //nolint:staticcheck // it is only printed: the row has been measured
+	b.ReportMetric(0, "ns/op")    // it is 1 / writes/s
+	b.ReportMetric(microseconds(t.p50), "p50-µs")
+	b.ReportMetric(microseconds(t.p99), "p99-µs")
+	b.ReportMetric(t.perSecond, "writes/s")
 }
 
 func withDefaults(plugs app.Plugs) app.Plugs {
@@ -132,10 +150,6 @@ func (s setup) clusterName(withTransport bool) string {
 	return fmt.Sprintf("%s/nodes=%d", name, s.nodes)
 }
 
-// minWrites is the number of writes that a 99th percentile needs. One client of a distant quorum
-// makes fewer in a second, so a measurement goes on until it has them, unless -benchtime is a count.
-const minWrites = 100
-
 // announce prints an estimate of the time that the selected clusters take. After that, the result
 // lines show progress.
 func announce[S any](b *testing.B, all []S, name func(S) string, estimate func(S) time.Duration) {
@@ -160,97 +174,11 @@ func announce[S any](b *testing.B, all []S, name func(S) string, estimate func(S
 // startAndStop is about how long a cluster takes beside its measurement.
 const startAndStop = 900 * ms
 
-// estimate returns about how long it takes to measure s for a duration, or else for a number of
-// writes.
-func (s setup) estimate(d time.Duration, writes int) time.Duration {
+// estimate returns about how long it takes to measure s in a row with that many columns.
+func (s setup) estimate(columns int) time.Duration {
+	d, writes := s.budget(benchtime())
 	commit := s.network.toQuorum(s.nodes) + ms
-	if d > 0 {
-		writes = minWrites
-	}
 	const beforehand = warmUpRounds + 3 // and the probes of the limit
-	return startAndStop + s.learningTime() + beforehand*commit + max(d*6/5, time.Duration(writes/s.clients)*commit)
-}
-
-// A result is one measurement of a setup.
-type result struct {
-	setup
-	cpus            int
-	skipped, failed bool
-	verdict         verdict
-
-	p50, p99 time.Duration
-	busy     float64       // the fraction of the CPUs that the cluster used
-	late     time.Duration // how late the links delivered, on average
-	limit    limit
-}
-
-func measure(b *testing.B, plugs app.Plugs, r *result) {
-	b.Helper()
-	c := startWarm(b, plugs, r.setup)
-	if d := r.learningTime(); d > 0 {
-		c.warmUp(b, d)
-	}
-	least := 0
-	if d, _ := benchtime(); d > 0 {
-		least = minWrites
-	}
-	before, looping := c.delivered(), true
-	m, err := c.write(func() bool {
-		looping = looping && b.Loop()
-		least--
-		return looping || least >= 0
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	after := c.delivered()
-	r.p50, r.p99 = m.percentile(500), m.percentile(990)
-	r.busy = m.cpu.Seconds() / m.took.Seconds() / float64(min(r.cpus, runtime.NumCPU()))
-	r.late = (after.Late - before.Late) / time.Duration(max(after.Writes-before.Writes, 1))
-	b.ReportMetric(0, "ns/op") // it is 1 / writes/s
-	b.ReportMetric(microseconds(r.p50), "p50-µs")
-	b.ReportMetric(microseconds(r.p99), "p99-µs")
-	b.ReportMetric(m.perSecond(), "writes/s")
-}
-
-// warmUpRounds is the number of writes per client that prepare connections, files and pipelines.
-const warmUpRounds = 5
-
-// learningTime returns how long the nodes get to learn the delays, which begin only after the cluster
-// has formed. They go by the fastest of their last eight heartbeats.
-func (s setup) learningTime() time.Duration {
-	const heartbeats, longestPause = 8, 200 * ms
-	if s.clients == 1 || !s.network.delayed() { // a single small write is never held back
-		return 0
-	}
-	return heartbeats * (longestPause + s.network.roundTrips[s.nodes-2])
-}
-
-// startWarm starts a cluster that runs until tb ends, and warms it up.
-func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
-	tb.Helper()
-	c, err := start(tb.TempDir(), plugs, s)
-	if errors.Is(err, errNoDelay) {
-		tb.Skip(err)
-	}
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := c.close(); err != nil {
-			tb.Error(err)
-		}
-	})
-	c.warmUp(tb, 0)
-	return c
-}
-
-// warmUp writes for at least d.
-func (c *cluster) warmUp(tb testing.TB, d time.Duration) {
-	tb.Helper()
-	for began, more := time.Now(), true; more; more = time.Since(began) < d {
-		if _, err := c.write(times(warmUpRounds * c.clients)); err != nil {
-			tb.Fatal(err)
-		}
-	}
+	shared := startAndStop + s.learningTime() + beforehand*commit
+	return shared/time.Duration(columns) + max(d*6/5, time.Duration(writes/s.clients)*commit)
 }

@@ -2,12 +2,54 @@ package bench
 
 import (
 	"flag"
+	"fmt"
+	"maps"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/logstore"
 )
+
+// flagSet returns the set for this package's flags. They are defined on import, because go test parses
+// its flags before it calls a benchmark.
+func flagSet() *flag.FlagSet {
+	if !testing.Testing() {
+		return new(flag.FlagSet) // leave the flags of other programs alone
+	}
+	return flag.CommandLine
+}
+
+// storeFlags are the values of -bench.store.
+var storeFlags = func() *[]string {
+	var values []string
+	flagSet().Func("bench.store", "also measure a log store with `name:settings`, as in -log-store; may be repeated", func(s string) error {
+		values = append(values, s)
+		return nil
+	})
+	return &values
+}()
+
+// addSettings adds a store for each value of -bench.store, with that value as its name.
+func addSettings(stores map[string]logstore.Opener, values []string) error {
+	for _, value := range values {
+		name, settings, _ := strings.Cut(value, ":")
+		open := stores[name]
+		if open == nil || settings == "" {
+			return fmt.Errorf("-bench.store=%s: want a store and its settings, such as wal:segment=64MiB; the stores are %s",
+				value, strings.Join(slices.Sorted(maps.Keys(stores)), ", "))
+		}
+		stores[value] = func(dir string, o logstore.Options) (logstore.Store, error) {
+			o.Arg = settings
+			return open(dir, o)
+		}
+	}
+	return nil
+}
 
 // testFlag returns the value of one of go test's flags, which package testing does not export.
 func testFlag(name string) string {

@@ -11,6 +11,7 @@ require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270103053207-d0fa82703885
 	github.com/forkbikash/keyval/transport v0.0.0-20270103015833-9d3740645fb3
 	github.com/hashicorp/raft v1.7.3
+	golang.org/x/perf v0.0.0-20260929162123-406019bb8b68
 	golang.org/x/sys v0.51.0
 )
 
@@ -53,6 +54,7 @@ require (
 	github.com/KimMachineGun/automemlimit v1.0.2 // indirect
 	github.com/RaduBerinde/axisds v0.1.0 // indirect
 	github.com/RaduBerinde/btreemap v0.0.0-20250419174037-3d62b7205d54 // indirect
+	github.com/aclements/go-moremath v0.0.0-20210112150236-f10218a38794 // indirect
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/benbjohnson/immutable v0.4.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect

@@ -40,9 +40,9 @@ func figures[R, T any](rs []R, figure func(R) T) []T {
 
 func medianOf[R any, T cmp.Ordered](rs []R, figure func(R) T) T { return median(figures(rs, figure)) }
 
-// row identifies the line of the table that r belongs to, and column its backends.
-func (r result) row() setup    { return setup{nodes: r.nodes, clients: r.clients, network: r.network} }
-func (r result) column() setup { return setup{store: r.store, transport: r.transport} }
+// row identifies the line of the table that s belongs to, and column its backends.
+func (s setup) row() setup    { return setup{nodes: s.nodes, clients: s.clients, network: s.network} }
+func (s setup) column() setup { return setup{store: s.store, transport: s.transport} }
 
 // backend names the log store, and the transport unless it is the default.
 func (s setup) backend() string {

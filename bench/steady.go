@@ -19,8 +19,8 @@ import (
 )
 
 // RunSteady measures the tail latency of the backends of plugs in the steady state, and prints a
-// table and a conclusion after the usual benchmark lines. It chooses and vets the backends as [Run]
-// does.
+// table, a conclusion and a recommendation after the usual benchmark lines. It chooses and vets the
+// backends as [Run] does.
 //
 // Clusters of 3 and 5 nodes get writes at a fixed rate, and a write's latency counts from when it
 // was due. Each node takes a snapshot and truncates its log at least three times; a short run makes
@@ -28,11 +28,13 @@ import (
 // the results show the log store and not the size of the snapshots. Afterwards, every node must have
 // the acknowledged values, and its whole log, also when that is opened again.
 //
-// The backends alternate for three rounds, or one with -short. These flags of go test set the load:
+// The backends alternate for five rounds, or one with -short, and a rank test compares them. By default,
+// three nodes also get 32 MiB in values of 64 KiB, which makes a store change its files several times.
+// These flags of go test set the load; the first two leave out that case:
 //
 //	-steady.value=128,16KiB  sizes of the values; default 128
 //	-steady.rate=2000        writes per second; default 1000, but at most 5 MiB of values
-//	-steady.duration=1m      of each measurement; default 3s, and at least 100 writes
+//	-steady.duration=1m      of each measurement; default 2s, and at least 100 writes
 //	-steady.series           also print the latency over time, as lines of JSON
 //
 // The benchmark lines have names such as store=wal/nodes=3/value=128B/rate=1000/round=1. They report
@@ -78,22 +80,16 @@ func RunSteady(b *testing.B, plugs app.Plugs) {
 
 // steadyOptions are the flags of [RunSteady].
 type steadyOptions struct {
-	values   []int
-	rate     int // 0 for the default
+	values   []int // nil for the default
+	rate     int   // 0 for the default
 	duration time.Duration
 	series   bool
 }
 
-// steadyFlags are defined on import, because go test parses its flags before it calls a benchmark.
-var steadyFlags = func() *steadyOptions {
-	if !testing.Testing() {
-		return defineSteadyFlags(new(flag.FlagSet)) // leave the flags of other programs alone
-	}
-	return defineSteadyFlags(flag.CommandLine)
-}()
+var steadyFlags = defineSteadyFlags(flagSet())
 
 func defineSteadyFlags(flags *flag.FlagSet) *steadyOptions {
-	o := &steadyOptions{values: []int{128}, duration: 3 * time.Second}
+	o := &steadyOptions{duration: 2 * time.Second}
 	flags.Func("steady.value", "`sizes` of the values in the steady state, separated by commas (default 128)", func(s string) error {
 		o.values = nil
 		for size := range strings.SplitSeq(s, ",") {
@@ -113,7 +109,7 @@ func defineSteadyFlags(flags *flag.FlagSet) *steadyOptions {
 		}
 		return nil
 	})
-	flags.Func("steady.duration", "`duration` of each measurement of the steady state (default 3s)", func(s string) (err error) {
+	flags.Func("steady.duration", "`duration` of each measurement of the steady state (default 2s)", func(s string) (err error) {
 		if o.duration, err = time.ParseDuration(s); err != nil || o.duration <= 0 {
 			return errors.New("want a positive duration, such as 30s")
 		}
@@ -123,18 +119,42 @@ func defineSteadyFlags(flags *flag.FlagSet) *steadyOptions {
 	return o
 }
 
+// The load that makes the stores change their files: four of wal's segments, or 32 of pebble's memtables.
+const (
+	largeValue  = 64 << 10
+	largeRate   = 200
+	largeWrites = 512
+)
+
+// loads returns the workloads of a round, without their backends.
+func (o *steadyOptions) loads() (all []workload) {
+	values := o.values
+	if values == nil {
+		values = []int{128}
+	}
+	add := func(nodes, value, rate, writes int) {
+		w := workload{setup: setup{nodes: nodes, value: value, network: local}, rate: rate}
+		w.duration = max(o.duration, w.due(writes))
+		all = append(all, w)
+	}
+	for _, value := range values {
+		for _, nodes := range []int{3, 5} {
+			add(nodes, value, cmp.Or(o.rate, min(max(5<<20/max(value, 1), 1), 1000)), minWrites)
+		}
+	}
+	if o.values == nil && o.rate == 0 {
+		add(3, largeValue, largeRate, largeWrites)
+	}
+	return all
+}
+
 // matrix returns the measurements to make, in their order.
 func (o *steadyOptions) matrix(plugs app.Plugs, rounds int) (all []steadyResult) {
 	for round := 1; round <= rounds; round++ {
-		for _, value := range o.values {
-			rate := cmp.Or(o.rate, min(max(5<<20/max(value, 1), 1), 1000))
-			for _, nodes := range []int{3, 5} {
-				for _, s := range backends(plugs) {
-					s.nodes, s.value, s.network = nodes, value, local
-					w := workload{setup: s, rate: rate}
-					w.duration = max(o.duration, w.due(minWrites))
-					all = append(all, steadyResult{workload: w, round: round})
-				}
+		for _, w := range o.loads() {
+			for _, s := range backends(plugs) {
+				w.store, w.transport = s.store, s.transport
+				all = append(all, steadyResult{workload: w, round: round})
 			}
 		}
 	}

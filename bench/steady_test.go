@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,7 +125,7 @@ func TestBadTruncationFailsTheWorkload(t *testing.T) {
 }
 
 func TestFigures(t *testing.T) {
-	r := recording{workload: workload{setup{nodes: 3}, 1000, time.Second}, took: time.Second, diskBytes: 6000}
+	r := recording{workload: workload{setup{nodes: 3, value: 10}, 1000, time.Second}, took: time.Second, diskBytes: 6000}
 	at := r.began.Add
 	r.truncations = [][]truncation{{{at(500 * ms), at(510 * ms), at(550 * ms)}}}
 	for n := range 1000 {
@@ -133,7 +134,7 @@ func TestFigures(t *testing.T) {
 			r.acks[n].latency = 550*ms - r.due(n)
 		}
 	}
-	want := steadyFigures{p50: ms, p99: 50 * ms, quietP99: ms, stall: 60 * ms, perSecond: 1000, disk: 2, truncations: 1}
+	want := steadyFigures{p50: ms, p99: 50 * ms, quietP99: ms, stall: 60 * ms, perSecond: 1000, disk: 2, volume: 10_000, truncations: 1}
 	if got := r.figures(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -158,28 +159,56 @@ func TestConclusion(t *testing.T) {
 		mine steadyResults
 		want string
 	}{
-		"faster":       {rounds("mine", syncs, 1000, 1, 2, 3), "The p99 of mine (2.00 ms) is lower than that of wal (11.0 ms)."},
-		"slower":       {rounds("mine", syncs, 1000, 20, 30, 40), "The p99 of wal (11.0 ms) is lower than that of mine (30.0 ms)."},
-		"overlapping":  {rounds("mine", syncs, 1000, 1, 2, 11), "The p99 shows no difference"},
-		"close":        {rounds("mine", syncs, 1000, 9, 9, 9), "The p99 shows no difference"},
-		"one round":    {rounds("mine", syncs, 1000, 1), "It takes 3 rounds"},
-		"overloaded":   {rounds("mine", syncs, 500, 1, 1, 1), "mine did not keep up"},
-		"no sync":      {rounds("mine", probed(syncprobe.SeemsNotToSync), 1000, 1, 1, 1), "mine is not ranked, because it seems not to sync"},
-		"unknown sync": {rounds("mine", probed(syncprobe.CannotTell), 1000, 1, 1, 1), "mine is not ranked, because it may or may not sync"},
-		"volatile":     {rounds("mine", verdict{volatile: true}, 1000, 1, 1, 1), "mine is not ranked, because it loses its log"},
-		"failed once":  {append(rounds("mine", verdict{err: errBroken}, 0, 0), rounds("mine", syncs, 1000, 1, 1, 1)...), "mine is not ranked, because it failed"},
+		"faster":       {rounds("mine", syncs, 1000, 1, 2, 2, 2, 3), "The p99 of mine (2.00 ms) is lower than that of wal (12.0 ms)."},
+		"slower":       {rounds("mine", syncs, 1000, 20, 25, 30, 35, 40), "The p99 of wal (12.0 ms) is lower than that of mine (30.0 ms)."},
+		"overlapping":  {rounds("mine", syncs, 1000, 1, 2, 13, 14, 15), "cannot tell the p99 of wal (12.0 ms) from that of mine (13.0 ms)."},
+		"one outlier":  {rounds("mine", syncs, 1000, append(slices.Repeat([]time.Duration{30}, 29), 1)...), "The p99 of wal (12.0 ms) is lower"},
+		"four rounds":  {rounds("mine", syncs, 1000, 1, 1, 1, 1), "Fewer than 5 rounds cannot tell"},
+		"overloaded":   {rounds("mine", syncs, 500, 1, 1, 1, 1, 1), "mine did not keep up"},
+		"no sync":      {rounds("mine", probed(syncprobe.SeemsNotToSync), 1000, 1, 1, 1, 1, 1), "mine is not ranked, because it seems not to sync"},
+		"unknown sync": {rounds("mine", probed(syncprobe.CannotTell), 1000, 1, 1, 1, 1, 1), "mine is not ranked, because it may or may not sync"},
+		"volatile":     {rounds("mine", verdict{volatile: true}, 1000, 1, 1, 1, 1, 1), "mine is not ranked, because it loses its log"},
+		"failed once":  {append(rounds("mine", verdict{err: errBroken}, 0, 0), rounds("mine", syncs, 1000, 1, 1, 1, 1, 1)...), "mine is not ranked, because it failed"},
 	} {
-		got := strings.Join(strings.Fields(steadyReport(append(rounds("wal", syncs, 1000, 10, 11, 12), c.mine...))), " ")
-		if !strings.Contains(got, c.want) || name != "faster" && strings.Contains(got, "p99 of mine") {
+		got := strings.Join(strings.Fields(steadyReport(append(rounds("wal", syncs, 1000, 10, 11, 12, 13, 14), c.mine...))), " ")
+		wins := strings.Contains(got, "p99 of mine") || strings.Contains(got, "Take mine")
+		if !strings.Contains(got, c.want) || wins != (name == "faster") {
 			t.Errorf("%s: got %s\nwant only %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRecommendation(t *testing.T) {
+	// Each figure varies by 4 % between the rounds.
+	rounds := func(store string, nodes int, p50, stall time.Duration) (rs steadyResults) {
+		for i := range time.Duration(minRounds) {
+			vary := func(d time.Duration) time.Duration { return d * ms * (98 + i) / 100 }
+			rs = append(rs, steadyResult{
+				workload:      workload{setup{store, "tcp", nodes, 0, 128, local}, 1000, time.Second},
+				steadyFigures: steadyFigures{p50: vary(p50), p99: vary(stall), stall: vary(stall), perSecond: 1000},
+			})
+		}
+		return rs
+	}
+	wal := append(rounds("wal", 3, 2, 50), rounds("wal", 5, 3, 50)...)
+	for want, all := range map[string]steadyResults{
+		"Take wal on this machine. Against bolt, wal wins 1 and loses 0 of 3 comparisons. With 3 nodes, its p50 is 50 % lower. " +
+			"Five nodes take 1.5 times as long as three": append(rounds("bolt", 3, 4, 50), wal...),
+		"Take wal on this machine. Against stalling, wal wins 2 and loses 1 of 3 comparisons. Five": append(rounds("stalling", 3, 1, 3000), wal...),
+		"This run cannot tell whether to take twin or wal.":                                         append(rounds("twin", 3, 2, 50), wal...),
+		"There is no store to compare wal with. This run cannot tell what five nodes cost":          append(rounds("wal", 3, 2, 50), rounds("wal", 5, 2, 50)...),
+		"No store can be recommended.":                                                              nil,
+	} {
+		if got := strings.Join(all.recommendation(), " "); !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
 
 func TestSteadyFlags(t *testing.T) {
 	for args, want := range map[string]string{ // the last measurement, or "" for an error
-		"":                                     "128B/rate=1000/round=1 3s",
-		"-steady.value=0":                      "0B/rate=1000/round=1 3s",
+		"":                                     "store=wal/nodes=3/value=64KiB/rate=200/round=1 2.56s",
+		"-steady.value=0":                      "0B/rate=1000/round=1 2s",
 		"-steady.value=128,512KiB":             "512KiB/rate=10/round=1 10s",
 		"-steady.rate=50 -steady.duration=90s": "128B/rate=50/round=1 1m30s",
 		"-steady.value=-1":                     "",

@@ -15,13 +15,16 @@ import (
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
-// supported returns plugs with their defaults, but without the log stores that do not run on this
-// system. It skips the benchmark if none is left.
+// supported returns plugs with their defaults and the stores of -bench.store, but without those that do
+// not run on this system. It skips the benchmark if none is left.
 func supported(b *testing.B, plugs app.Plugs) app.Plugs {
 	b.Helper()
 	chosen := len(plugs.LogStores) > 0
 	plugs = withDefaults(plugs)
 	plugs.LogStores = maps.Clone(plugs.LogStores)
+	if err := addSettings(plugs.LogStores, *storeFlags); err != nil {
+		b.Fatal(err)
+	}
 	for _, name := range slices.Sorted(maps.Keys(plugs.LogStores)) {
 		// Any other error is reported when the store is measured.
 		err := withStore(plugs.LogStores[name], b.TempDir(), func(logstore.Store) error { return nil })

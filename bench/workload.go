@@ -225,6 +225,7 @@ type steadyFigures struct {
 	stall       time.Duration // the longest latency
 	perSecond   float64
 	disk        int64 // bytes per write and node; 0 if unknown
+	volume      int64 // bytes of all values
 	truncations int   // of the leader
 }
 
@@ -244,7 +245,7 @@ func (r *recording) figures() steadyFigures {
 	slices.Sort(quiet.latencies)
 	f := steadyFigures{
 		p50: all.percentile(500), p99: all.percentile(990), stall: all.percentile(1000), perSecond: all.perSecond(),
-		disk: r.diskBytes / int64(len(r.acks)*r.nodes), truncations: len(r.truncations[0]),
+		disk: r.diskBytes / int64(len(r.acks)*r.nodes), volume: int64(len(r.acks)) * int64(r.value), truncations: len(r.truncations[0]),
 	}
 	if len(quiet.latencies) > 0 {
 		f.quietP99 = quiet.percentile(990)
