@@ -161,6 +161,11 @@ func TestCheckPasses(t *testing.T) {
 			n.loseLog()
 			n.log(3, 1, 20)
 		},
+		"released node that is catching up after keyval rejoin": func(n *testNode) {
+			n.log(3, 1, 20)
+			n.store = n.joinAnew()
+			n.must(rejoin.Record{ClusterID: "c1", Rejoining: true}.Write(n.dir.Path()))
+		},
 		"recovered":               func(n *testNode) { n.run(); n.recoverAt(20) },
 		"recovered without a log": func(n *testNode) { n.run(); n.loseLog(); n.recoverAt(10) },
 		"interrupted recovery":    func(n *testNode) { n.run(); n.recoverAt(20); n.must(n.dir.Recover("c1")) },
@@ -195,6 +200,7 @@ func TestCheckRefuses(t *testing.T) {
 		{name: "lost log", want: gone, setUp: func(n *testNode) { n.run(); n.snapshot(3, 10, "c1"); n.loseLog() }},
 		{name: "lost log of a release", want: gone, setUp: func(n *testNode) { n.snapshot(3, 10, "c1") }},
 		{name: "lost term", want: gone, setUp: func(n *testNode) { n.run(); n.setTerm(0) }},
+		{name: "lost term beside a snapshot", want: gone, setUp: func(n *testNode) { n.run(); n.snapshot(3, 10, "c1"); n.setTerm(0) }},
 		{name: "log from before the snapshot's term", want: gone, setUp: func(n *testNode) { n.run(); n.snapshot(4, 30, "c1") }},
 		{name: "lost after a recovery", want: gone, setUp: func(n *testNode) { n.run(); n.recoverAt(20); n.claim(); n.loseLog() }},
 		{name: "lost after a release's recovery", want: gone, setUp: func(n *testNode) { n.recoverAt(20); n.catchUp(true) }},
