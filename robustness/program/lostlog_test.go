@@ -257,3 +257,19 @@ func TestPartsOfDirectory(t *testing.T) {
 		t.Errorf("got the incarnation %s, want %s", is, was)
 	}
 }
+
+// Until its next snapshot, a converted node would otherwise go back to the data that etcd had.
+func TestConvertedNodeWithoutItsLog(t *testing.T) {
+	t.Parallel()
+	n := realEtcd(t, 1).nodes[0]
+	kill9(n)
+	replaceEtcd(n)
+	n.awaitReady()
+	n.put("user1", "batman")
+	n.term()
+	back := moveAway(t, filepath.Join(n.dir, "member", "keyval", "log"))
+	n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.dir + ";"})
+	back()
+	n.c.begin(n)
+	n.c.awaitKey("user1", "batman", n)
+}
