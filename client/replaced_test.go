@@ -335,7 +335,7 @@ func TestSessionOfAReplacedCluster(t *testing.T) {
 			}
 			wg.Wait()
 			n.mu.Lock()
-			begun = n.seen["5/1/"]
+			begun = n.begun
 			for identity := range n.seen {
 				if cluster == "new" && !begun && strings.HasPrefix(identity, "5/") {
 					t.Errorf("a write of the old session came: %s", identity)

@@ -38,19 +38,25 @@ func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, worth bool)
 	if !worth || c.clock() < e.noStream.Load() || c.checkCleartext(e) != nil {
 		return nil
 	}
-	select {
-	case <-c.opening(e):
-	case <-cmp.Or(r.inUse, ctx).Done():
-	case <-ctx.Done():
+	if opened := c.opening(e); opened != nil {
+		select {
+		case <-opened:
+		case <-cmp.Or(r.inUse, ctx).Done():
+		case <-ctx.Done():
+		}
 	}
 	return e.stream.Load()
 }
 
 // opening starts to open a stream to e, unless that is in progress, and returns a channel that
-// is closed when callers should stop waiting.
+// is closed when callers should stop waiting. It returns nil if a stream has been opened since the
+// caller looked.
 func (c *Client) opening(e *endpoint) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if s := e.stream.Load(); s != nil && !s.Ended() {
+		return nil
+	}
 	if e.opening == nil {
 		join, opened := context.WithTimeout(context.Background(), joinTimeout)
 		e.opening = join.Done()

@@ -32,6 +32,8 @@ type node struct {
 	alone    int
 	twice    []string // identities that were repeated
 	seen     map[string]bool
+	sessions int  // opened so far; their ids count from 5
+	begun    bool // the first write of a session has come
 }
 
 func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -69,7 +71,8 @@ func (n *node) serve(path string, header http.Header, count *int) (status int, b
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if path == "/sessions" {
-		body, _ = json.Marshal(api.Session{ID: "5"})
+		body, _ = json.Marshal(api.Session{ID: fmt.Sprint(5 + n.sessions)})
+		n.sessions++
 		return http.StatusOK, body
 	}
 	if !strings.HasPrefix(path, "/key/") {
@@ -86,13 +89,13 @@ func (n *node) serve(path string, header http.Header, count *int) (status int, b
 	if identity == "" || n.seen[identity] {
 		n.twice = append(n.twice, identity)
 	}
-	n.seen[identity] = true
+	n.seen[identity], n.begun = true, n.begun || strings.HasSuffix(identity, "/1/")
 	body, _ = json.Marshal(written)
 	return http.StatusOK, body
 }
 
 // Concurrent calls share a stream if the node supports it. Each write has its own identity, even after
-// the cluster has forgotten the session.
+// the cluster has forgotten the session. Time is virtual, because a write that times out is sent again.
 func TestConcurrentCallsShareStream(t *testing.T) {
 	const callers, writes = 32, 100
 	for _, test := range []struct {
@@ -106,36 +109,48 @@ func TestConcurrentCallsShareStream(t *testing.T) {
 		{"a session that is gone", true, 3, ""},
 		{"a node that asks who it is", true, 0, "kv_1_x"},
 	} {
-		n := &node{streams: test.streams, forget: test.forget, token: test.token, seen: map[string]bool{}}
-		s := httptest.NewServer(n)
-		c, err := client.New([]string{s.URL}, client.Options{Token: test.token})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var wg sync.WaitGroup
-		for i := range callers {
-			wg.Go(func() {
-				for j := range writes {
-					if w, err := c.Put(t.Context(), fmt.Sprint(i, j), nil); err != nil || w.Revision != written.Revision {
-						t.Errorf("%s: got %v, %v", test.name, w, err)
+		synctest.Test(t, func(t *testing.T) {
+			n := &node{streams: test.streams, forget: test.forget, token: test.token, seen: map[string]bool{}}
+			p, s := &pipes{accept: make(chan net.Conn)}, &http.Server{Handler: n}
+			go func() { _ = s.Serve(p) }()
+			transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+				time.Sleep(time.Millisecond) // all calls start before one ends
+				return p.dial(ctx, network, address)
+			}}
+			c, err := client.New([]string{"http://localhost"}, client.Options{Token: test.token, Transport: transport})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var wg sync.WaitGroup
+			for i := range callers {
+				wg.Go(func() {
+					for j := range writes {
+						if w, err := c.Put(t.Context(), fmt.Sprint(i, j), nil); err != nil || w.Revision != written.Revision {
+							t.Errorf("%s: got %v, %v", test.name, w, err)
+						}
 					}
-				}
-			})
-		}
-		wg.Wait()
-		if len(n.twice) > 0 || len(n.seen) != callers*writes {
-			t.Errorf("%s: %d identities of %d writes; these came again: %q", test.name, len(n.seen), callers*writes, n.twice)
-		}
-		if test.streams != (n.streamed > n.alone) {
-			t.Errorf("%s: %d writes came on a stream, and %d alone", test.name, n.streamed, n.alone)
-		}
-		c.Close()
-		if _, err := c.Put(t.Context(), "k", nil); err != nil {
-			t.Errorf("%s: after Close: %v", test.name, err)
-		}
-		c.Close()
-		s.CloseClientConnections()
-		s.Close()
+				})
+			}
+			wg.Wait()
+			if len(n.twice) > 0 || len(n.seen) != callers*writes {
+				t.Errorf("%s: %d identities of %d writes; these came again: %q", test.name, len(n.seen), callers*writes, n.twice)
+			}
+			if test.streams != (n.streamed > n.alone) {
+				t.Errorf("%s: %d writes came on a stream, and %d alone", test.name, n.streamed, n.alone)
+			}
+			if n.sessions > 1 {
+				t.Errorf("%s: %d sessions were opened, want at most one", test.name, n.sessions)
+			}
+			c.Close()
+			if _, err := c.Put(t.Context(), "k", nil); err != nil {
+				t.Errorf("%s: after Close: %v", test.name, err)
+			}
+			c.Close()
+			time.Sleep(time.Minute) // until the last dial is over
+			transport.CloseIdleConnections()
+			close(p.accept)
+			_ = s.Close()
+		})
 	}
 }
 
@@ -235,7 +250,7 @@ func TestSessionIsLostBetweenTries(t *testing.T) {
 		}
 		wg.Wait()
 		lost.mu.Lock()
-		inSession = lost.seen["5/1/"]
+		inSession = lost.begun
 		lost.mu.Unlock()
 	}
 	c.Close() // no stream carries the last one
