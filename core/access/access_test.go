@@ -62,6 +62,8 @@ func TestRefusedChanges(t *testing.T) {
 		{"a name with a space behind it", command.AddUser(&pb.User{Name: "root "}), ErrName},
 		{"a name with a line break", command.AddRole(&pb.Role{Name: "a\nb"}), ErrName},
 		{"a user of a role that is not there", command.AddUser(&pb.User{Name: "ben", Roles: []string{"boss"}}), ErrNoRole},
+		{"a user whose second role is unknown", command.AddUser(&pb.User{Name: "ben", Roles: []string{"app", "boss"}}), ErrNoRole},
+		{"a program's token without a user", token(0, pb.Token_KIND_PROGRAM), ErrNoUser},
 		{"the deletion of nobody", command.DeleteUser("ben"), ErrNoUser},
 		{"the password of nobody", command.SetPassword("ben", "hash"), ErrNoUser},
 		{"a role for nobody", command.GrantRole("ben", "app"), ErrNoUser},
@@ -193,6 +195,29 @@ func TestRestoreCountsAsChange(t *testing.T) {
 	}
 }
 
+func TestEveryRoleOfEveryUserCounts(t *testing.T) {
+	setup := []*pb.Command{
+		command.AddRole(&pb.Role{Name: "a"}),
+		command.AddRole(&pb.Role{Name: "b", Permissions: []*pb.Permission{permission("k", "l", true, false)}}),
+		command.AddUser(&pb.User{Name: "anna", Roles: []string{"a", "b"}}), command.AddUser(&pb.User{Name: "ben", Roles: []string{"a", "b"}}),
+	}
+	for _, test := range []struct {
+		then  *pb.Command
+		reads bool
+	}{
+		{command.DeleteRole("a"), true},
+		{command.Enforce(false), true},
+		{command.DeleteRole("b"), false},
+		{command.Revoke(&pb.RolePermission{Role: "b", Permission: permission("k", "l", true, false)}), false},
+	} {
+		for _, u := range changed(t, append(slices.Clone(setup), test.then)...).Users() {
+			if got := u.MayRead([]byte("k")); got != test.reads {
+				t.Errorf("after %v, %s may read: %t, want %t", test.then, u.Name(), got, test.reads)
+			}
+		}
+	}
+}
+
 // The merged ranges agree with a linear search of the permissions.
 func TestRanges(t *testing.T) {
 	bound := rapid.SampledFrom([]string{"", "a", "a\x00", "ab", "b", "c", "c\xff", "d"})
@@ -259,6 +284,8 @@ func TestCheck(t *testing.T) {
 		{command.Txn(nil, []*pb.Operation{command.Nested(&pb.Txn{Failure: []*pb.Operation{command.Get(w)}})}, nil), `user anna may not read the key "w1"`},
 		{command.Txn(nil, []*pb.Operation{command.Do(telling(command.Put(w, nil)))}, nil), `user anna may not read the key "w1"`},
 		{command.Txn(nil, []*pb.Operation{command.Do(telling(command.DeleteRange([]byte("w"), []byte("x"))))}, nil), `user anna may not read all keys from "w" to below "x"`},
+		{command.Txn(append(exists, command.CompareVersion(w, command.Less, 1)), nil, nil), `user anna may not read the key "w1"`},
+		{command.Txn(nil, []*pb.Operation{command.Get(r), command.Get(w)}, nil), `user anna may not read the key "w1"`},
 		{command.Compact(1), `user anna does not have the "settings" permission`},
 		{command.Purge([]byte("w"), []byte("x")), `user anna does not have the "settings" permission`},
 		{command.Purge([]byte("r"), []byte("s")), `user anna may not write all keys from "r" to below "s"`},

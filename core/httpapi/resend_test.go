@@ -74,3 +74,21 @@ func TestTagIsNeverIgnored(t *testing.T) {
 		}
 	}
 }
+
+// A follower sends a tagged write again once its term is over. That is safe only if the state machine
+// refuses the tag in another term.
+func TestTagOnlyWhatTheStateMachineChecks(t *testing.T) {
+	for _, c := range []struct {
+		command *commandpb.Command
+		want    bool
+	}{
+		{command.Write(command.Put([]byte("a"), nil)), true},
+		{command.KeepLease(1), false},
+		{command.RestoreBackup(1, 1, false), false},
+		{nil, false},
+	} {
+		if got := takesTag(c.command); got != c.want {
+			t.Errorf("%v: got %t, want %t", c.command, got, c.want)
+		}
+	}
+}

@@ -180,6 +180,20 @@ func TestForwardedCallIsNotForwardedAgain(t *testing.T) {
 	}
 }
 
+func TestCallThatMayCommitIsNotForwarded(t *testing.T) {
+	moved := &node.NotLeaderError{Leader: node.Peer{ID: "n1"}}
+	for failure, want := range map[error]bool{moved: true, errors.Join(moved, node.ErrUnknownOutcome): false} {
+		got := false
+		_ = newFixture(t, false, false).request(t, client{}).Serve(t.Context(), "/etcdserverpb.KV/Put", func() error { return failure }, func(node.Peer) error {
+			got = true
+			return nil
+		})
+		if got != want {
+			t.Errorf("after %q: forwarded: %t, want %t", failure, got, want)
+		}
+	}
+}
+
 func TestOnlyNodesForwardCalls(t *testing.T) {
 	f := newFixture(t, true, false)
 	f.s.Register(Calls{Call: func(ctx context.Context, from *Caller, _ string, _ []byte) ([]byte, bool) {

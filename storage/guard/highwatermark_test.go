@@ -129,6 +129,20 @@ func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 	}
 }
 
+// An append writes the mark itself if the background write has not even begun.
+func TestMarkIsWrittenWhenItsTimerIsLate(t *testing.T) {
+	f := &clockedFile{}
+	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
+		raise(t, w, 1)
+		w.due.Stop()
+		time.Sleep(window)
+		raise(t, w, 2)
+		if durable, _ := f.seen(); durable != 2 {
+			t.Errorf("got a mark of %d, want 2", durable)
+		}
+	})
+}
+
 // On a slow disk, an append that just misses a write of the mark waits for that one and the next.
 func TestMarkLagsByTwoSlowSyncs(t *testing.T) {
 	f := &clockedFile{takes: 300 * time.Millisecond}

@@ -61,6 +61,11 @@ func TestAppendAfterUnsyncedSegmentList(t *testing.T) {
 }
 
 func TestAppendAfterFailedDelete(t *testing.T) {
+	t.Run("all", func(t *testing.T) { testAppendAfterFailedDelete(t, 1) })
+	t.Run("tail", func(t *testing.T) { testAppendAfterFailedDelete(t, 3) })
+}
+
+func testAppendAfterFailedDelete(t *testing.T, from uint64) {
 	disk := &fullFS{VFS: walfs.New()}
 	s, err := openOn(disk, t.TempDir(), logstore.Options{}, minSegment)
 	if err != nil {
@@ -77,7 +82,7 @@ func TestAppendAfterFailedDelete(t *testing.T) {
 		t.Fatalf("append after an invalid range: %v", err)
 	}
 	disk.full = true
-	if err := s.DeleteRange(1, 4); !errors.Is(err, errFull) {
+	if err := s.DeleteRange(from, 4); !errors.Is(err, errFull) {
 		t.Fatalf("DeleteRange: got %v, want %v", err, errFull)
 	}
 	disk.full = false

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -78,6 +79,20 @@ func TestReleasedVersionsAreUnchanged(t *testing.T) {
 	for version, want := range released {
 		if got := sums[version]; got != want {
 			t.Errorf("version %d has the checksum %#08x, want %#08x: it is released, so put the change in a new version", version, got, want)
+		}
+	}
+}
+
+func TestSinceIsTheNewestVersionInAList(t *testing.T) {
+	for _, c := range []struct {
+		m    proto.Message
+		want uint32
+	}{
+		{&commandpb.Role{Rights: []commandpb.Right{commandpb.Right_RIGHT_BACKUP, commandpb.Right_RIGHT_ARCHIVE, commandpb.Right_RIGHT_BACKUP}}, 10},
+		{&commandpb.Write{Mutations: []*commandpb.Mutation{{}, {Previous: true}, {}}}, 4},
+	} {
+		if got := Since(c.m); got != c.want {
+			t.Errorf("%v: got version %d, want %d", c.m, got, c.want)
 		}
 	}
 }

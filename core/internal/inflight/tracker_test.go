@@ -120,6 +120,56 @@ func TestWaitsOnlyForAnElection(t *testing.T) {
 	}
 }
 
+// Attempts are reused, but the pool may drop one, so this takes several rounds.
+func TestAttemptForgetsEarlierOutcome(t *testing.T) {
+	tracker := newTracker()
+	for index := range uint64(20) {
+		a := tracker.Forward("leader")
+		if _, got := a.Await(t.Context()); got != Unknown {
+			t.Fatalf("got outcome %d before any entry, want an unknown one", got)
+		}
+		apply(tracker, index+1, 5, a.tag, nil)
+		a.End()
+	}
+}
+
+// No entry would match such a tag, so the write would count as lost although it may be applied.
+func TestNoTagWithoutCurrentTerm(t *testing.T) {
+	tracker := newTracker()
+	if tracker.Forward("unknown") != nil {
+		t.Error("got a tag for a leader whose term is unknown")
+	}
+	if apply(tracker, 9, 6, Tag{}, nil); tracker.Forward("leader") != nil {
+		t.Error("got a tag for a term that is over")
+	}
+}
+
+func TestStuckNodeExpectsNoElection(t *testing.T) {
+	for _, stuck := range []bool{false, true} {
+		if got := New(Config{}, fakeNode{electing: true, stuck: stuck}).Electing(); got == stuck {
+			t.Errorf("stuck: %t; got Electing() = %t", stuck, got)
+		}
+	}
+}
+
+// briefElection shows an election only until a time.
+type briefElection struct {
+	fakeNode
+	until time.Time
+}
+
+func (n briefElection) SeesElection(uint64) bool { return time.Now().Before(n.until) }
+
+func TestWaitOutlastsSignOfElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker := New(Config{}, briefElection{fakeNode{version: command.Version}, time.Now().Add(time.Second)})
+		time.AfterFunc(2*time.Second, func() { apply(tracker, 9, 6, Tag{}, nil) })
+		if _, got := tracker.Forward("leader").Await(t.Context()); got != Lost {
+			t.Errorf("got outcome %d, want a lost write", got)
+		}
+	})
+}
+
 func TestTagsNeedTheirVersion(t *testing.T) {
 	for version, want := range map[uint32]Outcome{10: Unknown, 11: Lost} {
 		if a := New(Config{}, fakeNode{version: version}).Forward("leader"); (a != nil) != (want == Lost) {

@@ -81,4 +81,11 @@ func TestCheckAnnounced(t *testing.T) {
 	if CheckAnnounced(nil, changes) == nil {
 		t.Error("a token that was revoked after the announcement returns")
 	}
+	more := Compare(example(func(r *access.Records) { r.Tokens, r.Users[0].Roles = nil, nil }), source, source)
+	if CheckAnnounced(changes, more) == nil {
+		t.Error("a user who was announced to gain a token also gains a role")
+	}
+	if CheckAnnounced(changes, append(changes, Change{User("ben"), Gains, []string{"account"}})) == nil {
+		t.Error("a gain passes behind one that was announced")
+	}
 }
