@@ -32,14 +32,17 @@ type keyRead struct {
 	key      string
 	revision uint64 // 0 for the latest
 	at       moment
+	raw      []string // the media type that ?raw asks for, or nil
 }
 
 func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.ReadOptions, err error) {
 	if k.key = key; len(key) > h.node.Limits().Key {
 		return k, o, checkKey([]byte(key), h.node.Limits())
 	}
-	if strings.Contains(r.URL.RawQuery, "rev") || strings.Contains(r.URL.RawQuery, "at") || strings.Contains(r.URL.RawQuery, "%") {
+	mentions := func(text string) bool { return strings.Contains(r.URL.RawQuery, text) }
+	if mentions("rev") || mentions("at") || mentions("raw") || mentions("%") {
 		p := parseParameters(r.URL.RawQuery)
+		k.raw = p.raw()
 		if k.revision, k.at = p.revision(), p.moment("at"); k.revision != 0 && k.at.given {
 			p.fail("rev cannot be combined with at or at_revision: give only one")
 		}
@@ -49,6 +52,20 @@ func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.Re
 	}
 	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
 	return k, o, err
+}
+
+// raw returns the media type for a value's own bytes, or nil if the query does not ask for them. A value
+// is another user's text, so no type that a browser runs may be added.
+func (p *parameters) raw() []string {
+	switch text := p.text("raw"); {
+	case !p.has("raw"):
+		return nil
+	case text == "json":
+		return typeJSON
+	case text != "" && text != "true" && text != "1":
+		p.fail("invalid raw %s: use ?raw for the stored bytes, or ?raw=json to label them as JSON", quote(text))
+	}
+	return typeBytes
 }
 
 func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo) (err error) {
@@ -70,7 +87,11 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 	if err != nil {
 		return historyFailure(err)
 	}
-	info.asJSON = !wantsBytes(r.Header["Accept"])
+	mediaType := k.raw
+	if mediaType == nil && wantsBytes(r.Header["Accept"]) {
+		mediaType = typeBytes
+	}
+	info.asJSON = mediaType == nil
 	header := w.Header()
 	setReadHeaders(header, info, read)
 	if !read.Found {
@@ -87,9 +108,9 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 			}
 		}
 		if wantsPart(r) {
-			return h.sendPart(w, r, read.Value)
+			return h.sendPart(w, r, mediaType, read.Value)
 		}
-		h.send(w, http.StatusOK, typeBytes, read.Value)
+		h.send(w, http.StatusOK, mediaType, read.Value)
 		return nil
 	}
 	if err := h.memory.reserve(w, r, len(read.Value)/2*3); err != nil {
@@ -243,8 +264,8 @@ func wantsPart(r *http.Request) bool {
 }
 
 // sendPart sends the requested ranges of a value, or the whole value if If-Range does not match.
-func (h *Handler) sendPart(w *response, r *http.Request, value []byte) error {
-	w.Header()[contentType] = typeBytes
+func (h *Handler) sendPart(w *response, r *http.Request, mediaType []string, value []byte) error {
+	w.Header()[contentType] = mediaType
 	h.setCommon(w.Header())
 	part := &partWriter{ResponseWriter: w}
 	// Conditions were already evaluated, by code that understands more ETags than net/http does.

@@ -183,6 +183,34 @@ func (benchNode) Get([]byte) node.Read {
 
 var benchValue = []byte(strings.Repeat("v", 128))
 
+func TestRaw(t *testing.T) {
+	const page = "<script>alert(1)</script>\xff"
+	leader := newStateNode()
+	h := New(leader, Options{})
+	defer h.Close()
+	run(t, h, []step{
+		{"PUT", "/key/a.html?raw", "Content-Type: text/html", page, 200, `{"revision":1}`, `"1"`},
+		{"GET", "/key/a.html?raw", "", "", 200, page, `"1"`},
+		{"GET", "/key/a.html?r%61w=true&rev=1", "Accept: application/json", "", 200, page, `"1"`},
+		{"GET", "/key/a.html?raw=json", "Range: bytes=1-6", "", 206, "script", `"1"`},
+		{"GET", "/key/a.html?raw", `If-None-Match: "1"`, "", 304, "", `"1"`},
+		{"GET", "/key/a.html?raw=html", "", "", 400, codeInvalidParameter, ""},
+		{"PUT", "/key/a.html?raw=html", "", "x", 400, codeInvalidParameter, ""},
+		{"DELETE", "/key/a.html?raw=html", "", "", 400, codeInvalidParameter, ""},
+		{"POST", "/key/a.html?raw", "", "x", 405, codeMethodNotAllowed, ""},
+		{"GET", "/key/missing?raw", "", "", 404, codeKeyNotFound, ""},
+		{"GET", "/keys?raw", "", "", 400, codeUnsupportedParameter, ""},
+	})
+	for query, want := range map[string]string{"raw": "application/octet-stream", "raw=json": "application/json"} {
+		for _, headers := range []string{"Accept: text/html", acceptBytes, "Range: bytes=0-7"} {
+			got := send(h, "GET", "/key/a.html?"+query, headers, "").Header()
+			if got.Get("Content-Type") != want || got.Get("X-Content-Type-Options") != "nosniff" {
+				t.Errorf("?%s with %s: got the headers %v, want %s and nosniff", query, headers, got, want)
+			}
+		}
+	}
+}
+
 func TestRange(t *testing.T) {
 	leader := newStateNode()
 	h := New(leader, Options{})

@@ -99,7 +99,7 @@ func (h *Handler) newRoutes() routes {
 			get:    read(h, h.parseGetKey, h.getKey),
 			put:    write(h, h.parsePutKey, h.readBody, h.putKey),
 			delete: write(h, h.parseDeleteKey, noBody, h.deleteKey),
-			params: slices.Concat([]string{"rev"}, atParams, readParams), writeParams: []string{"lease", "prev"},
+			params: slices.Concat([]string{"rev", "raw"}, atParams, readParams), writeParams: []string{"lease", "prev", "raw"},
 			headers: append([]string{ifMatch, ifNoneMatch}, described...), data: true, routine: methods,
 		},
 		member: &resource{
@@ -464,7 +464,7 @@ func parameterAdvice(name string) string {
 	case "lease", "lease_id", "leaseid":
 		return "to attach a key to a lease, use PUT /key/KEY?lease=ID; to list a lease's keys, use GET /leases/ID"
 	case "raw":
-		return "for a key's raw value, send the header Accept: " + api.TypeBytes
+		return "for a key's raw value, use GET /key/KEY?raw"
 	case "recurse", "recursive":
 		return "for all keys with a prefix, use /keys?prefix=PREFIX or /watch?prefix=PREFIX"
 	case "cas", "previndex", "prevexist", "prevvalue":

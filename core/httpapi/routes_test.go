@@ -295,7 +295,7 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 func TestParametersOfOtherStoresGetAdvice(t *testing.T) {
 	for query, want := range map[string]string{
 		"ttl=30": "POST /leases", "TTL=30": "POST /leases", "Lease=3": "?lease=ID", "lease_id=3": "?lease=ID", "lease=3": "GET /leases/ID",
-		"cas=4": "If-Match", "raw": "Accept", "recurse": "/keys?prefix=", "x": "leave it out",
+		"cas=4": "If-Match", "raw": "KEY?raw", "recurse": "/keys?prefix=", "x": "leave it out",
 	} {
 		err := checkQuery(httptest.NewRequest(http.MethodPut, "/key/k?"+query, nil), &resource{})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -42,6 +42,7 @@ func (h *Handler) parsePutKey(r *http.Request, key string) (k keyWrite, err erro
 	}
 	p := parseParameters(r.URL.RawQuery)
 	k.previous = p.flag("prev")
+	p.raw() // a program may write to the URL that it reads
 	if p.has("lease") {
 		k.lease, err = parseLease(p.text("lease"))
 	}
@@ -64,7 +65,7 @@ func (h *Handler) putKey(_ *response, r *http.Request, k keyWrite, value []byte)
 func (h *Handler) parseDeleteKey(r *http.Request, key string) (keyWrite, error) {
 	p := parseParameters(r.URL.RawQuery)
 	k := keyWrite{key: []byte(key), previous: p.flag("prev")}
-	switch {
+	switch p.raw(); {
 	case p.err != nil:
 		return k, p.err
 	case p.has("lease"):
