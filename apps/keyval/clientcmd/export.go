@@ -18,11 +18,14 @@ const exportAbout = `All keys are read at a single revision. keyval import reads
   json      an object of keys and values, which must be text
   csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text,
             or that a spreadsheet would execute as a formula
-  env       NAME='VALUE', for keys that are valid variable names
+  env       NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries
+  env:unquoted
+            NAME=VALUE, for docker run --env-file and kubectl --from-env-file; a value must fit on a line
   consul    the input format of consul kv import
 
 -strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
 default if PREFIX ends in a slash, and further slashes become underscores: shop/db/pool is written as db_pool.
+Empty keys that end in a slash, which are Consul's folders, are not variables.
 
 Only the keyval format includes keys with a lease, since the other formats would make them permanent.
 FILE appears only when it is complete; output to a pipe or a device is streamed.
@@ -70,7 +73,7 @@ func exportCommand() *command {
 				prefix = s.args[0]
 			}
 			if !cmd.flag("-strip-prefix").Given() {
-				strip = as == interchange.FormatEnv && strings.HasSuffix(prefix, "/")
+				strip = isEnv(as) && strings.HasSuffix(prefix, "/")
 			}
 			nameOf := func(key string) (string, error) { return key, nil }
 			if strip {
@@ -90,6 +93,10 @@ func exportCommand() *command {
 	return cmd
 }
 
+func isEnv(f interchange.Format) bool {
+	return strings.HasPrefix(string(f), string(interchange.FormatEnv))
+}
+
 // prefixStripper returns a function that gives each key of an export its name without the prefix.
 func prefixStripper(prefix string, format interchange.Format) func(key string) (string, error) {
 	variables := map[string]string{} // the key of each
@@ -98,7 +105,7 @@ func prefixStripper(prefix string, format interchange.Format) func(key string) (
 		if name == "" {
 			return "", cmdline.Usagef("the key %q has no name without the prefix: delete it, or export a shorter prefix", key)
 		}
-		if format != interchange.FormatEnv {
+		if !isEnv(format) {
 			return name, nil
 		}
 		name = strings.ReplaceAll(name, "/", "_")
@@ -119,7 +126,7 @@ var extensionFormats = map[string][]interchange.Format{
 	".yml":    {interchange.FormatJSON},
 	".csv":    {interchange.FormatCSV},
 	".tsv":    {interchange.FormatTSV},
-	".env":    {interchange.FormatEnv},
+	".env":    {interchange.FormatEnv, interchange.FormatEnv + ":unquoted"},
 
 	".properties": nil, ".toml": nil, ".ini": nil, ".xml": nil, ".xlsx": nil, ".gz": nil, ".zst": nil,
 }
@@ -167,6 +174,9 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 			if kv.Lease != "" && format != interchange.FormatKeyval {
 				leased++
 				continue
+			}
+			if isEnv(format) && len(kv.Value) == 0 && strings.HasSuffix(kv.Key, "/") {
+				continue // Consul stores a folder as such a key
 			}
 			key := kv.Key
 			if kv.Key, err = nameOf(key); err != nil {

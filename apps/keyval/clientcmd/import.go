@@ -19,10 +19,12 @@ const importAbout = `Reads keys from FILE, or from standard input, in one of the
 fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
   keyval      objects with "key" and "value", as from keyval export, list -o json and GET /keys
   json, yaml  an object of keys and values; nested names are joined, so {"db": {"pool": 20}} sets db/pool.
-              Numbers and booleans keep their text, and an array is one value, in JSON
+              Numbers and booleans keep their text, and an array is one value, in JSON. For Traefik, json:index and
+              yaml:index store each element under its index, as in servers/0/url. JSON may have comments
   csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
               options can follow, as in csv:no-header,semicolon,trim
-  env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it
+  env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it. env:unquoted
+              takes all that follows the equals sign, as docker run --env-file does
   etcd        the output of etcdctl get --prefix "" -w json
   consul      the output of consul kv export
   redis       the output of redis-cli --csv HGETALL

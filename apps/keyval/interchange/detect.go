@@ -30,6 +30,9 @@ var section = regexp.MustCompile(`^\[+[A-Za-z_][^\]\r\n]*\]+[ \t]*[\r\n]`)
 // leadingComments matches the comments and blank lines at the start of a .env, INI or TOML file.
 var leadingComments = regexp.MustCompile(`^(?:\s|[#;][^\r\n]*)*`)
 
+// beginsJSON matches the start of an object, an array or a comment.
+var beginsJSON = regexp.MustCompile(`^(?:[{[]|/[/*])`)
+
 // redisScreen matches the start of redis-cli's terminal output for a list or a hash.
 var redisScreen = regexp.MustCompile(`^1[)#] +["(]`)
 
@@ -51,6 +54,8 @@ func recognise(in *input, o Options) (reading, error) {
 	}
 	begin := bytes.TrimLeft(sample, " \t\r\n")
 	comments := len(leadingComments.Find(sample))
+	ext := filepath.Ext(plainName(o.Name))
+	isTable, isHCL := ext == ".csv" || ext == ".tsv", slices.Contains([]string{".tfvars", ".hcl", ".tf"}, ext)
 	empty := len(begin) == 0 || name == FormatAuto && hasEnvName(o.Name) && comments == len(sample)
 	switch {
 	case name == FormatProperties, name == FormatAuto && strings.HasSuffix(plainName(o.Name), ".properties"):
@@ -62,8 +67,10 @@ func recognise(in *input, o Options) (reading, error) {
 		return reading{what: named("an empty file"), uniqueKeys: true, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
 		return reading{}, refusef(1, "the text is wrapped in ``` lines: remove them")
-	case bytes.HasPrefix(begin, []byte("//")), bytes.HasPrefix(begin, []byte("/*")):
-		return reading{}, jsonComment(1)
+	case known.unquoted:
+		return reading{format: string(formatUnquoted), what: named("NAME=VALUE without quotes"), uniqueKeys: true, read: readUnquoted}, nil
+	case isHCL && (name == FormatAuto || name == FormatEnv) && !bytes.HasPrefix(begin, []byte("{")):
+		return hclReading(known), nil
 	case name == FormatAuto && section.Match(sample[comments:]):
 		return reading{}, unsupportedSection(strictjson.Line(sample, comments))
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
@@ -71,57 +78,89 @@ func recognise(in *input, o Options) (reading, error) {
 	case name == FormatAuto && redisError.Match(begin):
 		return reading{}, refusef(1, "this is a Redis error, not data")
 	case name == FormatYAML, name == FormatAuto && hasYAMLName(o.Name) && isYAMLFlow(begin):
-		return yamlReading(), nil
+		return yamlReading(known), nil
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
-		name == FormatAuto && len(begin) > 0 && (begin[0] == '{' || begin[0] == '['):
-		return jsonReading(name), nil
+		name == FormatAuto && beginsJSON.Match(begin):
+		return jsonReading(name, known), nil
 	case name == FormatAuto && isYAML(o.Name, sample):
-		if ext := filepath.Ext(plainName(o.Name)); ext == ".csv" || ext == ".tsv" {
+		if isTable {
 			return reading{}, refusef(0, "the format is ambiguous: use -format %s or -format yaml", ext[1:])
 		}
-		return yamlReading(), nil
+		return yamlReading(known), nil
+	}
+	// A line that is refused as a variable must not turn into a row of a table.
+	if name == FormatAuto && !isTable && (hasEnvName(o.Name) || isRefusedEnv(sample)) && ext != ".ini" && ext != ".toml" {
+		return envReading(known), nil
 	}
 	found, err := choose(attempts(name, known, sample), name, o.Name)
-	if ext := filepath.Ext(plainName(o.Name)); name == FormatAuto && (ext == ".ini" || ext == ".toml") {
+	if name == FormatAuto && (ext == ".ini" || ext == ".toml") {
 		return readingOfINI(found, err)
 	}
 	return found, err
 }
 
-const convertINI = "convert the file to JSON or YAML, or " + storeWhole
+// convertFile is the remedy for INI, TOML and HCL.
+const convertFile = "convert the file to JSON or YAML, or " + storeWhole + ", which a program can read at the URL /key/KEY?raw"
 
 func unsupportedSection(line int) error {
-	return refusef(line, "INI and TOML sections are not supported: %s", convertINI)
+	return refusef(line, "INI and TOML sections are not supported: %s", convertFile)
 }
 
 // readingOfINI adds a warning to what [choose] has returned for an INI or TOML file without sections.
 func readingOfINI(r reading, err error) (reading, error) {
 	if err != nil {
-		return r, refusef(0, "INI and TOML are not supported: %s; for another format, use -format", convertINI)
+		return r, refusef(0, "INI and TOML are not supported: %s; for another format, use -format", convertFile)
 	}
 	read := r.read
 	r.read = func(in *input, n *notes, item func(Item, int) error) error {
 		n.add("warning: INI and TOML are not supported, and their comments and quotes may be misread: check the values, or convert the file to JSON or YAML")
 		err := read(in, n, item)
-		if wrong, ok := errors.AsType[*Error](err); ok && !strings.HasSuffix(wrong.Reason, convertINI) {
-			return refusef(wrong.Line, "%s; if this is INI or TOML, %s", wrong.Reason, convertINI)
+		if wrong, ok := errors.AsType[*Error](err); ok && !strings.HasSuffix(wrong.Reason, convertFile) {
+			return refusef(wrong.Line, "%s; if this is INI or TOML, %s", wrong.Reason, convertFile)
 		}
 		return err
 	}
 	return r, nil
 }
 
-func yamlReading() reading {
-	return reading{format: string(FormatYAML), what: named("YAML"), uniqueKeys: true, read: readYAML}
+// hclReading reads the assignments of a file such as terraform.tfvars, as far as they are also those of
+// a .env file.
+func hclReading(known hints) reading {
+	r := envReading(known)
+	read := r.read
+	r.read = func(in *input, n *notes, item func(Item, int) error) error {
+		err := read(withoutComments(in, true), n, item)
+		if wrong, ok := errors.AsType[*Error](err); ok {
+			return refusef(wrong.Line, "HCL is supported only as one plain NAME = VALUE on each line: %s", convertFile)
+		}
+		return err
+	}
+	return r
 }
 
-func jsonReading(f Format) reading {
-	d := &document{asked: f, format: f}
+func envReading(known hints) reading {
+	return reading{
+		format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: true,
+		read: func(in *input, n *notes, item func(Item, int) error) error {
+			return (&envReader{in: in, notes: n, literal: known.literal}).read(item)
+		},
+	}
+}
+
+func yamlReading(known hints) reading {
+	return reading{
+		format: string(FormatYAML), what: named("YAML"), uniqueKeys: true,
+		read: func(in *input, n *notes, item func(Item, int) error) error { return readYAML(in, known.index, n, item) },
+	}
+}
+
+func jsonReading(f Format, known hints) reading {
+	d := &document{asked: f, format: f, index: known.index}
 	return reading{
 		format: string(f),
 		what:   d.String,
 		read: func(in *input, n *notes, item func(Item, int) error) error {
-			d.in, d.notes, d.item = jsonInput{in}, n, item
+			d.in, d.notes, d.item = jsonInput{withoutComments(in, false)}, n, item
 			return d.read()
 		},
 	}
@@ -137,14 +176,8 @@ func attempts(name Format, known hints, sample []byte) (all []attempt) {
 		}
 	}
 	if name == FormatAuto || name == FormatEnv {
-		r := reading{
-			format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: true,
-			read: func(in *input, n *notes, item func(Item, int) error) error {
-				return (&envReader{in: in, notes: n, literal: known.literal}).read(item)
-			},
-		}
 		begins, quoted := beginsEnv(sample)
-		a := try(r, sample, name == FormatEnv || begins)
+		a := try(envReading(known), sample, name == FormatEnv || begins)
 		if quoted && a.err == nil {
 			return []attempt{a}
 		}
@@ -325,6 +358,17 @@ var assignment = regexp.MustCompile(`^(export[ \t]+)?[A-Za-z_][A-Za-z0-9_.-]*[ \
 // excelSeparator matches the line that Excel puts above a table, which is not a variable
 // assignment.
 var excelSeparator = regexp.MustCompile(`^sep=[,;\t]?$`)
+
+// isRefusedEnv reports whether every line of a sample is a comment or assigns a variable, and yet some
+// cannot be read.
+func isRefusedEnv(sample []byte) bool {
+	for line := range bytes.FieldsFuncSeq(sample, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && !assignment.Match(line) {
+			return false
+		}
+	}
+	return try(envReading(hints{}), sample, true).err != nil
+}
 
 // beginsEnv reports whether the first line that is not a comment assigns a variable, and whether
 // the value is quoted, which rules out a table.

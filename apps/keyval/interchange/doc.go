@@ -12,4 +12,5 @@
 //
 // Nested JSON and YAML yield a key for each scalar, array and empty object. The key is the names that
 // lead to it, joined with slashes. A scalar keeps its text, and the others become compact JSON.
+// With the option index, as in "yaml:index", the elements of an array are named 0, 1 and so on.
 package interchange

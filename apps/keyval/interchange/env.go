@@ -26,6 +26,8 @@ type envReader struct {
 	exported bool // the line begins with export
 	more     bool // another assignment follows on the line
 	warned   []string
+
+	separated bool // a line was #---, as in the properties of Spring
 }
 
 func (r *envReader) read(item func(Item, int) error) error {
@@ -43,6 +45,7 @@ func (r *envReader) read(item func(Item, int) error) error {
 			continue
 		}
 		if strings.HasPrefix(name, "#") {
+			r.separated = r.separated || name == "#---"
 			if last == '=' {
 				if _, _, err = r.in.until("\r\n"); err != nil {
 					return err
@@ -58,6 +61,9 @@ func (r *envReader) read(item func(Item, int) error) error {
 		}
 		if last != '=' || !envName.MatchString(name) {
 			return refusef(r.line, "expected NAME=VALUE, not %s", shortened(name))
+		}
+		if r.separated && strings.HasPrefix(name, "spring.config.activate.") {
+			return secondProperties(r.line)
 		}
 		value, err := r.value(!strings.HasSuffix(text, name))
 		if err != nil {
@@ -127,6 +133,8 @@ var (
 	envEnd = regexp.MustCompile(`^[ \t]*;(?:[ \t]+#[^\r\n]*|[ \t]*)(?:[\r\n]|$)`)
 	// envComment matches the start of a comment after a value.
 	envComment = regexp.MustCompile(`[ \t]#`)
+	// hclComment matches a comment after a value of HCL.
+	hclComment = regexp.MustCompile(`^[\w.]+[ \t]*/[/*]`)
 	// envUnlikeShell matches an unquoted value that a shell accepts, but reads differently.
 	envUnlikeShell = regexp.MustCompile(`^[^ \t]*(?:;|[ \t]+[A-Za-z_][A-Za-z0-9_]*=)`)
 )
@@ -203,6 +211,8 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 	switch {
 	case strings.HasPrefix(text, "`"):
 		return "", refusef(r.line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
+	case spaced && hclComment.MatchString(text):
+		r.warn("kept // or /* in a value: if it begins a comment, import the file under a name that ends in .tfvars")
 	case strings.Contains(text, `\`):
 		r.warn(`kept the backslashes of a value, which a shell or Java reads as escapes: put it in single quotes, or use -format properties for a Java file`)
 	case envUnlikeShell.MatchString(text), r.exported && (strings.ContainsAny(text, " \t'\"`$&|<>") || strings.HasPrefix(text, "~")):
@@ -235,7 +245,9 @@ func (r *envReader) checkNoExpansion(text string) error {
 	return nil
 }
 
-// quoted reads a quoted value, which can span lines. Double quotes allow escapes.
+var envEscapes = map[byte]byte{'n': '\n', 'r': '\r', '"': '"', '\\': '\\', '$': '$'}
+
+// quoted reads a quoted value, which can span lines. CRLF in it is read as LF. Double quotes allow escapes.
 func (r *envReader) quoted() (string, error) {
 	in, line := r.in, r.line
 	quote, _, err := in.next()
@@ -246,13 +258,14 @@ func (r *envReader) quoted() (string, error) {
 	if quote == '"' {
 		ends += `\`
 	}
-	value, plain := "", ""
+	var text, unescaped strings.Builder
 	for {
 		part, last, err := in.until(ends)
 		if err != nil {
 			return "", err
 		}
-		value, plain = value+part, plain+part
+		text.WriteString(strings.ReplaceAll(part, "\r\n", "\n"))
+		unescaped.WriteString(part)
 		if last == 0 {
 			return "", refusef(line, "unterminated quote")
 		}
@@ -263,12 +276,14 @@ func (r *envReader) quoted() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		escaped, ok := map[byte]string{'n': "\n", 'r': "\r", '"': `"`, '\\': `\`, '$': "$"}[c]
+		escaped, ok := envEscapes[c]
 		if !ok {
 			return "", refusef(line, `tools disagree on the meaning of \%c in double quotes: put the value in single quotes`, c)
 		}
-		value, plain = value+escaped, plain+" "
+		text.WriteByte(escaped)
+		unescaped.WriteByte(' ')
 	}
+	value := text.String()
 	rest, err := r.rest()
 	if err != nil {
 		return "", err
@@ -286,7 +301,7 @@ func (r *envReader) quoted() (string, error) {
 	if quote == '\'' {
 		return value, nil
 	}
-	return value, r.checkNoExpansion(plain)
+	return value, r.checkNoExpansion(unescaped.String())
 }
 
 // envWriter writes NAME=VALUE lines. A quoted value can span lines, because a shell has no escape for
@@ -297,7 +312,8 @@ type envWriter struct {
 	oddName, oddValue string
 }
 
-func (w *envWriter) Write(kv api.KeyValue) error {
+// checkVariable returns an error unless kv can be a variable.
+func checkVariable(kv api.KeyValue) error {
 	if !envName.MatchString(kv.Key) {
 		remedy := "choose other keys, or another -format"
 		if folder, _, nested := strings.Cut(kv.Key, "/"); nested {
@@ -305,10 +321,17 @@ func (w *envWriter) Write(kv api.KeyValue) error {
 		}
 		return refusef(0, "%s is not a valid variable name: %s", shortened(kv.Key), remedy)
 	}
-	value := string(kv.Value)
-	if !printable(strings.ReplaceAll(value, "\r", "")) {
+	if !printable(strings.ReplaceAll(string(kv.Value), "\r", "")) {
 		return notText(kv.Key, "the value of", "a variable")
 	}
+	return nil
+}
+
+func (w *envWriter) Write(kv api.KeyValue) error {
+	if err := checkVariable(kv); err != nil {
+		return err
+	}
+	value := string(kv.Value)
 	quoted := "'" + value + "'"
 	// Some tools treat \' and \\ as escapes even inside single quotes.
 	escapes := strings.HasSuffix(value, `\`) || strings.Contains(value, `\\`)

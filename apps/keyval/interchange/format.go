@@ -7,7 +7,7 @@ import (
 )
 
 // A Format is a file format for keys and values. Some formats can be followed by a colon and
-// options, as in "csv:no-header,semicolon" and "env:literal".
+// options, as in "csv:no-header,semicolon", "env:unquoted" and "yaml:index".
 type Format string
 
 // The formats.
@@ -25,6 +25,8 @@ const (
 
 	// FormatProperties is the format of java.util.Properties. It is detected only by the file's extension.
 	FormatProperties Format = "properties"
+
+	formatUnquoted = FormatEnv + ":unquoted"
 )
 
 // Readable returns the formats that [NewReader] accepts.
@@ -34,7 +36,7 @@ func Readable() []Format {
 
 // Writable returns the formats that [NewWriter] accepts.
 func Writable() []Format {
-	return []Format{FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatConsul}
+	return []Format{FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatConsul, formatUnquoted}
 }
 
 // hints are the options of a format.
@@ -43,6 +45,8 @@ type hints struct {
 	header    hint
 	trim      hint // strip spaces around cells
 	literal   bool // for env: $ has no special meaning
+	unquoted  bool // for env: nothing has a special meaning
+	index     bool // for json and yaml: lists yield a key for each element
 }
 
 type hint int
@@ -77,8 +81,14 @@ func splitFormat(f Format) (name Format, known hints, err error) {
 		return name, known, nil
 	}
 	if name == FormatEnv {
-		if known.literal = words == "literal"; !known.literal {
-			return "", known, fmt.Errorf("unknown option %q: env takes only literal", words)
+		if known.literal, known.unquoted = words == "literal", words == "unquoted"; !known.literal && !known.unquoted {
+			return "", known, fmt.Errorf("unknown option %q: env takes literal or unquoted", words)
+		}
+		return name, known, nil
+	}
+	if name == FormatJSON || name == FormatYAML {
+		if known.index = words == "index"; !known.index {
+			return "", known, fmt.Errorf("unknown option %q: %s takes only index", words, name)
 		}
 		return name, known, nil
 	}

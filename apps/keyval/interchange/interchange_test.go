@@ -191,10 +191,8 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"no base64":               {`{"kvs":[{"key":"?"}]}`, "", 1, "not valid base64"},
 		"an array of texts":       {`["a","b"]`, "", 1, "an object was expected"},
 		"cut short":               {"[{\"key\":\"a\",\"value\":\"1\"}\n", "", 2, "closing bracket"},
-		"a trailing comma":        {"{\"a\":\"1\",\n}", "", 2, "comma after the last"},
 		"commas between lines":    {"{\"a\":\"1\"},\n{\"b\":\"2\"}", "", 1, "comma between two objects"},
 		"a NUL":                   {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "expected a JSON"},
-		"a comment":               {"// a\n{}", "", 1, "comment"},
 		"a fence":                 {"```json\n{}\n```", "", 1, "```"},
 		"three columns":           {"a,b,c\nd,e,f\n", "", 0, "3 columns"},
 		"an unquoted comma":       {"key,value\na,Hello, all\n", "", 2, "in quotes"},
@@ -467,6 +465,9 @@ func FuzzRoundTrip(f *testing.F) {
 				t.Fatal(err)
 			}
 			for _, known := range []Format{format, FormatAuto} {
+				if known == FormatAuto && format == formatUnquoted {
+					continue // it looks like any .env file
+				}
 				got, _, err := read(file.Bytes(), Options{Format: known})
 				if known == FormatAuto && format == FormatJSON && err != nil && strings.Contains(err.Error(), "-format json") {
 					continue // a key is called "key", and it asks

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api/strictjson"
@@ -17,6 +18,7 @@ type document struct {
 	in     jsonInput
 	asked  Format // FormatAuto to detect it
 	format Format // FormatAuto until it is known
+	index  bool   // lists yield a key for each element
 	notes  *notes
 	item   func(Item, int) error
 	listed bool // the records are elements of an array
@@ -228,39 +230,55 @@ func (d *document) pair(key string, line int, recordFields *[]string) error {
 			return refusef(line, `"key" and "value" could be two keys or one record: use -format json or -format keyval`)
 		}
 	}
-	return d.field(path{}, key, line)
+	_, err := d.field(path{}, key, line)
+	return err
 }
 
 // field reads the value of a name in an object. A nested object yields a key for each of its fields.
-func (d *document) field(parent path, name string, line int) error {
+// It returns a hash of all those keys and values.
+func (d *document) field(parent path, name string, line int) (hash uint64, _ error) {
 	at, err := parent.child(name, line)
-	if err := cmp.Or(err, d.paths.add(at.key, line)); err != nil {
-		return err
+	if err != nil {
+		return 0, err
 	}
 	c, err := d.in.space()
 	if err != nil {
+		return 0, err
+	}
+	item, parts := Item{Key: at.key}, 0
+	part := func(name string, line int) error {
+		h, err := d.field(at, name, line)
+		hash, parts = hash+h, parts+1
 		return err
 	}
-	if c != '{' {
-		value, err := d.in.leaf()
-		if err != nil {
-			return err
+	switch {
+	case c == '{':
+		item.Value = emptyObject(d.index)
+		err = d.in.list('}', func() error {
+			name, line, err := d.in.name()
+			if err != nil {
+				return err
+			}
+			return part(name, line)
+		})
+	case c == '[' && d.index:
+		err = d.in.list(']', func() error { return part(strconv.Itoa(parts), d.in.lines.now()) })
+	default:
+		if item.Value, err = d.in.leaf(); c == 'n' {
+			d.notes.addNull(item)
 		}
-		return d.item(Item{Key: at.key, Value: value}, line)
 	}
-	empty := true
-	err = d.in.list('}', func() error {
-		name, line, err := d.in.name()
-		if err != nil {
-			return err
-		}
-		empty = false
-		return d.field(at, name, line)
-	})
-	if err != nil || !empty {
-		return err
+	if err != nil {
+		return 0, err
 	}
-	return d.item(Item{Key: at.key, Value: []byte("{}")}, line)
+	isKey := parts == 0 && !(c == '[' && d.index)
+	if isKey {
+		hash = hashOf(item)
+	}
+	if again, err := d.paths.add(at.key, hash, line); again || err != nil || !isKey {
+		return hash, err
+	}
+	return hash, d.item(item, line)
 }
 
 // retypedListing matches the start of a GET /keys response whose revision another program has
@@ -322,9 +340,6 @@ type jsonInput struct{ *input }
 func (in jsonInput) space() (byte, error) {
 	for {
 		c, err := in.peek()
-		if c == '/' {
-			return 0, jsonComment(in.lines.now())
-		}
 		if err != nil || c != ' ' && c != '\t' && c != '\r' && c != '\n' {
 			return c, err
 		}
@@ -381,10 +396,6 @@ func (in jsonInput) leaf() ([]byte, error) {
 	return b.Bytes(), err
 }
 
-func jsonComment(line int) error {
-	return refusef(line, "JSON does not allow comments: remove them, or %s", storeWhole)
-}
-
 // valueEnd finds where a JSON value ends.
 type valueEnd struct {
 	depth              int
@@ -430,12 +441,12 @@ func (in jsonInput) list(end byte, one func() error) error {
 	if _, _, err := in.next(); err != nil {
 		return err
 	}
-	for first := true; ; first = false {
+	for {
 		c, err := in.space()
 		if err != nil {
 			return err
 		}
-		if c == end && first {
+		if c == end {
 			break
 		}
 		if err := one(); err != nil {
@@ -452,12 +463,6 @@ func (in jsonInput) list(end byte, one func() error) error {
 		}
 		if _, _, err = in.next(); err != nil {
 			return err
-		}
-		if c, err = in.space(); err != nil {
-			return err
-		}
-		if c == end {
-			return refusef(in.lines.now(), "trailing comma after the last value: remove it")
 		}
 	}
 	_, _, err := in.next()

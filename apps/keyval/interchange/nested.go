@@ -11,6 +11,15 @@ const (
 	storeWhole = "store the file as one value with keyval put KEY -file FILE"
 )
 
+// emptyObject returns the value of an object without fields. Programs that read lists by index take an
+// empty value for it: Traefik would take {} in "tls: {}" for false.
+func emptyObject(index bool) []byte {
+	if index {
+		return []byte{}
+	}
+	return []byte("{}")
+}
+
 // A path is the position of a value in a nested document. The zero value is the document itself.
 type path struct {
 	key   string // the names that lead to the value, joined with slashes

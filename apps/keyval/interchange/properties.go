@@ -16,6 +16,7 @@ var propertyEntry = regexp.MustCompile(`^((?:[^\\=: \t\f]|\\.)*)[ \t\f]*[=:]?[ \
 
 // readProperties reads a file as java.util.Properties does.
 func readProperties(in *input, item func(Item, int) error) error {
+	var documents springDocuments
 	for {
 		if end, err := in.ended(); end || err != nil {
 			return err
@@ -25,7 +26,10 @@ func readProperties(in *input, item func(Item, int) error) error {
 		if err != nil {
 			return err
 		}
-		if entry == "" {
+		if second := documents.pass(entry, line); second > 0 {
+			return secondProperties(second)
+		}
+		if entry = strings.TrimLeft(entry, propertySpace); entry == "" || isPropertyComment(entry) {
 			continue
 		}
 		m := propertyEntry.FindStringSubmatch(entry)
@@ -43,7 +47,42 @@ func readProperties(in *input, item func(Item, int) error) error {
 	}
 }
 
-// propertyLine reads a line and those that continue it. It returns "" for a comment.
+func isPropertyComment(text string) bool {
+	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, "!")
+}
+
+// springDocuments finds where Spring Boot begins a second document, which applies only under its own
+// profile: at a line #--- or !---, unless a line next to it is a comment of the same kind.
+type springDocuments struct {
+	previous  string
+	entries   bool // the first document has some
+	separator int  // the line of the first separator after them, or 0
+}
+
+// pass takes each line. If that is an entry of a second document, it returns the line of the separator.
+func (d *springDocuments) pass(text string, line int) int {
+	trimmed, previous := strings.Trim(text, propertySpace), d.previous
+	d.previous = trimmed
+	switch {
+	case trimmed == "":
+	case !isPropertyComment(trimmed):
+		d.entries = true
+		return d.separator
+	case strings.HasPrefix(previous, trimmed[:1]):
+		if d.separator == line-1 {
+			d.separator = 0
+		}
+	case d.entries && d.separator == 0 && strings.TrimRight(text[1:], propertySpace) == "---":
+		d.separator = line
+	}
+	return 0
+}
+
+func secondProperties(line int) error {
+	return refusef(line, "a second document of Spring Boot begins after #---: import each from its own file, or %s", storeWhole)
+}
+
+// propertyLine reads a line and those that continue it. A comment keeps its indentation.
 func propertyLine(in *input, line int) (string, error) {
 	var entry strings.Builder
 	for {
@@ -51,10 +90,10 @@ func propertyLine(in *input, line int) (string, error) {
 		if err == nil {
 			err = in.endLine(last)
 		}
-		text = strings.TrimLeft(text, propertySpace)
-		if err != nil || entry.Len() == 0 && (strings.HasPrefix(text, "#") || strings.HasPrefix(text, "!")) {
-			return "", err
+		if err != nil || entry.Len() == 0 && isPropertyComment(strings.TrimLeft(text, propertySpace)) {
+			return text, err
 		}
+		text = strings.TrimLeft(text, propertySpace)
 		if backslashes := len(text) - len(strings.TrimRight(text, `\`)); backslashes%2 == 0 {
 			return entry.String() + text, nil
 		}

@@ -40,7 +40,7 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := newInput(bufio.NewReaderSize(text, sampleSize))
+	in := newSampledInput(text)
 	found, err := recognise(in, o)
 	if err != nil {
 		return nil, err
@@ -48,14 +48,15 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 	return &Reader{reading: found, in: in, compression: compression}, nil
 }
 
-// Each calls take for each key in file order, and stops at the first error.
+// Each calls take for each key in file order, and stops at the first error. In a format that has each
+// name once, a repetition with the same value is skipped.
 func (r *Reader) Each(take func(Item) error) error {
 	return r.reading.read(r.in, &r.notes, func(item Item, line int) error {
 		if item.Key == "" {
 			return refusef(line, "missing or empty key")
 		}
 		if r.reading.uniqueKeys {
-			if err := r.seen.add(item.Key, line); err != nil {
+			if again, err := r.seen.add(item.Key, hashOf(item), line); again || err != nil {
 				return err
 			}
 		}
@@ -65,25 +66,30 @@ func (r *Reader) Each(take func(Item) error) error {
 
 // seenKeys detects duplicate keys. It keeps only their hashes: a collision occurs about once in a
 // million files of ten million keys.
-type seenKeys struct {
-	seed   maphash.Seed
-	hashes map[uint64]struct{}
+type seenKeys struct{ values map[uint64]uint64 }
+
+var seed = maphash.MakeSeed()
+
+func hashOf(item Item) uint64 {
+	return maphash.Comparable(seed, [2]uint64{maphash.String(seed, item.Key), maphash.Bytes(seed, item.Value)})
 }
 
-func (s *seenKeys) add(key string, line int) error {
-	if s.hashes == nil {
-		s.seed, s.hashes = maphash.MakeSeed(), map[uint64]struct{}{}
+// add reports whether key was added before, which is an error unless its value had the same hash.
+func (s *seenKeys) add(key string, value uint64, line int) (again bool, _ error) {
+	if s.values == nil {
+		s.values = map[uint64]uint64{}
 	}
-	hash := maphash.String(s.seed, key)
-	if _, again := s.hashes[hash]; again {
-		return duplicateKey(key, line)
+	hash := maphash.String(seed, key)
+	before, again := s.values[hash]
+	if again && before != value {
+		return true, duplicateKey(key, line)
 	}
-	s.hashes[hash] = struct{}{}
-	return nil
+	s.values[hash] = value
+	return again, nil
 }
 
 func duplicateKey(key string, line int) error {
-	return refusef(line, "duplicate key %s: keep only one", shortened(key))
+	return refusef(line, "duplicate key %s with another value: keep only one", shortened(key))
 }
 
 // String describes the detected format. For JSON it is known only after the first key has been
@@ -100,7 +106,18 @@ func (r *Reader) String() string {
 func (r *Reader) Notes() []string { return r.notes.texts }
 
 // notes is a list of distinct messages.
-type notes struct{ texts []string }
+type notes struct {
+	texts []string
+	null  bool // a text is about a null
+}
+
+// addNull notes the first key whose value is null in the file.
+func (n *notes) addNull(item Item) {
+	if !n.null {
+		n.null = true
+		n.add(fmt.Sprintf("warning: %s, and any other null, becomes the text %s: for no value, remove it from the file", shortened(item.Key), shortened(string(item.Value))))
+	}
+}
 
 func (n *notes) add(text string) {
 	if !slices.Contains(n.texts, text) {
@@ -184,6 +201,9 @@ func newInput(r io.Reader) *input {
 	}
 	return &input{Reader: b}
 }
+
+// newSampledInput returns an input that can peek at a whole sample.
+func newSampledInput(r io.Reader) *input { return newInput(bufio.NewReaderSize(r, sampleSize)) }
 
 // next reads a byte. At the end of the input, ok is false and err is nil.
 func (in *input) next() (c byte, ok bool, err error) {

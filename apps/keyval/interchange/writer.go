@@ -30,6 +30,8 @@ func NewWriter(to io.Writer, f Format) (Writer, error) {
 		return &tableWriter{to: to, separator: "\t"}, nil
 	case FormatEnv:
 		return &envWriter{to: to}, nil
+	case formatUnquoted:
+		return unquotedWriter{to}, nil
 	case FormatConsul:
 		return &consulWriter{jsonWriter{to: to, brackets: "[]"}}, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sort"
+	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
@@ -63,7 +64,7 @@ const (
 )
 
 // readYAML reads a mapping. It uses the syntax tree, because decoding would turn 1.10 into 1.1.
-func readYAML(in *input, _ *notes, item func(Item, int) error) error {
+func readYAML(in *input, index bool, n *notes, item func(Item, int) error) error {
 	text, err := io.ReadAll(io.LimitReader(in, maxYAML+1))
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func readYAML(in *input, _ *notes, item func(Item, int) error) error {
 	if _, err := check.measure(root); err != nil {
 		return err
 	}
-	return flattenYAML(root, path{}, item)
+	return yamlFlattener{index, n, item}.mapping(root, path{})
 }
 
 var (
@@ -178,6 +179,11 @@ func (c *yamlCheck) measure(n *yaml.Node) (int, error) {
 // resolved returns the node that an alias refers to, and any other node itself.
 func resolved(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
 
+func sameYAML(a, b *yaml.Node) bool {
+	a, b = resolved(a), resolved(b)
+	return a.Kind == b.Kind && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameYAML)
+}
+
 // A yamlField is an entry of a mapping. Its value is not an alias.
 type yamlField struct {
 	name  string
@@ -188,14 +194,16 @@ type yamlField struct {
 // yamlFields returns a mapping's own entries, and then those that it inherits through a merge key (<<).
 func yamlFields(mapping *yaml.Node) (fields []yamlField, _ error) {
 	var bases []*yaml.Node
-	seen := map[string]bool{}
+	seen := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line, value := resolved(pair[0]), pair[0].Line, resolved(pair[1])
 		switch {
 		case name.Kind != yaml.ScalarNode:
 			return nil, refusef(line, "a name must be text: if this is a template such as {{ x }}, render it first or put it in quotes")
-		case seen[name.Value]:
-			return nil, duplicateKey(name.Value, line)
+		case seen[name.Value] != nil:
+			if !sameYAML(seen[name.Value], value) {
+				return nil, duplicateKey(name.Value, line)
+			}
 		case name.Tag != "!!merge":
 			fields = append(fields, yamlField{name.Value, line, value})
 		case value.Kind == yaml.SequenceNode:
@@ -203,7 +211,7 @@ func yamlFields(mapping *yaml.Node) (fields []yamlField, _ error) {
 		default:
 			bases = pair[1:]
 		}
-		seen[name.Value] = true
+		seen[name.Value] = value
 	}
 	for _, base := range bases {
 		if resolved(base).Kind != yaml.MappingNode {
@@ -214,44 +222,63 @@ func yamlFields(mapping *yaml.Node) (fields []yamlField, _ error) {
 			return nil, err
 		}
 		for _, f := range inherited {
-			if !seen[f.name] {
-				seen[f.name], fields = true, append(fields, f)
+			if seen[f.name] == nil {
+				seen[f.name], fields = f.value, append(fields, f)
 			}
 		}
 	}
 	return fields, nil
 }
 
-// flattenYAML calls item for each key in a mapping.
-func flattenYAML(mapping *yaml.Node, parent path, item func(Item, int) error) error {
-	fields, err := yamlFields(mapping)
+// yamlFlattener calls item for each key.
+type yamlFlattener struct {
+	index bool // lists yield a key for each element
+	notes *notes
+	item  func(Item, int) error
+}
+
+func (y yamlFlattener) mapping(n *yaml.Node, at path) error {
+	fields, err := yamlFields(n)
 	if err != nil {
 		return err
 	}
-	if len(fields) == 0 && parent.depth > 0 {
-		return item(Item{Key: parent.key, Value: []byte("{}")}, mapping.Line)
+	if len(fields) == 0 && at.depth > 0 {
+		return y.item(Item{Key: at.key, Value: emptyObject(y.index)}, n.Line)
 	}
 	for _, f := range fields {
-		at, err := parent.child(f.name, f.line)
-		if err != nil {
-			return err
-		}
-		switch f.value.Kind {
-		case yaml.MappingNode:
-			err = flattenYAML(f.value, at, item)
-		case yaml.SequenceNode:
-			var b bytes.Buffer
-			if err = yamlToJSON(&b, f.value, at.depth); err == nil {
-				err = item(Item{Key: at.key, Value: b.Bytes()}, f.line)
-			}
-		default:
-			err = item(Item{Key: at.key, Value: []byte(f.value.Value)}, f.line)
-		}
-		if err != nil {
+		if err := y.field(f, at); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (y yamlFlattener) field(f yamlField, parent path) error {
+	at, err := parent.child(f.name, f.line)
+	if err != nil {
+		return err
+	}
+	item := Item{Key: at.key, Value: []byte(f.value.Value)}
+	switch {
+	case f.value.Kind == yaml.MappingNode:
+		return y.mapping(f.value, at)
+	case f.value.Kind == yaml.SequenceNode && y.index:
+		for i, element := range f.value.Content {
+			if err := y.field(yamlField{strconv.Itoa(i), element.Line, resolved(element)}, at); err != nil {
+				return err
+			}
+		}
+		return nil
+	case f.value.Kind == yaml.SequenceNode:
+		var b bytes.Buffer
+		if err := yamlToJSON(&b, f.value, at.depth); err != nil {
+			return err
+		}
+		item.Value = b.Bytes()
+	case f.value.Tag == "!!null" && f.value.Value != "":
+		y.notes.addNull(item)
+	}
+	return y.item(item, f.line)
 }
 
 // yamlToJSON writes n as compact JSON. A scalar that JSON would spell differently, such as 010,
