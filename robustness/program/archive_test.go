@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 const s3Key, s3Secret = "archiver", "archiver-secret"
@@ -25,15 +24,9 @@ const s3Key, s3Secret = "archiver", "archiver-secret"
 // startS3 runs SeaweedFS with the versioned bucket backups, and returns the query of its URLs.
 func startS3(t *testing.T) (query string) {
 	t.Helper()
-	weed, err := exec.LookPath("../../bin/tools/seaweedfs/bin/weed")
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skip("SeaweedFS is not here: make tools-seaweedfs installs it")
-	}
+	weed := harness.NeedTool(t, "seaweedfs/bin/weed")
 	ports := strings.Fields("s3.port s3.port.grpc master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc")
-	addrs, noPorts := fleet.FreeAddrs(len(ports))
-	if err := errors.Join(err, noPorts); err != nil {
-		t.Fatal(err)
-	}
+	var addrs []string
 	dir := t.TempDir()
 	config := filepath.Join(dir, "s3.json")
 	write(t, config, fmt.Sprintf(`{"identities":[
@@ -47,6 +40,7 @@ func startS3(t *testing.T) (query string) {
 		"-s3.localSocket=" + filepath.Join(dir, "s3.sock"), "-filer.localSocket=" + filepath.Join(dir, "filer.sock"),
 	}
 	for i, name := range ports {
+		addrs = append(addrs, freeAddr(t))
 		_, port, _ := net.SplitHostPort(addrs[i])
 		args = append(args, "-"+name+"="+port)
 		if part, ok := strings.CutSuffix(name, ".port.grpc"); ok { // no flag moves these sockets
@@ -104,7 +98,7 @@ func (p *process) awaitLog(t *testing.T, want string) {
 func TestArchiveInS3(t *testing.T) {
 	t.Parallel()
 	query := startS3(t)
-	url, c := "s3://backups/prod"+query, startCluster(t, "wal", 3, fast...)
+	url, c := "s3://backups/prod"+query, startCluster(t, "wal", 3)
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +154,7 @@ func TestArchiveInS3(t *testing.T) {
 	kill9(c.running()...)
 	archiver.kill()
 
-	c = startCluster(t, "wal", 1, fast...)
+	c = startCluster(t, "wal", 1)
 	keyval("restore", "-archive", url, "-identity", key, "-at", "r11").wantOutput(t, 1, "does not have r11")
 	keyval("restore", "-archive", url, "-identity", key).wantOutput(t, 0, "restored 8 keys from revision 13")
 	keyval("get", "k").wantOutput(t, 0, "wanted")

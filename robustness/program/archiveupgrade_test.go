@@ -24,6 +24,7 @@ import (
 func TestArchiveAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
+	c.timeouts = nil // the old release has no early elections
 	c.program = buildRelease(t, releaseOfFormat9)
 	c.found()
 	c.join(c.nodes[0])

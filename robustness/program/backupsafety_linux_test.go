@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A terminal translates line endings, which would corrupt a backup.
@@ -50,7 +51,7 @@ func TestNewestBackupIsKept(t *testing.T) {
 	if err := os.Symlink(binary, filepath.Join(bin, "keyval")); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeProgram(filepath.Join(bin, "date"), "#!/bin/sh\necho \"$NOW\"\n"); err != nil {
+	if err := harness.WriteProgram(filepath.Join(bin, "date"), "#!/bin/sh\necho \"$NOW\"\n"); err != nil {
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
@@ -123,9 +124,7 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 // A command must not report success for a file whose name a power loss can take.
 func TestCommandsSyncTheDirectory(t *testing.T) {
 	t.Parallel()
-	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil {
-		t.Skipf("needs strace: %v: %s", err, out)
-	}
+	harness.NeedCommand(t, "strace", "strace", "true")
 	c := startCluster(t, "wal", 1, steady...)
 	n := c.nodes[0]
 	n.put("user1", "batman")

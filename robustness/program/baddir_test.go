@@ -15,7 +15,7 @@ import (
 // own node afterwards.
 func TestDirectoryRejectsMismatchedSettings(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := newCluster(t, store, fast...)
+		c := newCluster(t, store)
 		n := c.found()
 		n.put("user1", "batman")
 		addrs := []string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t)}
@@ -48,7 +48,7 @@ func TestDirectoryRejectsMismatchedSettings(t *testing.T) {
 // A refused start leaves nothing behind that prevents the node from starting.
 func TestNodeStartsAfterRefusedStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := newCluster(t, store, fast...)
+		c := newCluster(t, store)
 		n := c.found()
 		n.put("user1", "batman")
 		kill9(n)
@@ -122,7 +122,7 @@ func TestUnwritableDirectory(t *testing.T) {
 // as corruption.
 func TestDirectoryWithoutPermission(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, "", fast...).found()
+	n := newCluster(t, "").found()
 	n.term()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(n.dir)); err != nil {
@@ -145,10 +145,10 @@ func TestDirectoryWithoutPermission(t *testing.T) {
 
 func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := newCluster(t, store, fast...)
+		c := newCluster(t, store)
 		n := c.found()
 		n.put("user1", "batman")
-		home := newCluster(t, store, fast...)
+		home := newCluster(t, store)
 		other := home.found()
 		other.put("user1", "superman")
 		kill9(other)
@@ -217,7 +217,7 @@ func TestPortInUseLeavesDirectoryUnchanged(t *testing.T) {
 	}
 
 	// A member's directory is unchanged, and works once the ports are corrected.
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	n := c.found()
 	n.put("user1", "batman")
 	if code := n.term(); code != 0 {

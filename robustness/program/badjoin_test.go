@@ -201,7 +201,7 @@ func TestJoinRejectsNonKeyvalServer(t *testing.T) {
 			runIn(t, dir, append(args, "-join", addr, "./data")...).expect(t, 1, addr, "not a keyval node", "-join")
 
 			// The node skips that address if the list also has a valid one.
-			c := newCluster(t, "", fast...)
+			c := newCluster(t, "")
 			n := c.found()
 			joins := c.node()
 			joins.start("-join", addr+","+n.haddr)

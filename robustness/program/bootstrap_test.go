@@ -91,7 +91,7 @@ func TestInterruptedFounderSetsInitialQuota(t *testing.T) {
 	}{{"interrupted", false, 1 << 30}, {"in use", true, 4 << 30}} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			n := newCluster(t, "wal", fast...).found()
+			n := newCluster(t, "wal").found()
 			if test.used {
 				n.put("user1", "batman")
 			}

@@ -67,7 +67,7 @@ type unansweredError struct {
 
 func (e unansweredError) Unwrap() error { return e.error }
 
-func (e unansweredError) final() error {
+func (e unansweredError) Final() error {
 	if e.asked.process == nil {
 		return fmt.Errorf("%s was never started", e.asked.id)
 	}

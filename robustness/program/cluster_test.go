@@ -14,31 +14,33 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// fast are timeouts that make elections quick but still work on a busy machine. They are longer with
-// the race detector, under which an election might not finish before the next one starts.
+// fast are timeouts for tests that wait for one to pass: they freeze a leader, lose the quorum, restart
+// all nodes or replace a member. They are longer with the race detector, under which an election might
+// not finish before the next one starts.
 var fast = func() []string {
-	timeout := "300ms"
-	if raceDetector {
-		timeout = "1s"
+	if harness.Race {
+		return harness.Timeouts(time.Second)
 	}
-	return []string{"-heartbeat-timeout=" + timeout, "-election-timeout=" + timeout}
+	return harness.Timeouts(300 * time.Millisecond)
 }()
 
-// steady are timeouts long enough that a busy machine causes no election.
-var steady = []string{"-heartbeat-timeout=4s", "-election-timeout=4s"}
+// steady are the default timeouts.
+var steady = harness.Timeouts(harness.ElectionTimeout)
 
 // A cluster is the nodes of one test, which are killed when it ends.
 type cluster struct {
-	t       *testing.T
-	dir     string
-	store   string
-	flags   []string               // flags for every node
-	program string                 // what the nodes run; empty for the binary under test
-	line    func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
-	nodes   []*node
-	http    *http.Client
+	t        *testing.T
+	dir      string
+	store    string
+	timeouts []string               // nil for the program's own defaults
+	flags    []string               // flags for every node
+	program  string                 // what the nodes run; empty for the binary under test
+	line     func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
+	nodes    []*node
+	http     *http.Client
 }
 
 // A node is a command line and the process most recently started from it.
@@ -58,7 +60,7 @@ type node struct {
 // newCluster returns a cluster without nodes.
 func newCluster(t *testing.T, store string, flags ...string) *cluster {
 	// The directory is created first, so that it is removed after the processes have exited.
-	c := &cluster{t: t, dir: t.TempDir(), store: store, flags: flags, http: &http.Client{
+	c := &cluster{t: t, dir: t.TempDir(), store: store, timeouts: steady, flags: flags, http: &http.Client{
 		Transport:     &http.Transport{MaxIdleConnsPerHost: 64},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       patience,
@@ -172,7 +174,7 @@ func (n *node) args(extra ...string) []string {
 	if n.c.store != "" {
 		args = append(args, "-log-store="+n.c.store)
 	}
-	args = slices.Concat(args, n.c.flags, n.flags, extra)
+	args = slices.Concat(args, n.c.timeouts, n.c.flags, n.flags, extra)
 	return append(args, n.dir)
 }
 
@@ -191,7 +193,7 @@ func (n *node) tryStart(extra ...string) error {
 			return err
 		}
 		err := n.awaitServing()
-		// A test in another process may be probing whether the port is free.
+		// Another test may be probing whether the port is free.
 		if err == nil || try == tries || !strings.Contains(err.Error(), "address already in use") {
 			return err
 		}
@@ -292,7 +294,7 @@ func (c *cluster) leader() *node {
 		case err != nil:
 			return err
 		case len(seen) == 0:
-			return finalError{errors.New("no node is running")}
+			return harness.Final(errors.New("no node is running"))
 		case leader == nil || len(known) != 1 || !known[leader.id]:
 			return errors.New(strings.Join(seen, ", "))
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // complete returns how bash completes a command line.
@@ -62,7 +63,7 @@ func testCommandLine(t *testing.T, c *cluster) {
 	}
 
 	if bash, err := exec.LookPath("bash"); err != nil {
-		t.Logf("completion is not tested: %v", err)
+		t.Run("completion", func(t *testing.T) { harness.Need(t, "bash", err) })
 	} else {
 		await(t, "bash to complete a key", func() error { // completion has a short timeout, and a node may lag
 			if got := c.complete(bash, "get -o=raw k/bi"); got != "k/binary\n" {

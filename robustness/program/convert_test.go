@@ -21,17 +21,16 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // realEtcd returns a running cluster of etcd that rarely commits its database, so that a kill leaves
 // most writes only in the log.
 func realEtcd(t *testing.T, size int) *cluster {
 	t.Helper()
-	program := os.Getenv("KEYVAL_TEST_ETCD")
-	if program == "" {
-		t.Skip("KEYVAL_TEST_ETCD does not name etcd's server: run make test-all")
-	}
-	c := etcdCluster(t, "bolt", "http", "--backend-batch-interval=1h", "--bcrypt-cost=4")
+	program := harness.NeedEtcd(t)
+	c := etcdCluster(t, "bolt", "http", fastEtcd, "--backend-batch-interval=1h", "--bcrypt-cost=4")
 	for range size {
 		c.node().program = program
 	}
@@ -58,7 +57,7 @@ func etcdContents(ctx context.Context, n *node) (text string) {
 	conn := dialEtcd(n)
 	await(n.c.t, "the keys of "+n.id, func() error {
 		if !n.running() {
-			return finalError{n.ended()}
+			return harness.Final(n.ended())
 		}
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
@@ -222,7 +221,7 @@ func etcdLogin(n *node, user string) context.Context {
 	conn, token := dialEtcd(n), ""
 	await(n.c.t, "a login", func() error {
 		if !n.running() {
-			return finalError{n.ended()}
+			return harness.Final(n.ended())
 		}
 		conn.ResetConnectBackoff()
 		r, err := pb.NewAuthClient(conn).Authenticate(n.c.t.Context(), &pb.AuthenticateRequest{Name: user, Password: user})

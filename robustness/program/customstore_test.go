@@ -3,25 +3,22 @@
 package program_test
 
 import (
-	"path/filepath"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // buildExample builds the program of an example, in its workspace.
 func buildExample(t *testing.T, example string) string {
 	t.Helper()
-	program, err := build(example, filepath.Join("..", "..", "examples", example), ".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return program
+	return harness.Build(t, example, "../../examples/"+example, harness.RaceFlag, ".")
 }
 
 // A node with a third-party log store behaves like any other: it leads, dies with kill -9,
 // restarts and catches up.
 func TestClusterMixesCustomLogStore(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	custom := c.node("-log-store=mine")
 	custom.program = buildExample(t, "custom-backend")
 	custom.start()

@@ -26,7 +26,7 @@ func TestClusterOnCustomTransport(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(sockets) }) // best effort
-	c := newCluster(t, "", append([]string{"-transport=unix"}, fast...)...)
+	c := newCluster(t, "", "-transport=unix")
 	c.program = buildExample(t, "custom-transport")
 	for i := range 3 {
 		n := c.node()
@@ -76,7 +76,7 @@ func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
 // The leader refuses to secure the cluster, whichever member has the transport that cannot encrypt.
 func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	c.program = faultyStores(t)
 	good := c.found()
 	bad := c.join(good, "-transport=ignores-switch")
@@ -102,7 +102,7 @@ func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 // after a restart.
 func TestClusterOnSharedPortIsSecured(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", append([]string{"-transport=shared"}, fast...)...)
+	c := newCluster(t, "", "-transport=shared")
 	c.program = faultyStores(t)
 	first := c.found()
 	c.join(first)

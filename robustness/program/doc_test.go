@@ -7,11 +7,5 @@
 // build tag long there is one cluster for each important path. Each test has one of
 // the durable log stores, and KEYVAL_TEST_MATRIX=full gives it all of them.
 //
-// No test asserts on time: each waits for what must come true, with a deadline that a
-// busy machine does not reach. A test that needs a certain leader transfers the
-// leadership to it. A failed test keeps the whole logs of its nodes in a directory
-// that it names.
-//
-// KEYVAL_TEST_BINARY names a binary to test instead of building one, with the race
-// detector when the tests have it.
+// A test that needs a certain leader transfers the leadership to it.
 package program_test

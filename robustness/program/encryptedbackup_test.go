@@ -13,7 +13,7 @@ import (
 // An encrypted backup is restored only with its secret, and verify tells it from a plain one.
 func TestEncryptedBackup(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "wal", 1, fast...)
+	c := startCluster(t, "wal", 1)
 	dir := t.TempDir()
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {

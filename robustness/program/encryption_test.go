@@ -87,7 +87,7 @@ func TestCertificatesAreRenewedWithoutDowntime(t *testing.T) {
 func TestNoAccidentalFallbackToPlainText(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	n := c.node()
 	cert, key := a.issue(t, n)
 	n.give("ca.crt", a.cert(t))

@@ -3,9 +3,15 @@ package program_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
+
+// fastEtcd is like fast, for etcd's flags.
+const fastEtcd = "--election-timeout=1000"
 
 // etcdCluster returns a cluster whose nodes are started with etcd's flags, either from a binary named
 // etcd or with the argument etcd. The nodes are given only each other's Raft addresses, which are
@@ -18,12 +24,8 @@ func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 		for i, m := range c.nodes {
 			members[i] = m.id + "=" + scheme + "://" + m.raddr
 		}
-		args := append([]string{
-			"--name=" + n.id, "--data-dir", n.dir, "--log-format=console", "--election-timeout=1000",
-			"--listen-client-urls", scheme + "://" + n.haddr, "--advertise-client-urls=" + scheme + "://" + n.haddr,
-			"--listen-peer-urls", scheme + "://" + n.raddr, "--initial-advertise-peer-urls=" + scheme + "://" + n.raddr,
-			"-initial-cluster", strings.Join(members, ","),
-		}, append(flags, n.flags...)...)
+		own := harness.EtcdFlags(n.id, n.dir, scheme+"://"+n.haddr, scheme+"://"+n.raddr)
+		args := slices.Concat(own, []string{"--log-format=console", "-initial-cluster", strings.Join(members, ",")}, flags, n.flags)
 		if n.program == "" {
 			args = append([]string{"-log-store=" + store, "etcd"}, args...)
 		}
@@ -36,9 +38,7 @@ func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 func calledEtcd(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "etcd")
-	if err := os.Symlink(binary, name); err != nil {
-		t.Skip("a program cannot have two names here:", err)
-	}
+	harness.Need(t, "symbolic links", os.Symlink(binary, name))
 	return name
 }
 

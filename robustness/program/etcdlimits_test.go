@@ -12,7 +12,7 @@ import (
 // As with etcd, the way out of a full quota is to restart the members with a higher one.
 func TestEtcdQuotaFlagOnlyRaises(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "bolt", "http")
+	c := etcdCluster(t, "bolt", "http", fastEtcd)
 	for range 3 {
 		c.node("--quota-backend-bytes=100000")
 	}

@@ -81,7 +81,7 @@ func (n *node) awaitLogged(text string) {
 // The first member of a grown cluster must not found another when it loses its data.
 func TestEmptiedFirstMember(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "bolt", "http")
+	c := etcdCluster(t, "bolt", "http", fastEtcd)
 	first := c.foundAlone()
 	rest := []*node{c.grow(first), c.grow(first)}
 	cluster, member := c.oneCluster(), rest[0].listing(first).ID
@@ -123,7 +123,7 @@ func TestEmptiedFirstMember(t *testing.T) {
 // The operator can keep a new cluster that another claims, and the claims then no longer stop it.
 func TestContestedClusterCanBeKept(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "bolt", "http")
+	c := etcdCluster(t, "bolt", "http", fastEtcd)
 	first := c.foundAlone()
 	second := c.grow(first)
 	kill9(first, second)
@@ -149,7 +149,7 @@ func TestContestedClusterCanBeKept(t *testing.T) {
 func TestLogsWhetherStillAMember(t *testing.T) {
 	t.Parallel()
 	const connected, removed = "established TCP streaming connection with remote peer", "the member has been permanently removed from the cluster"
-	c := etcdCluster(t, "bolt", "http")
+	c := etcdCluster(t, "bolt", "http", fastEtcd)
 	first := c.foundAlone()
 	c.grow(first)
 	n := c.grow(first)

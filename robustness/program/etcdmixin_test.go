@@ -111,7 +111,7 @@ type mixin struct {
 func startMixin(t *testing.T) *mixin {
 	t.Helper()
 	m := &mixin{promtool: debianTool(t, "promtool"), pause: filepath.Join(t.TempDir(), "pause")}
-	m.cluster = etcdCluster(t, "pausing:"+m.pause, "http", "--metrics=extensive")
+	m.cluster = etcdCluster(t, "pausing:"+m.pause, "http", fastEtcd, "--metrics=extensive")
 	m.program = faultyStores(t)
 	first, _, last := m.node(), m.node(), m.node()
 	var err error

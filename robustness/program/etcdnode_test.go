@@ -21,7 +21,7 @@ import (
 // bootstrap.
 func TestEtcdFlagsBootstrapSurvivesKills(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := etcdCluster(t, store, "http")
+		c := etcdCluster(t, store, "http", fastEtcd)
 		for range 3 {
 			c.node()
 		}

@@ -4,12 +4,13 @@ package program_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // startTraced starts the node under strace with the given options. It returns a function that reads
@@ -17,9 +18,7 @@ import (
 func (n *node) startTraced(options ...string) (trace func() string) {
 	t := n.c.t
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "strace", "-D", "true").CombinedOutput(); err != nil {
-		t.Skipf("needs strace: %v: %s", err, out)
-	}
+	harness.NeedCommand(t, "strace", "strace", "-D", "true")
 	file := filepath.Join(n.c.dir, "trace")
 	// With -D, the node is the test's own child, and can be killed as usual.
 	args := slices.Concat([]string{"-D", "-f", "-y", "-o", file, "-e", "trace=fsync"}, options, []string{binary}, n.args())
@@ -38,7 +37,7 @@ func (n *node) startTraced(options ...string) (trace func() string) {
 // The previous process may have changed a directory and then failed to sync it, or been killed.
 func TestStartSyncsExistingDirectories(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, "wal", append([]string{"-secure"}, fast...)...).node()
+	n := newCluster(t, "wal", "-secure").node()
 	check := func(when string, dirs ...string) {
 		t.Helper()
 		trace := n.startTraced()
@@ -60,7 +59,7 @@ func TestStartSyncsExistingDirectories(t *testing.T) {
 
 func TestPurgeSyncsDirectories(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, "wal", 1, fast...).nodes[0]
+	n := startCluster(t, "wal", 1).nodes[0]
 	kill9(n)
 	succeeds(t, "migrate", "-to", "bolt", n.dir)
 	n.c.store = "bolt"
@@ -89,7 +88,7 @@ func TestPurgeSyncsDirectories(t *testing.T) {
 
 func TestSecureSyncsDataDirectory(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, "wal", fast...).node()
+	n := newCluster(t, "wal").node()
 	trace := n.startTraced()
 	n.awaitReady()
 	// The folder exists if an earlier attempt created it and then failed to sync.

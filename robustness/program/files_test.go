@@ -14,12 +14,13 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // Import reads back what export writes, in every format.
 func TestExportImportRoundTrip(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "bolt", 1, fast...)
+	c := startCluster(t, "bolt", 1)
 	// With this limit, the cluster accepts fewer keys per transaction than import sends by default.
 	if a := c.nodes[0].ask(http.MethodPatch, "/settings", `{"max_operations":3}`); a.status != http.StatusOK {
 		t.Fatal(a)
@@ -67,10 +68,10 @@ func TestExportImportRoundTrip(t *testing.T) {
 func TestExportImportLargestValue(t *testing.T) {
 	t.Parallel()
 	largest := 32 << 20
-	if raceDetector { // ten times slower
+	if harness.Race { // ten times slower
 		largest /= 8
 	}
-	c := startCluster(t, "wal", 1, fast...)
+	c := startCluster(t, "wal", 1)
 	if a := c.nodes[0].ask(http.MethodPatch, "/settings", fmt.Sprintf(`{"max_value_bytes":%d}`, largest)); a.status != http.StatusOK {
 		t.Fatal(a)
 	}
@@ -91,7 +92,7 @@ func TestExportImportLargestValue(t *testing.T) {
 // A file with an error anywhere in it changes nothing.
 func TestImportRejectsInvalidFiles(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "bolt", 1, fast...)
+	c := startCluster(t, "bolt", 1)
 	file := filepath.Join(c.dir, "keys")
 	writeLines(t, file, 300)
 	good, err := os.ReadFile(file)

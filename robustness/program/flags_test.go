@@ -83,7 +83,7 @@ func TestNodesWithoutALogCache(t *testing.T) {
 // Every log line is one JSON object, including those from Raft and net/http.
 func TestJSONLog(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", append([]string{"-log-format=json", "-log-level=debug"}, fast...)...)
+	c := newCluster(t, "", "-log-format=json", "-log-level=debug")
 	n := c.found()
 	c.join(n)
 	c.members(c.nodes...)

@@ -72,7 +72,7 @@ func TestJoinThroughFollower(t *testing.T) {
 
 func TestClusterMixesLogStores(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	c.found("-log-store=bolt")
 	for _, store := range []string{"wal", "pebble", "inmem"} {
 		c.join(c.nodes[0], "-log-store="+store)

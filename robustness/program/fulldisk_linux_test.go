@@ -5,10 +5,11 @@ package program_test
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // smallDisk is a script that runs a node on its own disk, like a service manager that treats exit code
@@ -34,14 +35,12 @@ func onSmallDisk(t *testing.T, n *node, size, fill int) {
 	if os.Geteuid() != 0 {
 		how = append(how, "--user", "--map-root-user")
 	}
-	if out, err := exec.Command(how[0], append(how[1:], "true")...).CombinedOutput(); err != nil {
-		t.Skipf("no disk of its own can be made here: %v: %s", err, out)
-	}
+	harness.NeedCommand(t, "a mount namespace", append(how, "true")...)
 	script := filepath.Join(filepath.Dir(n.dir), "supervise")
 	text := strings.NewReplacer("SIZE", fmt.Sprint(size), "FILL", fmt.Sprint(fill)).Replace(smallDisk)
 	write(t, script, fmt.Sprintf(text, binary))
 	n.program = filepath.Join(filepath.Dir(n.dir), "start")
-	if err := writeProgram(n.program, fmt.Sprintf("#!/bin/sh\nexec %s sh %s \"$@\"\n", strings.Join(how, " "), script)); err != nil {
+	if err := harness.WriteProgram(n.program, fmt.Sprintf("#!/bin/sh\nexec %s sh %s \"$@\"\n", strings.Join(how, " "), script)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // The Go client works with a real cluster whose followers reject the requests that need the leader.
 func TestGoClient(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "bolt", 3, append([]string{"-forward=reject"}, fast...)...)
+	c := startCluster(t, "bolt", 3, "-forward=reject")
 	kv, ctx := c.client(), t.Context()
 	const key, value = "a/../\xff?", "\x00\xff"
 	put, err := kv.Put(ctx, key, []byte(value), client.IfAbsent())

@@ -41,7 +41,7 @@ func flipBit(t *testing.T, dir, text string) {
 // down cleanly. It also returns the log index of each write.
 func stoppedAfter(t *testing.T, store string, values ...string) (*node, []uint64) {
 	t.Helper()
-	n := newCluster(t, store, fast...).found()
+	n := newCluster(t, store).found()
 	indexes := make([]uint64, len(values))
 	for i, v := range values {
 		n.put(fmt.Sprint(i), v)
@@ -91,7 +91,7 @@ func TestTruncatedLogPreventsStart(t *testing.T) {
 
 func TestLogGuardCanBeDisabledAndEnabled(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := newCluster(t, store, fast...)
+		c := newCluster(t, store)
 		n := c.found()
 		for i, step := range []struct{ flag, marker string }{
 			{"", "on"}, {"-log-guard=off", "off"}, {"", "off"}, {"-log-guard=strict", "strict"}, {"-log-guard=off", "off"}, {"-log-guard=on", "on"},

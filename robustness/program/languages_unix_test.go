@@ -22,6 +22,7 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/recipes"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // The programs of docs/languages.md keep their guarantees when the leader that they use fails.
@@ -40,6 +41,7 @@ func TestLanguages(t *testing.T) {
 type language struct{ interpreter, extension string }
 
 func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
+	harness.NeedProgram(t, l.interpreter)
 	c := startCluster(t, "", 3, fast...)
 	savePrograms(t, c.dir)
 	leader, survivor := c.leader(), c.follower()

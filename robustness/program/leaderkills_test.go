@@ -23,7 +23,7 @@ import (
 func TestGuaranteesHoldAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
 	const kills, clients, locks = 6, 64, 3
-	c := startCluster(t, "", 3, fast...)
+	c := startCluster(t, "", 3)
 	over, end := context.WithCancel(t.Context())
 	var busy, watching sync.WaitGroup
 	defer busy.Wait()

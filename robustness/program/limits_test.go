@@ -12,12 +12,13 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // With every limit at its maximum, the largest possible change is replicated, and fits into snapshots
 // and backups.
 func TestLargestChange(t *testing.T) {
-	if raceDetector {
+	if harness.Race {
 		t.Skip("the race detector multiplies the memory of each copy of a value")
 	}
 	onStore(t, func(t *testing.T, store string) {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // stubborn is a shell command that prints the signals that it receives, and keeps running.
@@ -152,9 +154,7 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 // As process 1 of a container, keyval inherits orphaned processes.
 func TestLockAsInitProcess(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can have a PID namespace of its own")
-	}
+	harness.NeedRoot(t)
 	c := startCluster(t, "inmem", 1)
 	const orphan = `orphan=$( (true & echo $!) ); while kill -0 $orphan 2>/dev/null; do sleep 0.05; done; echo $$ collected; exit 7`
 	for _, proc := range []string{"--mount-proc", "--mount"} { // with the latter, /proc shows the processes outside

@@ -102,7 +102,7 @@ func TestLoginIsValidAtEveryMember(t *testing.T) {
 // A login learns of the members that join after it.
 func TestLoginOutlivesFirstNode(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, fast...)
+	o := startOwn(t, 1)
 	first := o.nodes[0]
 	o.logIn(first)
 	for range 2 {

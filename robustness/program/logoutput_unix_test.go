@@ -8,17 +8,12 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 // By default, SIGPIPE ends a Go program that writes to such a pipe.
 func TestNodeServesWithClosedOutput(t *testing.T) {
 	t.Parallel()
-	addrs, err := fleet.FreeAddrs(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	addrs := []string{freeAddr(t), freeAddr(t)}
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

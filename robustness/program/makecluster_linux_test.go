@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // make cluster and its script run three nodes until Ctrl-C.
@@ -63,9 +65,7 @@ func TestMakeCluster(t *testing.T) {
 // startGroup starts a command in a process group of its own, as a shell does.
 func startGroup(t *testing.T, dir, home string, args ...string) *process {
 	t.Helper()
-	if _, err := exec.LookPath(args[0]); err != nil {
-		t.Skip(err)
-	}
+	harness.NeedProgram(t, args[0])
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
@@ -98,15 +98,16 @@ func interruptGroup(t *testing.T, p *process) {
 // loopback returns a loopback address for this test, on which the default ports are free.
 func loopback(t *testing.T) string {
 	t.Helper()
+	var err error
 	for range 100 {
 		ip := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
-		l, err := net.Listen("tcp", net.JoinHostPort(ip, "11000"))
-		if err == nil && ip != host() {
+		var l net.Listener
+		if l, err = net.Listen("tcp", net.JoinHostPort(ip, "11000")); err == nil {
 			_ = l.Close() // only a probe
 			return ip
 		}
 	}
-	t.Skip("127.0.0.0/8 is not all this machine's")
+	harness.Need(t, "all of 127.0.0.0/8", err)
 	return ""
 }
 

@@ -26,6 +26,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -156,7 +157,7 @@ func (m *matrix) admin(method, path string, body any) (response string) {
 		case err == nil && a.status/100 == 2, perhapsDone && (a.status == http.StatusNotFound || a.status == http.StatusConflict):
 			return nil
 		case err == nil && a.status < http.StatusInternalServerError:
-			return finalError{errors.New(a.String())}
+			return harness.Final(errors.New(a.String()))
 		}
 		perhapsDone = perhapsDone || a.status != http.StatusServiceUnavailable
 		return errors.Join(err, errors.New(a.String()))
@@ -172,7 +173,7 @@ func (m *matrix) use(c *credential, do func(*visitor) error) {
 	await(m.t, "a call with the "+c.name, func() error {
 		err := do(v)
 		if errors.Is(err, errRefused) {
-			return finalError{err}
+			return harness.Final(err)
 		}
 		return err
 	})

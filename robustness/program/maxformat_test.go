@@ -137,7 +137,7 @@ func TestMaxFormatAfterUpgrade(t *testing.T) {
 func TestMaxFormatWithEtcdFlags(t *testing.T) {
 	t.Parallel()
 	t.Run("founded", func(t *testing.T) {
-		c := etcdCluster(t, "wal", "http")
+		c := etcdCluster(t, "wal", "http", fastEtcd)
 		n := c.node()
 		n.env = []string{"KEYVAL_MAX_FORMAT=9"}
 		c.begin(n)

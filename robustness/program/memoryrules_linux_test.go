@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // The defaults test the fixed part of each rule, with the value size that wastes the most memory. make
@@ -34,7 +35,7 @@ const streamingMemory, memoryPerChange = 96 << 20, 150
 // privileges, so each process gets the limit that it would derive from one, and fails the test if its
 // resident memory ever exceeds the container's.
 func TestMemoryRules(t *testing.T) {
-	if raceDetector {
+	if harness.Race {
 		t.Skip("the race detector multiplies the memory of each copy of a value")
 	}
 	t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/migrate"
 	"github.com/forkbikash/keyval/storage/pebblestore"
@@ -95,7 +96,7 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 		}
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, store, append(fast, "-snapshot-interval=100ms", "-snapshot-threshold=16", "-trailing-logs=1")...)
+			c := newCluster(t, store, "-snapshot-interval=100ms", "-snapshot-threshold=16", "-trailing-logs=1")
 			n0 := c.found()
 			n1 := c.join(n0)
 			behind := c.join(n0, "-trailing-logs=10000", "-snapshot-threshold=100000")
@@ -221,7 +222,7 @@ func bytesIn(dir string) (total int64) {
 func TestMigrationResumesAfterRepeatedKills(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		entries := uint64(20_000)
-		if raceDetector {
+		if harness.Race {
 			entries = 4_000 // takes just as long
 		}
 		step := int64(entries) * 1000 / 7 // bytes of the copy

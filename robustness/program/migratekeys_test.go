@@ -56,7 +56,7 @@ func TestMigrationKeepsEveryKey(t *testing.T) {
 // found it, join, purge and restart.
 func usedKeys(t *testing.T) map[string]string {
 	t.Helper()
-	o := newOwnCluster(t, append([]string{"-log-store=recording", "-log-guard=off"}, fast...)...)
+	o := newOwnCluster(t, "-log-store=recording", "-log-guard=off")
 	o.program = faultyStores(t)
 	founder, joiner := o.node(), o.node()
 	founder.start("-secure")

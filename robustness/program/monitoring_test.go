@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // Prometheus scrapes a cluster with the shipped configuration. Each panel has data, and each alert
@@ -252,25 +253,13 @@ func (w *way) close() {
 	}
 }
 
-// debianTool returns a program of Debian's prometheus package, either installed or unpacked by make
-// tools-prometheus. CI must have it.
+// debianTool returns a program of Debian's prometheus package, either installed or unpacked.
 func debianTool(t *testing.T, name string) string {
 	t.Helper()
-	unpacked, err := filepath.Abs("../../bin/tools/prometheus/usr/bin/" + name)
-	if err != nil {
-		t.Fatal(err)
+	if installed, err := exec.LookPath(name); err == nil {
+		return installed
 	}
-	for _, path := range []string{name, unpacked} {
-		if found, err := exec.LookPath(path); err == nil {
-			return found
-		}
-	}
-	missing := fmt.Sprintf("%s of Debian's package prometheus is not here: make tools-prometheus unpacks it into bin/tools", name)
-	if os.Getenv("CI") != "" {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
-	return ""
+	return harness.NeedTool(t, "prometheus/usr/bin/"+name)
 }
 
 func TestAlertRules(t *testing.T) {

@@ -72,7 +72,7 @@ func TestUnreachableMemberIsReported(t *testing.T) {
 // condition.
 func TestNearlyExhaustedQuotaIsReported(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, "", fast...).found()
+	n := newCluster(t, "").found()
 	n.awaitReady()
 	if a := n.ask(http.MethodPatch, "/settings", `{"quota_bytes":100000}`); a.status != http.StatusOK {
 		t.Fatal(a)

@@ -16,7 +16,7 @@ import (
 // An export writes to whatever its file name refers to, and does not replace a link or a special file.
 func TestExportPreservesLinksAndSpecialFiles(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "bolt", 1, fast...)
+	c := startCluster(t, "bolt", 1)
 	c.keyval("put", "a", "1")
 	want := c.keyval("export")
 	file := func(name string) string { return filepath.Join(c.dir, name) }

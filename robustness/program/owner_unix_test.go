@@ -3,17 +3,16 @@
 package program_test
 
 import (
-	"os"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A node cannot read the files that root writes in its directory, so the commands that write some warn.
 func TestRootInAnotherUsersDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can write in another user's directory")
-	}
+	harness.NeedRoot(t)
 	t.Parallel()
-	n := newCluster(t, "wal", fast...).found()
+	n := newCluster(t, "wal").found()
 	n.term()
 	runQuietly(t, "log", "migrate", "-to=bolt", n.dir)
 

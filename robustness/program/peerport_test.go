@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // issueClient returns a client certificate for a user.
@@ -95,7 +96,7 @@ const authEnable = "/v3/auth/enable"
 // All members advertise one client URL, at which nothing listens.
 func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "bolt", "http", "--advertise-client-urls=http://"+freeAddr(t))
+	c := etcdCluster(t, "bolt", "http", fastEtcd, "--advertise-client-urls=http://"+freeAddr(t))
 	c.startAll(c.node(), c.node(), c.node())
 	serveEverything := func(value string) {
 		for _, n := range c.nodes {
@@ -155,7 +156,7 @@ func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 	await(t, "a refusal of the status", func() error {
 		a, err := c.nodes[0].do(http.MethodGet, "/status", "")
 		if err == nil && a.status == http.StatusOK {
-			return finalError{errors.New("it is served without a login")}
+			return harness.Final(errors.New("it is served without a login"))
 		}
 		if err == nil && a.status != http.StatusUnauthorized {
 			err = errors.New(a.String())
@@ -191,7 +192,7 @@ func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 // follow, but it rules out authentication without certificates.
 func TestEtcdFlagsBesideOwnFlags(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "bolt", "http")
+	c := etcdCluster(t, "bolt", "http", fastEtcd)
 	first := c.node()
 	first.start()
 	line := c.line

@@ -2,7 +2,6 @@ package program_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -13,44 +12,15 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// patience bounds every wait, and sequences of waits. Only a hang or a stalled machine comes near it.
-const patience = 5 * time.Minute
+const (
+	patience     = harness.Patience
+	pollInterval = 20 * time.Millisecond
+)
 
-const pollInterval = 20 * time.Millisecond
-
-// await polls until cond returns nil. On a timeout, it fails the test with cond's last error. It fails
-// immediately if the error is final, such as that of a request to a node that has exited.
-func await(t *testing.T, what string, cond func() error) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := cond()
-		if err == nil {
-			return
-		}
-		if f, ok := errors.AsType[mayBeFinal](err); ok {
-			if why := f.final(); why != nil {
-				t.Fatalf("waited for %s: %v", what, why)
-			}
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %v for %s: %v", patience, what, err)
-		}
-		time.Sleep(pollInterval)
-	}
-}
-
-// A mayBeFinal error reports whether it is permanent, and if so, why.
-type mayBeFinal interface {
-	error
-	final() error
-}
-
-type finalError struct{ error }
-
-func (e finalError) final() error { return e.error }
+var await = harness.Await
 
 // output collects what a process prints. It is safe for concurrent use.
 type output struct {
@@ -101,7 +71,7 @@ func launchAs(attr *syscall.SysProcAttr, dir string, env []string, args ...strin
 func launchProgram(program string, attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, env, attr
-	if raceDetector && env != nil { // by default it sleeps for a second before the program exits
+	if harness.Race && env != nil { // by default it sleeps for a second before the program exits
 		cmd.Env = append(slices.Clip(env), "GORACE=atexit_sleep_ms=0")
 	}
 	return startProcess(cmd)
@@ -135,7 +105,7 @@ func (p *process) ended() error {
 	if p.running() {
 		return nil
 	}
-	return finalError{fmt.Errorf("the process has ended: %v; it printed:\n%s", p.cmd.ProcessState, p.tail())}
+	return harness.Final(fmt.Errorf("the process has ended: %v; it printed:\n%s", p.cmd.ProcessState, p.tail()))
 }
 
 // kill sends kill -9 and does not wait.

@@ -29,7 +29,7 @@ func TestNodeSurvivesRepeatedKillsUnderWrites(t *testing.T) {
 
 func TestFiveNodesSurviveLossOfTwoLeaders(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 5, fast...)
+		c := startCluster(t, store, 5)
 		c.nodes[0].put("user1", "batman")
 		c.awaitKey("user1", "batman", c.nodes...)
 		w := startWriting("key", c.nodes...)

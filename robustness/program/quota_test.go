@@ -44,7 +44,7 @@ func TestPrefixQuota(t *testing.T) {
 func TestMetricsPortHidesPrefixes(t *testing.T) {
 	t.Parallel()
 	for _, public := range []bool{false, true} {
-		c, addr := newCluster(t, "", fast...), freeAddr(t)
+		c, addr := newCluster(t, ""), freeAddr(t)
 		n := c.found("-metrics-addr="+addr, fmt.Sprint("-metrics-prefixes=", public))
 		n.awaitAnswer(http.MethodPut, "/quotas?prefix=team/", `{"max_keys":1}`, http.StatusOK, "")
 		n.put("team/a", "1")

@@ -73,7 +73,7 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 
 func TestRecoveryFromOpenNonvoter(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", fast...)
+	c := newCluster(t, "")
 	first := c.found()
 	n := c.node("-nonvoter", "-join", first.haddr)
 	n.start()
@@ -93,7 +93,7 @@ func TestRecoveryFromOpenNonvoter(t *testing.T) {
 // fall if a recovery had passed that.
 func TestQuickRecoveryDoesNotOvertakeClock(t *testing.T) {
 	t.Parallel()
-	lost, c := newCluster(t, "", fast...), newCluster(t, "", fast...)
+	lost, c := newCluster(t, ""), newCluster(t, "")
 	file := filepath.Join(c.dir, "backup")
 	succeedsIn(t, c.dir, "backup", "-endpoints", lost.found().haddr, file)
 	n := c.found()

@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // rejoin runs keyval rejoin on the stopped node, and returns the folder that it made.
@@ -188,7 +190,7 @@ func TestDamagedFilesAdviseRejoin(t *testing.T) {
 // A leader that has just lost its quorum does not know that yet.
 func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "wal", 2)
+	c := startCluster(t, "wal", 2, harness.Timeouts(time.Second)...)
 	n := c.follower()
 	leader := others(c.nodes, n)[0]
 	n.awaitPeers(leader)
@@ -306,7 +308,7 @@ func TestSecuredNodeRejoins(t *testing.T) {
 // The client port requires a login, so only the peer port leads to the leader.
 func TestRejoinWithEtcdFlags(t *testing.T) {
 	t.Parallel()
-	c := etcdCluster(t, "wal", "http")
+	c := etcdCluster(t, "wal", "http", fastEtcd)
 	for range 3 {
 		c.node()
 	}

@@ -75,7 +75,7 @@ func TestMemberIgnoresSettingsOfFirstStart(t *testing.T) {
 
 func TestOpenMemberDoesNotIgnoreBadToken(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, "", fast...).found()
+	n := newCluster(t, "").found()
 	kill9(n)
 	n.refusesToStart(2, []string{"deleted.token"}, "-join-token-file=deleted.token")
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A node that has lost its disk founds another cluster at the same address. The nightly script keeps the
@@ -20,7 +22,7 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 	n, bin, backups := c.nodes[0], t.TempDir(), t.TempDir()
 	passphrase := filepath.Join(c.dir, "passphrase")
 	if err := errors.Join(
-		os.Symlink(binary, filepath.Join(bin, "keyval")), writeProgram(filepath.Join(bin, "date"), "#!/bin/sh\necho \"$NOW\"\n"),
+		os.Symlink(binary, filepath.Join(bin, "keyval")), harness.WriteProgram(filepath.Join(bin, "date"), "#!/bin/sh\necho \"$NOW\"\n"),
 		os.WriteFile(passphrase, []byte("correct horse"), 0o600), os.WriteFile(filepath.Join(backups, "keyval-0.backup"), []byte("damaged"), 0o600),
 	); err != nil {
 		t.Fatal(err)

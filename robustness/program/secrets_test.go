@@ -74,7 +74,7 @@ func TestWrongSecretIsCorrected(t *testing.T) {
 
 func TestRevokedSecretIsReplacedByToken(t *testing.T) {
 	t.Parallel()
-	o := newOwnCluster(t, fast...)
+	o := newOwnCluster(t)
 	o.saveNewSecret()
 	first := o.node()
 	first.start("-join-token-file", o.join)

@@ -182,7 +182,7 @@ func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 // A secured cluster works over another transport, with a first node that persists nothing.
 func TestSecuredOverGRPC(t *testing.T) {
 	t.Parallel()
-	o := newOwnCluster(t, append([]string{"-transport=grpc", "-inmem"}, fast...)...)
+	o := newOwnCluster(t, "-transport=grpc", "-inmem")
 	first := o.node()
 	first.start("-secure")
 	await(t, "the login command", func() error { return printed(first.process, "log in as root") })
@@ -297,7 +297,7 @@ func TestSecuredNodeMoves(t *testing.T) {
 	moved := o.follower()
 	kill9(moved)
 	const to = "127.0.0.5"
-	moved.haddr, moved.raddr = freeOn(t, to, firstPort, firstWildcard), freeOn(t, to, firstPort, firstWildcard)
+	moved.haddr, moved.raddr = strings.Replace(freeAddr(t), host, to, 1), strings.Replace(freeAddr(t), host, to, 1)
 	moved.start()
 	o.members(o.nodes...)
 	cert, err := own.Folder(moved.security()).Certificate()

@@ -56,7 +56,7 @@ func (n *node) settledShadow() *api.Shadow {
 func TestShadowMatchesCorrectStore(t *testing.T) {
 	candidates := map[string]string{"bolt": "wal:segment=1MiB", "wal": "pebble", "pebble": "bolt"}
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, append(append([]string{"-shadow-log-store=" + candidates[store]}, busyLog...), fast...)...)
+		c := startCluster(t, store, 3, append([]string{"-shadow-log-store=" + candidates[store]}, busyLog...)...)
 		w := startWriting("key", c.nodes...)
 		w.awaitMore(t, 200)
 		dies := c.follower()
@@ -82,7 +82,7 @@ func TestShadowMatchesCorrectStore(t *testing.T) {
 
 		// Without the flag the node runs normally, and does not need the candidate's files.
 		n := c.nodes[0]
-		c.flags = fast
+		c.flags = nil
 		kill9(n)
 		if err := os.RemoveAll(filepath.Join(n.dir, "shadow")); err != nil {
 			t.Fatal(err)
@@ -100,7 +100,7 @@ func TestShadowMatchesCorrectStore(t *testing.T) {
 // reaches a client.
 func TestShadowDetectsWrongData(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "wal", append(append([]string{"-shadow-log-store=lying"}, busyLog...), fast...)...)
+	c := newCluster(t, "wal", append([]string{"-shadow-log-store=lying"}, busyLog...)...)
 	c.program = faultyStores(t)
 	c.found()
 	for range 2 {

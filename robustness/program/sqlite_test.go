@@ -4,8 +4,9 @@ package program_test
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // keyval-sqlite is keyval with one more log store. Its nodes are killed in turn under writes, and a log
@@ -15,11 +16,8 @@ func TestClusterOnSQLite(t *testing.T) {
 		t.Skip("its program takes long to build: " + matrixEnv + "=full")
 	}
 	t.Parallel()
-	program, err := build("keyval-sqlite", filepath.Join("..", "..", "apps", "keyval-sqlite"), ".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := newCluster(t, "sqlite", fast...)
+	program := harness.Build(t, "keyval-sqlite", "../../apps/keyval-sqlite", harness.RaceFlag, ".")
+	c := newCluster(t, "sqlite")
 	c.program = program
 	first := c.found()
 	c.join(first)

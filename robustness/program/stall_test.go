@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,22 +16,14 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // faultyStores returns keyval with the log stores of the faultystores directory. It is built once.
 func faultyStores(t *testing.T) string {
 	t.Helper()
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("this test builds a program of its own, and there is no go command: ", err)
-	}
-	program, err := buildFaultyStores()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return program
+	return harness.Build(t, "faultystores", ".", harness.RaceFlag, "./faultystores")
 }
-
-var buildFaultyStores = sync.OnceValues(func() (string, error) { return build("faultystores", ".", "./faultystores") })
 
 // hangingNode adds a node whose log store hangs once the file trigger exists. The node exits when the
 // hang has lasted for the given time.
@@ -107,6 +98,7 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 func TestNodeSurvivesDiskPause(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
+	c.timeouts = nil
 	trigger := filepath.Join(t.TempDir(), "pause")
 	n := c.node()
 	n.program, n.flags = faultyStores(t), []string{"-log-store=pausing:" + trigger}
@@ -147,6 +139,7 @@ func TestHungFollowerEndsWatches(t *testing.T) {
 	t.Parallel()
 	const cause = "waiting for its disk"
 	c := newCluster(t, "")
+	c.timeouts = nil
 	trigger := filepath.Join(t.TempDir(), "pause")
 	leader, n := c.node(), c.node()
 	leader.start()

@@ -22,12 +22,12 @@ var transportFlags = map[string]func(t *testing.T) []string{
 func certificates(t *testing.T) []string {
 	t.Helper()
 	dir := t.TempDir()
-	for _, args := range [][]string{{"cert", "init", dir}, {"cert", "issue", "-host", host(), dir}} {
+	for _, args := range [][]string{{"cert", "init", dir}, {"cert", "issue", "-host", host, dir}} {
 		if r := run(t, args...); r.code != 0 {
 			t.Fatalf("%s: exit code %d: %s", args, r.code, r.stderr)
 		}
 	}
-	node := filepath.Join(dir, host())
+	node := filepath.Join(dir, host)
 	return []string{"-raft-ca=" + filepath.Join(dir, "ca.crt"), "-raft-cert=" + node + ".crt", "-raft-key=" + node + ".key"}
 }
 

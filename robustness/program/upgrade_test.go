@@ -14,7 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A cluster of any release from the first to the last must be able to upgrade to this one.
@@ -59,13 +61,7 @@ func buildFirstRelease(t *testing.T) string {
 // buildRelease returns the path of a release's program, which is built once and cached in bin.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
-	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		lacks := fmt.Sprintf("commit %s is not in this clone: git fetch --unshallow gets it (%v: %s)", commit, err, out)
-		if os.Getenv("CI") != "" {
-			t.Fatal(lacks)
-		}
-		t.Skip(lacks)
-	}
+	harness.NeedCommand(t, "commit "+commit+", which git fetch --unshallow gets", "git", "-C", root, "cat-file", "-e", commit+"^{commit}")
 	program, err := oldPrograms[commit]()
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +79,11 @@ func buildCommit(commit string) (string, error) {
 	if _, err := os.Stat(kept); err == nil {
 		return kept, nil
 	}
-	source := filepath.Join(built, "source-"+commit)
+	source, err := os.MkdirTemp("", "keyval-source-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(source) //nolint:errcheck // best effort
 	for _, args := range [][]string{
 		{"clone", "--quiet", "--shared", "--no-checkout", from, source},
 		{"-C", source, "checkout", "--quiet", "--detach", commit},
@@ -92,33 +92,12 @@ func buildCommit(commit string) (string, error) {
 			return "", fmt.Errorf("git %s: %w\n%s", strings.Join(args, " "), err, out)
 		}
 	}
-	program, err := buildWith("keyval-"+commit, source, "github.com/forkbikash/keyval/apps/keyval", false)
-	if err != nil {
+	// Another run may be doing the same, so the program appears atomically.
+	part := fmt.Sprint(kept, ".", os.Getpid())
+	if err := fleet.Build(part, source, harness.Package); err != nil {
 		return "", err
 	}
-	return program, keep(program, kept)
-}
-
-// keep atomically copies a program to path.
-func keep(program, path string) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // like the rest of bin
-		return err
-	}
-	b, err := os.ReadFile(program)
-	if err != nil {
-		return err
-	}
-	part, err := os.MkdirTemp(dir, "part-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(part) //nolint:errcheck // best effort
-	whole := filepath.Join(part, "keyval")
-	if err := os.WriteFile(whole, b, 0o755); err != nil { //nolint:gosec // it must be executable
-		return err
-	}
-	return os.Rename(whole, path)
+	return kept, os.Rename(part, kept)
 }
 
 func TestRollingUpgrade(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 func TestWalkthrough(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store)
+		c.timeouts = nil
 		node0 := c.found()
 		if err := node0.tryPut("user1", "batman"); err != nil {
 			t.Errorf("the first write to a node that serves: %v", err)

@@ -81,7 +81,7 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 // duplicates.
 func TestWatchesSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 3, fast...)
+	c := startCluster(t, "", 3)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w := startWriting("w", c.nodes...)
