@@ -3,6 +3,7 @@
 package conversion
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,22 +11,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// patience bounds every wait. Only a hang comes near it.
-const patience = 2 * time.Minute
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // A cluster is run by etcd or keyval, with the same flags.
 type cluster struct {
@@ -43,11 +40,9 @@ type cluster struct {
 }
 
 type member struct {
-	name, dir, client, peer string
-	initial                 []string // the flags for its first start
-	learner                 bool     // it answers few requests
-	conn                    *grpc.ClientConn
-	process                 *fleet.Process // nil while it is down
+	harness.Member          // its process is nil while it is down
+	initial        []string // the flags for its first start
+	learner        bool     // it answers few requests
 }
 
 func (c *cluster) must(err error) {
@@ -62,65 +57,35 @@ func (c *cluster) name(kind string) string {
 	return fmt.Sprint(kind, c.names)
 }
 
-func (c *cluster) address() string {
-	addrs, err := fleet.FreeAddrs(1)
-	c.must(err)
-	return addrs[0]
-}
-
 func (c *cluster) newMember(peer string) *member {
-	m := &member{name: c.name("m"), client: c.address(), peer: peer}
-	m.dir = filepath.Join(c.root, m.name)
-	retry := backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: 20 * time.Millisecond}
-	var err error
-	m.conn, err = grpc.NewClient("passthrough:"+m.client, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: patience}))
-	c.must(err)
-	c.t.Cleanup(func() { _ = m.conn.Close() })
+	name := c.name("m")
+	m := &member{Member: harness.Member{Name: name, Dir: filepath.Join(c.root, name), Client: harness.Addr(c.t), Peer: peer}}
+	m.Dial(c.t)
 	return m
 }
 
-func (m *member) peerURL() string { return "http://" + m.peer }
+func (m *member) peerURL() string { return "http://" + m.Peer }
 
-// initialCluster returns the value of --initial-cluster.
-func initialCluster(members []*member) string {
-	var all []string
+func asCluster(members []*member) (all harness.EtcdCluster) {
 	for _, m := range members {
-		all = append(all, m.name+"="+m.peerURL())
+		all = append(all, &m.Member)
 	}
-	return strings.Join(all, ",")
+	return all
 }
 
-func (c *cluster) flagsOf(m *member) []string {
-	return slices.Concat([]string{
-		"--name", m.name, "--data-dir", m.dir, "--listen-client-urls", "http://" + m.client, "--advertise-client-urls", "http://" + m.client,
-		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.peerURL(),
-	}, m.initial, c.flags)
-}
+func (c *cluster) flagsOf(m *member) []string { return slices.Concat(m.Flags(), m.initial, c.flags) }
 
-// run starts a program for a member, with its output in a file named after the role.
+// run starts a program for a member, with its output in a file named after the role. It may exit, as
+// keyval does when it refuses, and etcd when it is removed.
 func (c *cluster) run(m *member, role, program string, args ...string) {
-	p, err := fleet.Start(c.logOf(m, role), program, args...)
-	c.must(err)
-	m.process = p
-	c.t.Cleanup(p.Kill)
-}
-
-func (c *cluster) logOf(m *member, role string) string {
-	return filepath.Join(c.root, m.name+"."+role+".log")
-}
-
-// output returns what keyval has logged as a member.
-func (c *cluster) output(m *member) string {
-	text, err := os.ReadFile(c.logOf(m, "keyval"))
-	c.must(err)
-	return string(text)
+	m.Process = harness.Start(c.t, m.Dir+"."+role+".log", program, args...)
+	m.MayExit()
 }
 
 // start starts etcd on those members that are down, and waits until each serves.
 func (c *cluster) start(members ...*member) {
 	for _, m := range members {
-		if m.process == nil {
+		if m.Process == nil {
 			c.run(m, "etcd", c.release.server, c.flagsOf(m)...)
 		}
 	}
@@ -131,7 +96,7 @@ func (c *cluster) awaitServing(members ...*member) {
 	c.t.Helper()
 	for _, m := range members {
 		c.await(m, "it serves", func(ctx context.Context) error {
-			_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
+			_, err := pb.NewKVClient(m.Conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
 			return err
 		})
 	}
@@ -139,13 +104,13 @@ func (c *cluster) awaitServing(members ...*member) {
 
 func (m *member) stop(kill bool) {
 	switch {
-	case m.process == nil:
+	case m.Process == nil:
 	case kill:
-		m.process.Kill()
+		m.Process.Kill()
 	default:
-		m.process.Stop(10 * time.Second)
+		m.Process.Stop(10 * time.Second)
 	}
-	m.process = nil
+	m.Process = nil
 }
 
 func (c *cluster) killAll() {
@@ -156,16 +121,7 @@ func (c *cluster) killAll() {
 
 // running returns the voters that are not down.
 func (c *cluster) running() []*member {
-	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.process == nil || m.learner })
-}
-
-func (c *cluster) leader(ctx context.Context) (*member, error) {
-	for _, m := range c.running() {
-		if r, err := pb.NewMaintenanceClient(m.conn).Status(ctx, &pb.StatusRequest{}); err == nil && r.GetLeader() == r.GetHeader().GetMemberId() {
-			return m, nil
-		}
-	}
-	return nil, errors.New("no member leads")
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.Process == nil || m.learner })
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -174,7 +130,7 @@ const rootPassword = "secret"
 
 // login returns a context with a user's token. Without authentication, it has none.
 func login(ctx context.Context, m *member, user, password string) (context.Context, error) {
-	r, err := pb.NewAuthClient(m.conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: user, Password: password})
+	r, err := pb.NewAuthClient(m.Conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: user, Password: password})
 	switch {
 	case errors.Is(rpctypes.Error(err), rpctypes.ErrAuthNotEnabled):
 		return ctx, nil
@@ -199,25 +155,19 @@ func (c *cluster) try(m *member, limit time.Duration, call func(context.Context)
 // attempt makes a request that etcd may refuse. Whatever becomes of it is part of the past.
 func (c *cluster) attempt(call func(context.Context, *grpc.ClientConn) error) {
 	m := pick(c.rand, c.running()...)
-	_ = c.try(m, 5*time.Second, func(ctx context.Context) error { return call(ctx, m.conn) })
+	_ = c.try(m, 5*time.Second, func(ctx context.Context) error { return call(ctx, m.Conn) })
 }
 
 // await repeats a call until it succeeds. A request that was sent to a former leader gets no answer, so
 // the first attempts are short.
 func (c *cluster) await(m *member, what string, call func(context.Context) error) {
 	c.t.Helper()
-	for end, limit := time.Now().Add(patience), time.Second; ; limit = min(limit+limit/4, patience/4) {
+	limit := time.Second
+	harness.Await(c.t, fmt.Sprintf("%q at %s", what, m.Name), func() error {
 		err := c.try(m, limit, call)
-		if err == nil {
-			return
+		if limit = min(limit+limit/4, 30*time.Second); err != nil {
+			return cmp.Or(m.Ended(), err)
 		}
-		select {
-		case <-m.process.Exited():
-			c.t.Fatalf("%s has exited before %s; at last: %v", m.name, what, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-		if time.Now().After(end) {
-			c.t.Fatalf("%s: not within %v: %s; at last: %v", m.name, patience, what, err)
-		}
-	}
+		return nil
+	})
 }

@@ -19,11 +19,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var (
@@ -38,12 +37,16 @@ type release struct {
 	server, restorer string
 }
 
-// releases returns those that -etcd names. Without it, they are 3.7, and 3.4 if that is unpacked.
+// releases returns those that -etcd names, by default 3.4, and then 3.7.
 func releases(t *testing.T) (all []release) {
 	t.Helper()
 	dirs := strings.Split(*etcds, ",")
 	if *etcds == "" {
-		dirs, _ = filepath.Glob("../../../bin/tools/etcd34") // the pattern is valid
+		dirs = []string{harness.Path("bin/tools/etcd34")}
+		if _, err := os.Stat(dirs[0]); err != nil {
+			dirs = nil
+			t.Run("3.4", func(t *testing.T) { harness.Need(t, "etcd 3.4, which make tools-etcd34 installs", err) })
+		}
 	}
 	for _, dir := range dirs {
 		r := release{server: filepath.Join(dir, "server"), restorer: filepath.Join(dir, "etcdutl")}
@@ -52,9 +55,7 @@ func releases(t *testing.T) (all []release) {
 		}
 		all = append(all, r)
 	}
-	if server, tools := os.Getenv("KEYVAL_TEST_ETCD"), os.Getenv("KEYVAL_TEST_ETCD_TOOLS"); server != "" && tools != "" {
-		all = append(all, release{server: server, restorer: filepath.Join(tools, "etcdutl")})
-	}
+	all = append(all, release{server: harness.NeedEtcd(t), restorer: harness.NeedEtcdTool(t, "etcdutl")})
 	for i := range all {
 		out, err := exec.CommandContext(t.Context(), all[i].server, "--version").Output()
 		if err == nil {
@@ -64,42 +65,19 @@ func releases(t *testing.T) (all []release) {
 			t.Fatalf("%s: %v", all[i].server, err)
 		}
 	}
-	if len(all) == 0 {
-		t.Skip("it needs etcd: run make etcd-conversion")
-	}
 	return all
-}
-
-func keyvalProgram(t *testing.T) string {
-	t.Helper()
-	program, err := fleet.TestProgram(filepath.Join(t.TempDir(), "keyval"), "", "github.com/forkbikash/keyval/apps/keyval")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return program
 }
 
 // newCluster starts etcd. Its files are kept if the test fails.
 func newCluster(t *testing.T, r release, seed uint64) *cluster {
 	t.Helper()
-	root, err := os.MkdirTemp("", "keyval-conversion-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("%s has the members' files and output", root)
-		} else if err := os.RemoveAll(root); err != nil {
-			t.Error(err)
-		}
-	})
-	c := &cluster{t: t, release: r, root: root, rand: rand.New(rand.NewPCG(seed, uint64(r.minor)))} //nolint:gosec // it must be repeatable
+	c := &cluster{t: t, release: r, root: harness.Dir(t), rand: rand.New(rand.NewPCG(seed, uint64(r.minor)))} //nolint:gosec // it must be repeatable
 	c.found()
 	return c
 }
 
 func TestConversion(t *testing.T) {
-	all, keyval := releases(t), keyvalProgram(t)
+	all, keyval := releases(t), harness.Program(t)
 	var refused atomic.Uint64
 	t.Cleanup(func() {
 		const meaningful = 30 // fewer seeds say little about the share
@@ -168,7 +146,7 @@ func (c *cluster) checkRunning(keyval string) {
 func (c *cluster) move(keyval string) bool {
 	var others []string
 	for _, m := range c.members[1:] {
-		others = append(others, m.dir)
+		others = append(others, m.Dir)
 	}
 	before := c.files()
 	report, ok := c.check(keyval, c.members[0], "--other-data-dirs", strings.Join(others, ","))
@@ -193,11 +171,11 @@ func (c *cluster) move(keyval string) bool {
 	})
 	for _, m := range c.running() {
 		if d := diff(c.read(m, want), want); d != "" {
-			c.t.Fatalf("%s differs from etcd:\n%s", m.name, d)
+			c.t.Fatalf("%s differs from etcd:\n%s", m.Name, d)
 		}
 	}
 	c.await(first, "it takes a write", func(ctx context.Context) error {
-		_, err := pb.NewKVClient(first.conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
+		_, err := pb.NewKVClient(first.Conn).Put(ctx, &pb.PutRequest{Key: []byte("k")})
 		return err
 	})
 	return true
@@ -221,12 +199,12 @@ func (c *cluster) readCopy(report string) *state {
 	defer c.killAll()
 	var newest *member
 	for _, m := range c.members {
-		dir := m.dir + ".copy"
-		if out, err := exec.CommandContext(c.t.Context(), "cp", "-a", "--sparse=always", m.dir, dir).CombinedOutput(); err != nil {
+		dir := m.Dir + ".copy"
+		if out, err := exec.CommandContext(c.t.Context(), "cp", "-a", "--sparse=always", m.Dir, dir).CombinedOutput(); err != nil {
 			c.t.Fatalf("cp: %v\n%s", err, out)
 		}
 		args := append(c.flagsOf(m), "--data-dir", dir)
-		if regexp.MustCompile(`(?m)^` + m.name + ` .* newest$`).MatchString(report) {
+		if regexp.MustCompile(`(?m)^` + m.Name + ` .* newest$`).MatchString(report) {
 			newest = m
 		} else {
 			args = append(args, "--election-timeout=50000", "--initial-election-tick-advance=false")
@@ -266,20 +244,14 @@ func (c *cluster) wantRefusal(keyval, report string) {
 // awaitRefusal waits until each member has exited or waits, and one has given a reason. It stops them.
 func (c *cluster) awaitRefusal(reason string, members ...*member) {
 	c.t.Helper()
-	undecided := func(m *member) bool {
-		select {
-		case <-m.process.Exited():
-			return false
-		default:
-			return !strings.Contains(c.output(m), "there is no cluster yet")
+	undecided := func(m *member) bool { return m.Running() && m.Says("there is no cluster yet") != nil }
+	says := func(m *member) bool { return m.Says(reason) == nil }
+	harness.Await(c.t, "a refusal", func() error {
+		if slices.ContainsFunc(members, undecided) || !slices.ContainsFunc(members, says) {
+			return fmt.Errorf("keyval does not refuse with %q", reason)
 		}
-	}
-	says := func(m *member) bool { return strings.Contains(c.output(m), reason) }
-	for end := time.Now().Add(patience); slices.ContainsFunc(members, undecided) || !slices.ContainsFunc(members, says); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("keyval does not refuse with %q", reason)
-		}
-	}
+		return nil
+	})
 	for _, m := range members {
 		m.stop(false)
 	}
@@ -289,7 +261,7 @@ func (c *cluster) awaitRefusal(reason string, members ...*member) {
 func (c *cluster) files() map[string]string {
 	all := map[string]string{}
 	for _, m := range c.members {
-		c.must(filepath.WalkDir(m.dir, func(name string, d fs.DirEntry, err error) error {
+		c.must(filepath.WalkDir(m.Dir, func(name string, d fs.DirEntry, err error) error {
 			info, missing := os.Lstat(name)
 			if all[name] = ""; missing == nil && !d.IsDir() {
 				all[name] = fmt.Sprint(info.Size(), info.ModTime(), info.Mode())

@@ -19,6 +19,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A step is something that happens to a cluster. A past has it up to a number of times.
@@ -51,12 +53,12 @@ func (c *cluster) found() {
 		c.flags = append(c.flags, "--max-learners=2")
 	}
 	c.t.Log(c.flags)
-	c.spare = c.address()
+	c.spare = harness.Addr(c.t)
 	for range 3 {
-		c.members = append(c.members, c.newMember(c.address()))
+		c.members = append(c.members, c.newMember(harness.Addr(c.t)))
 	}
 	for _, m := range c.members {
-		m.initial = []string{"--initial-cluster", initialCluster(c.members)}
+		m.initial = []string{"--initial-cluster", asCluster(c.members).Initial()}
 	}
 	c.start(c.members...)
 }
@@ -121,7 +123,7 @@ func (c *cluster) stopInTurn() {
 			r := rand.New(rand.NewPCG(c.rand.Uint64(), 0)) //nolint:gosec // it must be repeatable
 			clients.Go(func() {
 				for as, err := login(ctx, m, "root", rootPassword); err == nil && ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
-					_, _ = pb.NewKVClient(m.conn).Txn(as, c.txn(r, 1))
+					_, _ = pb.NewKVClient(m.Conn).Txn(as, c.txn(r, 1))
 				}
 			})
 		}
@@ -260,7 +262,7 @@ func (c *cluster) enableAuth() {
 	m := c.running()[0]
 	c.auth = true
 	c.await(m, "authentication is enabled", func(ctx context.Context) error {
-		auth := pb.NewAuthClient(m.conn)
+		auth := pb.NewAuthClient(m.Conn)
 		// These fail if they are repeated.
 		_, _ = auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: rootPassword, Options: new(authpb.UserAddOptions)})
 		_, _ = auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: "root"})
@@ -273,7 +275,7 @@ func (c *cluster) enableAuth() {
 
 // addGhosts asks for more learners than etcd allows, the last at the address of the next real member.
 func (c *cluster) addGhosts() {
-	for _, peer := range []string{c.address(), c.address(), c.spare} {
+	for _, peer := range []string{harness.Addr(c.t), harness.Addr(c.t), c.spare} {
 		c.attempt(func(ctx context.Context, conn *grpc.ClientConn) error {
 			_, err := pb.NewClusterClient(conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"http://" + peer}, IsLearner: true})
 			return err
@@ -320,10 +322,10 @@ func (c *cluster) changeMembers(what string, change func(context.Context, pb.Clu
 	c.t.Helper()
 	for _, m := range c.running() {
 		c.await(m, what, func(ctx context.Context) error {
-			if _, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil { // etcd 3.4 may list stale members
+			if _, err := pb.NewKVClient(m.Conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil { // etcd 3.4 may list stale members
 				return err
 			}
-			api := pb.NewClusterClient(m.conn)
+			api := pb.NewClusterClient(m.Conn)
 			list, err := api.MemberList(ctx, &pb.MemberListRequest{})
 			if err != nil {
 				return err
@@ -350,17 +352,17 @@ func (c *cluster) remove(which func(*pb.Member) bool) {
 func (c *cluster) addLearner() *member {
 	c.remove(c.isGhost)
 	m := c.newMember(c.spare)
-	c.spare = c.address()
+	c.spare = harness.Addr(c.t)
 	c.changeMembers("a learner is added", func(ctx context.Context, api pb.ClusterClient, all []*pb.Member) (done bool, err error) {
 		if done = slices.ContainsFunc(all, m.is); !done {
 			_, err = api.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: m.urls(), IsLearner: true})
 		}
 		return done, err
 	})
-	m.initial = []string{"--initial-cluster-state=existing", "--initial-cluster", initialCluster(append(slices.Clone(c.members), m))}
+	m.initial = []string{"--initial-cluster-state=existing", "--initial-cluster", asCluster(append(slices.Clone(c.members), m)).Initial()}
 	c.run(m, "etcd", c.release.server, c.flagsOf(m)...)
 	c.changeMembers("the learner has started", func(_ context.Context, _ pb.ClusterClient, all []*pb.Member) (bool, error) {
-		return slices.ContainsFunc(all, func(listed *pb.Member) bool { return listed.GetName() == m.name }), nil
+		return slices.ContainsFunc(all, func(listed *pb.Member) bool { return listed.GetName() == m.Name }), nil
 	})
 	c.members, m.learner = append(c.members, m), true
 	return m
@@ -373,9 +375,9 @@ func (c *cluster) replaceMember() {
 		if !listed.GetIsLearner() {
 			return true, nil
 		}
-		leader, err := c.leader(ctx) // with authentication, etcd 3.4 cannot forward this request
+		leader, err := asCluster(c.running()).Leader(ctx) // with authentication, etcd 3.4 cannot forward this request
 		if err == nil {
-			_, err = pb.NewClusterClient(leader.conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+			_, err = pb.NewClusterClient(leader.Conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
 		}
 		return false, err
 	})
@@ -390,7 +392,7 @@ func (c *cluster) moveMember() {
 	m := pick(c.rand, c.members...)
 	before := *m
 	m.stop(true)
-	m.peer = c.address()
+	m.Peer = harness.Addr(c.t)
 	c.changeMembers("a member has moved", func(ctx context.Context, api pb.ClusterClient, all []*pb.Member) (done bool, err error) {
 		i := slices.IndexFunc(all, before.is)
 		if i >= 0 {
@@ -415,7 +417,7 @@ func (c *cluster) restore() {
 	c.flush() // a snapshot has only what is in the database
 	c.await(from, "it has sent a snapshot", func(ctx context.Context) error {
 		var saved []byte
-		stream, err := pb.NewMaintenanceClient(from.conn).Snapshot(ctx, &pb.SnapshotRequest{})
+		stream, err := pb.NewMaintenanceClient(from.Conn).Snapshot(ctx, &pb.SnapshotRequest{})
 		for err == nil {
 			var r *pb.SnapshotResponse
 			r, err = stream.Recv()
@@ -432,13 +434,13 @@ func (c *cluster) restore() {
 		args = append(args, "--bump-revision=1000", "--mark-compacted")
 	}
 	for i, m := range c.members {
-		if c.must(os.RemoveAll(m.dir)); c.rand.IntN(2) == 0 {
-			c.members[i] = c.newMember(c.address())
+		if c.must(os.RemoveAll(m.Dir)); c.rand.IntN(2) == 0 {
+			c.members[i] = c.newMember(harness.Addr(c.t))
 		}
 	}
 	for _, m := range c.members {
-		m.initial = []string{"--initial-cluster", initialCluster(c.members)}
-		own := []string{"--name", m.name, "--data-dir", m.dir, "--initial-advertise-peer-urls", m.peerURL()}
+		m.initial = []string{"--initial-cluster", asCluster(c.members).Initial()}
+		own := []string{"--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.peerURL()}
 		if out, err := exec.CommandContext(c.t.Context(), c.release.restorer, slices.Concat(args, own, m.initial)...).CombinedOutput(); err != nil {
 			c.t.Fatalf("restore: %v\n%s", err, out)
 		}
@@ -449,7 +451,7 @@ func (c *cluster) restore() {
 // a file every 64 MB, and deletes those before its last snapshot when it starts.
 func (c *cluster) purgeLog() {
 	files := func(m *member) []string {
-		all, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.wal"))
+		all, err := filepath.Glob(filepath.Join(m.Dir, "member", "wal", "*.wal"))
 		c.must(err)
 		return all
 	}
@@ -458,7 +460,7 @@ func (c *cluster) purgeLog() {
 	for _, m := range c.members {
 		for len(files(m)) == 1 {
 			c.await(m, "its log has grown", func(ctx context.Context) error {
-				if _, err := pb.NewKVClient(m.conn).Put(ctx, failing); !errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseNotFound) {
+				if _, err := pb.NewKVClient(m.Conn).Put(ctx, failing); !errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseNotFound) {
 					return err
 				}
 				return nil

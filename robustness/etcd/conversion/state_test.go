@@ -52,7 +52,7 @@ func (c *cluster) read(m *member, like *state) (s *state) {
 }
 
 func (s *state) readKeys(ctx context.Context, m *member) error {
-	r, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything})
+	r, err := pb.NewKVClient(m.Conn).Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything})
 	s.revision, s.keys = r.GetHeader().GetRevision(), len(r.GetKvs())
 	s.add("revision %d", s.revision)
 	for _, kv := range r.GetKvs() {
@@ -69,7 +69,7 @@ func (s *state) readHistory(ctx context.Context, m *member) error {
 	if first > s.revision {
 		return nil
 	}
-	stream, err := pb.NewWatchClient(m.conn).Watch(ctx)
+	stream, err := pb.NewWatchClient(m.Conn).Watch(ctx)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *state) readHistory(ctx context.Context, m *member) error {
 			s.add("event %v %s, after %s", e.GetType(), show(e.GetKv()), show(e.GetPrevKv()))
 		}
 	}
-	r, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, Revision: first})
+	r, err := pb.NewKVClient(m.Conn).Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, Revision: first})
 	for _, kv := range r.GetKvs() {
 		s.add("at revision %d, key %s", first, show(kv))
 	}
@@ -105,7 +105,7 @@ func (s *state) readHistory(ctx context.Context, m *member) error {
 }
 
 func (s *state) readLeases(ctx context.Context, m *member) error {
-	api := pb.NewLeaseClient(m.conn)
+	api := pb.NewLeaseClient(m.Conn)
 	list, err := api.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 	s.leases = len(list.GetLeases())
 	for _, listed := range list.GetLeases() {
@@ -120,7 +120,7 @@ func (s *state) readLeases(ctx context.Context, m *member) error {
 }
 
 func (s *state) readUsers(ctx context.Context, m *member) error {
-	api := pb.NewAuthClient(m.conn)
+	api := pb.NewAuthClient(m.Conn)
 	userList, err := api.UserList(ctx, &pb.AuthUserListRequest{})
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (s *state) readUsers(ctx context.Context, m *member) error {
 
 // readMembers omits those that never started, as the conversion does.
 func (s *state) readMembers(ctx context.Context, m *member) error {
-	list, err := pb.NewClusterClient(m.conn).MemberList(ctx, &pb.MemberListRequest{})
+	list, err := pb.NewClusterClient(m.Conn).MemberList(ctx, &pb.MemberListRequest{})
 	for _, listed := range list.GetMembers() {
 		if listed.GetName() != "" {
 			s.add("member %x %s at %v, learner %t", listed.GetID(), listed.GetName(), listed.GetPeerURLs(), listed.GetIsLearner())

@@ -19,7 +19,7 @@ func TestCheck(t *testing.T) {
 	c := start(t, 3)
 	for what, want := range map[string]string{"perf": "Throughput ", "datascale": "Approximate system memory used"} {
 		// The exit code reports whether the results are good enough.
-		out, _ := exec.Command(filepath.Join(programs, "etcdctl"), "--endpoints", strings.Join(c.endpoints(), ","), "check", what).CombinedOutput()
+		out, _ := exec.Command(filepath.Join(programs, "etcdctl"), "--endpoints", strings.Join(c.nodes.Endpoints(), ","), "check", what).CombinedOutput()
 		if !strings.Contains(string(out), want) {
 			t.Errorf("check %s does not end: %s", what, out[max(0, len(out)-500):])
 		}

@@ -15,7 +15,7 @@ import (
 	_ "github.com/coredns/coredns/plugin/etcd"
 	"github.com/miekg/dns"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // TestCoreDNS checks that CoreDNS answers queries from keys that are stored in keyval.
@@ -28,7 +28,7 @@ func TestCoreDNS(t *testing.T) {
 	} {
 		c.put(t, key, value)
 	}
-	addr := serveDNS(t, fmt.Sprintf("etcd {\n endpoint %s\n}", strings.Join(c.endpoints(), " ")))
+	addr := serveDNS(t, fmt.Sprintf("etcd {\n endpoint %s\n}", strings.Join(c.nodes.Endpoints(), " ")))
 
 	answer := ask(t, addr, "web.keyval.test.", dns.TypeA)
 	var hosts []string
@@ -56,11 +56,8 @@ func TestCoreDNS(t *testing.T) {
 // serveDNS starts CoreDNS for the zone keyval.test with a plugin, and returns its address.
 func serveDNS(t *testing.T, plugin string) string {
 	t.Helper()
-	addrs, err := fleet.FreeAddrs(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, err := net.SplitHostPort(addrs[0])
+	addr := harness.Addr(t)
+	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +74,7 @@ func serveDNS(t *testing.T, plugin string) string {
 			t.Error(err)
 		}
 	})
-	return addrs[0]
+	return addr
 }
 
 // ask repeats a query until it is answered, because a datagram may be lost.

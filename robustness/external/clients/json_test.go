@@ -14,20 +14,25 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // object is a JSON object.
 type object = map[string]any
 
+// A member is asked in JSON.
+type member struct{ *harness.Member }
+
 // post sends a request to a path below /v3, as Patroni and APISIX do, and returns the status and the
 // response.
-func (m *member) post(t *testing.T, path string, body object) (int, object) {
+func (m member) post(t *testing.T, path string, body object) (int, object) {
 	t.Helper()
 	text, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := http.Post("http://"+m.client+"/v3"+path, "application/json", bytes.NewReader(text))
+	r, err := http.Post("http://"+m.Client+"/v3"+path, "application/json", bytes.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,18 +46,20 @@ func (m *member) post(t *testing.T, path string, body object) (int, object) {
 
 // want is like post, but requires success. It retries a request that was not carried out because the
 // cluster had no leader or was overloaded.
-func (m *member) want(t *testing.T, path string, body object) object {
+func (m member) want(t *testing.T, path string, body object) (answer object) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		status, answer := m.post(t, path, body)
-		if status == http.StatusOK {
-			return answer
+	harness.Await(t, path, func() error {
+		var status int
+		if status, answer = m.post(t, path, body); status == http.StatusOK {
+			return nil
 		}
-		refused := answer["message"] == "etcdserver: no leader" || answer["message"] == "etcdserver: too many requests"
-		if !refused || time.Now().After(end) {
-			t.Fatalf("%s: got %d, %v, want 200", path, status, answer)
+		err := fmt.Errorf("got %d, %v, want 200", status, answer)
+		if answer["message"] == "etcdserver: no leader" || answer["message"] == "etcdserver: too many requests" {
+			return err
 		}
-	}
+		return harness.Final(err)
+	})
+	return answer
 }
 
 // TestPatroni replays the requests that Patroni sends when leadership passes from one PostgreSQL server
@@ -60,8 +67,8 @@ func (m *member) want(t *testing.T, path string, body object) object {
 func TestPatroni(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3)
-	n := c.nodes[0]
-	r, err := http.Get("http://" + n.client + "/version")
+	n := member{c.nodes[0]}
+	r, err := http.Get("http://" + n.Client + "/version")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,21 +124,21 @@ func TestPatroni(t *testing.T) {
 // as one message.
 func TestAPISIX(t *testing.T) {
 	t.Parallel()
-	n := start(t, 1).nodes[0]
+	n := member{start(t, 1).nodes[0]}
 	const routes, end, route = "L3JvdXRlcy8=", "L3JvdXRlczA=", "L3JvdXRlcy8x" // /routes/, /routes0, /routes/1
 	all := n.want(t, "/kv/range", object{"key": routes, "range_end": end})
 	revision, err := strconv.Atoi(all["header"].(object)["revision"].(string))
 	if err != nil || all["kvs"] != nil {
 		t.Fatal(all, err)
 	}
-	conn, err := net.Dial("tcp", n.client)
+	conn, err := net.Dial("tcp", n.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience))
 	body := fmt.Sprintf(`{"create_request":{"key":%q,"range_end":%q,"start_revision":%d,"prev_kv":true}}`, routes, end, revision+1)
-	if _, err := fmt.Fprintf(conn, "POST /v3/watch HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.client, len(body), body); err != nil {
+	if _, err := fmt.Fprintf(conn, "POST /v3/watch HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.Client, len(body), body); err != nil {
 		t.Fatal(err)
 	}
 	from := bufio.NewReader(conn)

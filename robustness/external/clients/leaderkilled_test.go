@@ -73,8 +73,8 @@ func goOnWhileLeadersAreKilled(t *testing.T, c *cluster) {
 		leader := c.leader(t)
 		leader.Kill()
 		goOn()
-		leader.run(t)
-		c.awaitAll(t)
+		leader.Start(t)
+		c.nodes.AwaitReady(t)
 	}
 	goOn()
 	cancel()

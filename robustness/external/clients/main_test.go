@@ -3,47 +3,26 @@
 package clients
 
 import (
-	"fmt"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// programs is a directory with etcdctl and keyval, created by TestMain. keyval is also linked there as
-// etcd, so that it accepts etcd's flags.
+// programs is a directory with etcdctl, created by TestMain. keyval is also linked there as etcd, so that
+// it accepts etcd's flags.
 var programs string
 
-func TestMain(m *testing.M) {
-	code, err := buildAndRun(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m, installPrograms, makePatient)) }
 
-func buildAndRun(m *testing.M) (code int, err error) {
-	if programs, err = os.MkdirTemp("", "keyval-clients-"); err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(programs) //nolint:errcheck // best effort
-	if err := fleet.Build(filepath.Join(programs, "etcdctl"), ".", "go.etcd.io/etcd/etcdctl/v3"); err != nil {
-		return 0, err
-	}
-	if err := makePatient(); err != nil {
-		return 0, err
-	}
-	program, err := fleet.TestProgram(keyval(), "../../../apps/keyval", ".")
-	if err == nil && program != keyval() {
-		err = os.Symlink(program, keyval())
-	}
+func installPrograms() error {
+	program, err := harness.FindProgram()
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if err := os.Symlink("etcd", filepath.Join(programs, "keyval")); err != nil {
-		return 0, err
-	}
-	return m.Run(), nil
+	programs = filepath.Dir(program)
+	return errors.Join(os.Symlink(program, keyval()), fleet.Build(filepath.Join(programs, "etcdctl"), ".", "go.etcd.io/etcd/etcdctl/v3"))
 }

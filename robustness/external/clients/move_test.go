@@ -3,7 +3,6 @@
 package clients
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -15,6 +14,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // keyval runs a keyval command against the given cluster.
@@ -31,7 +32,7 @@ func (c *cluster) keyval(t *testing.T, args ...string) string {
 func (c *cluster) tryKeyval(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, "keyval"), args...)
-	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "KEYVAL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
+	cmd.Env = harness.Env("HOME="+t.TempDir(), "KEYVAL_ENDPOINTS="+strings.Join(c.nodes.Endpoints(), ","))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -46,10 +47,17 @@ func (c *cluster) contents(t *testing.T) (kvs []*mvccpb.KeyValue, revision int64
 	return r.Kvs, r.Header.Revision
 }
 
-// startEtcd starts a real etcd if KEYVAL_TEST_ETCD names one, and otherwise keyval.
+// etcdOrKeyval returns a real etcd if there is one, and otherwise keyval.
+func etcdOrKeyval() string {
+	if etcd, err := harness.FindEtcd(); err == nil {
+		return etcd
+	}
+	return keyval()
+}
+
 func startEtcd(t *testing.T) *cluster {
 	t.Helper()
-	return startProgram(t, cmp.Or(os.Getenv(etcdEnv), keyval()), 1, nil)
+	return startProgram(t, etcdOrKeyval(), 1, nil)
 }
 
 // After a migration, clients see the same keys, revisions and leases, and revisions keep
@@ -71,7 +79,7 @@ func TestMigrationFromEtcd(t *testing.T) {
 	}
 
 	c := start(t, 3)
-	from := "-from-etcd=http://" + etcd.nodes[0].client
+	from := "-from-etcd=http://" + etcd.nodes[0].Client
 	said := c.keyval(t, "import", from)
 	if !strings.Contains(said, "imported 1001 keys and 1 lease") || !strings.Contains(said, "equal") {
 		t.Errorf("the import says %s", said)
@@ -91,8 +99,8 @@ func TestMigrationFromEtcd(t *testing.T) {
 	}()
 	c.keyval(t, "import", "-replace", from)
 	<-killed
-	leader.run(t)
-	c.awaitAll(t)
+	leader.Start(t)
+	c.nodes.AwaitReady(t)
 
 	want, before := etcd.contents(t)
 	got, revision := c.contents(t)
@@ -136,7 +144,7 @@ func TestMergeFromEtcd(t *testing.T) {
 	etcd.put(t, "unleased", "same")
 	c.put(t, "unleased", "same", clientv3.WithLease(lease.ID)) // losing the lease is a change
 
-	from := "-from-etcd=http://" + etcd.nodes[0].client
+	from := "-from-etcd=http://" + etcd.nodes[0].Client
 	const want = "would add 1 key, change 2 and keep 2;"
 	if got := c.keyval(t, "import", "-merge", "-dry-run", from); !strings.Contains(got, want) {
 		t.Errorf("dry run printed %q, want %q", got, want)
@@ -157,7 +165,7 @@ func TestMigrationOverQuota(t *testing.T) {
 	c.keyval(t, "settings", "quota_bytes=350000")
 	c.keyval(t, "quota", "set", "-keys", "200", "key/", "1MiB")
 
-	from := "-from-etcd=http://" + etcd.nodes[0].client
+	from := "-from-etcd=http://" + etcd.nodes[0].Client
 	got, err := c.tryKeyval(t, "import", "-merge", from)
 	stored, _ := c.contents(t)
 	want := fmt.Sprintf("; %d keys stored so far", len(stored))
@@ -176,20 +184,20 @@ func TestMigrationOverQuota(t *testing.T) {
 // An import reads from an etcd that requires a client certificate and a password.
 func TestMigrationFromSecuredEtcd(t *testing.T) {
 	t.Parallel()
-	files := newCertificates(t)
-	etcd := startProgram(t, cmp.Or(os.Getenv(etcdEnv), keyval()), 1, files)
+	files := harness.NewCertificates(t)
+	etcd := startProgram(t, etcdOrKeyval(), 1, files)
 	etcd.put(t, "key", "value")
-	etcd.mustEtcdctl(t, "--cacert", files.ca, "user", "add", "root:secret")
-	etcd.mustEtcdctl(t, "--cacert", files.ca, "user", "grant-role", "root", "root")
-	etcd.mustEtcdctl(t, "--cacert", files.ca, "auth", "enable")
+	etcd.mustEtcdctl(t, "--cacert", files.CA, "user", "add", "root:secret")
+	etcd.mustEtcdctl(t, "--cacert", files.CA, "user", "grant-role", "root", "root")
+	etcd.mustEtcdctl(t, "--cacert", files.CA, "auth", "enable")
 	// Require certificates only now, since the clients above have none.
 	m := etcd.nodes[0]
 	m.Kill()
-	m.args = append(m.args, "--client-cert-auth", "--trusted-ca-file", files.ca)
-	m.run(t)
+	m.Command = append(m.Command, "--client-cert-auth", "--trusted-ca-file", files.CA)
+	m.Start(t)
 	await(t, "etcd has restarted", func(ctx context.Context) error {
 		return etcd.etcdctl(ctx, "--command-timeout=1m", "--dial-timeout=1m", "--user=root:secret",
-			"--cacert", files.ca, "--cert", files.cert, "--key", files.key, "get", "key").Run()
+			"--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "get", "key").Run()
 	})
 
 	password := filepath.Join(t.TempDir(), "password")
@@ -197,8 +205,8 @@ func TestMigrationFromSecuredEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := start(t, 1)
-	c.keyval(t, "import", "-from-etcd=https://"+m.client,
-		"-from-ca", files.ca, "-from-cert", files.cert, "-from-key", files.key,
+	c.keyval(t, "import", "-from-etcd=https://"+m.Client,
+		"-from-ca", files.CA, "-from-cert", files.Cert, "-from-key", files.Key,
 		"-from-user", "root", "-from-password-file", password)
 	c.checkValues(t, "key=value")
 }

@@ -35,8 +35,8 @@ func TestPatroniFailover(t *testing.T) {
 	if os.Getenv("KEYVAL_TEST_MATRIX") == "full" {
 		kills, renewals = 3, patroniTTL/patroniLoopWait+1
 	}
-	c := configure(t, keyval(), 3, nil)
-	c.start(t) // with the default election timeout: an election must end well within retry_timeout
+	c := configure(t, 3, nil, []string{keyval()}, "--election-timeout=1000") // an election must end well within retry_timeout
+	c.start(t)
 	primary := installed.start(t, "first", c)
 	defer primary.logOnFailure(t)
 	primary.awaitPrimary(t)
@@ -55,8 +55,8 @@ func TestPatroniFailover(t *testing.T) {
 		if now := primary.query(t, startTime); now != started {
 			t.Fatalf("want the primary to keep running when a node of keyval dies; it was restarted at %s", now)
 		}
-		leader.run(t)
-		c.awaitAll(t)
+		leader.Start(t)
+		c.nodes.AwaitReady(t)
 	}
 	standby.awaitRole(t, "synchronous")
 	primary.query(t, "INSERT INTO committed VALUES ('last')")

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // patroniInstall says where Patroni and PostgreSQL are, and as which user they run.
@@ -30,12 +31,11 @@ type patroniInstall struct {
 // findPatroni finds Debian's Patroni and PostgreSQL. It skips the test without them, except in CI.
 func findPatroni(t *testing.T) patroniInstall {
 	t.Helper()
-	const packages = "Debian's patroni, python3-etcd and postgresql"
 	postgres := "postgres"
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres"); len(found) > 0 {
 		postgres = found[len(found)-1]
 	}
-	p := patroniInstall{patroni: need(t, "patroni", packages), bin: filepath.Dir(need(t, postgres, packages))}
+	p := patroniInstall{patroni: harness.NeedProgram(t, "patroni"), bin: filepath.Dir(harness.NeedProgram(t, postgres))}
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		u, err := user.Lookup("postgres")
 		if err != nil {
@@ -80,14 +80,10 @@ postgresql:
 // start starts a Patroni that stores its state in c.
 func (p patroniInstall) start(t *testing.T, name string, c *cluster) *database {
 	t.Helper()
-	addrs, err := fleet.FreeAddrs(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &database{name: name, dir: p.tempDir(t), bin: p.bin, api: addrs[0], addr: addrs[1]}
+	d := &database{name: name, dir: p.tempDir(t), bin: p.bin, api: harness.Addr(t), addr: harness.Addr(t)}
 	config := strings.NewReplacer(
 		"{name}", name, "{api}", d.api, "{addr}", d.addr, "{bin}", d.bin, "{dir}", d.dir,
-		"{store}", strings.Join(c.endpoints(), ","), "{ttl}", strconv.Itoa(patroniTTL),
+		"{store}", strings.Join(c.nodes.Endpoints(), ","), "{ttl}", strconv.Itoa(patroniTTL),
 		"{loop_wait}", strconv.Itoa(patroniLoopWait), "{retry_timeout}", strconv.Itoa(patroniRetryTimeout),
 	).Replace(patroniConfig)
 	log, err := os.Create(filepath.Join(d.dir, "log"))

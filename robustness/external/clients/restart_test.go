@@ -8,6 +8,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // serializableReads are the ways to count a key with a serializable read, one per call.
@@ -45,14 +47,15 @@ var serializableReads = map[string]func(ctx context.Context, kv clientv3.KV, key
 // node, and a function that starts the others.
 func restartAlone(t *testing.T) (client *clientv3.Client, startOthers func()) {
 	t.Helper()
-	c := start(t, 3)
+	c := configure(t, 3, nil, []string{keyval()}, "--election-timeout=2000")
+	c.start(t)
 	c.put(t, "key", "value")
 	node := c.leader(t) // it has applied the write
 	for _, m := range c.nodes {
 		m.Kill()
 	}
-	node.run(t)
-	client = (&cluster{nodes: []*member{node}}).newClient(t)
+	node.Start(t)
+	client = (&cluster{nodes: harness.EtcdCluster{node}}).newClient(t)
 	await(t, "the node lists the members without a quorum", func(ctx context.Context) error {
 		_, err := client.MemberList(ctx, clientv3.WithSerializable())
 		return err
@@ -60,7 +63,7 @@ func restartAlone(t *testing.T) (client *clientv3.Client, startOthers func()) {
 	return client, func() {
 		for _, m := range c.nodes {
 			if m != node {
-				m.run(t)
+				m.Start(t)
 			}
 		}
 	}

@@ -9,10 +9,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A step is one command of a session, with its expected output.
@@ -122,12 +123,10 @@ func (c *cluster) run(t *testing.T, all []*step) []string {
 	defer cancel()
 	sh := exec.CommandContext(ctx, "sh", "-c", script)
 	sh.Dir = t.TempDir()
-	// The caller's variables would change what etcdctl does, or make it print a warning.
-	sh.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_") })
-	sh.Env = append(sh.Env, "PATH="+patient()+":"+os.Getenv("PATH"), "LC_ALL=C",
-		"ETCDCTL_CACERT="+c.ca, "ETCDCTL_ENDPOINTS=https://"+strings.Join(c.endpoints(), ",https://"))
+	sh.Env = harness.Env("PATH="+patient()+":"+os.Getenv("PATH"), "LC_ALL=C",
+		"ETCDCTL_CACERT="+c.nodes[0].Certs.CA, "ETCDCTL_ENDPOINTS=https://"+strings.Join(c.nodes.Endpoints(), ",https://"))
 	for i, m := range c.nodes {
-		sh.Env = append(sh.Env, fmt.Sprintf("NODE%d=%s", i+1, m.client), fmt.Sprintf("PEER%d=%s", i+1, m.peer))
+		sh.Env = append(sh.Env, fmt.Sprintf("NODE%d=%s", i+1, m.Client), fmt.Sprintf("PEER%d=%s", i+1, m.Peer))
 	}
 	sh.WaitDelay = time.Second
 	out, err := sh.CombinedOutput()
@@ -154,14 +153,13 @@ func (c *cluster) run(t *testing.T, all []*step) []string {
 // defaults are 2 seconds with a login, and 5 seconds without.
 func patient() string { return filepath.Join(programs, "patient") }
 
-// makePatient writes the wrapper before any test starts a process. A forked process would briefly have
-// the file open for writing, which would prevent executing it.
+// makePatient writes the wrapper.
 func makePatient() error {
-	script := fmt.Sprintf("#!/bin/sh\nexec %s --dial-timeout=1m --command-timeout=1m \"$@\"\n", filepath.Join(programs, "etcdctl"))
+	script := fmt.Sprintf("#!/bin/sh\nexec '%s' --dial-timeout=1m --command-timeout=1m \"$@\"\n", filepath.Join(programs, "etcdctl"))
 	if err := os.Mkdir(patient(), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(patient(), "etcdctl"), []byte(script), 0o700) //nolint:gosec // it must be executable
+	return harness.WriteProgram(filepath.Join(patient(), "etcdctl"), script)
 }
 
 // varying lists the output that differs between runs, and its placeholders.
@@ -183,17 +181,14 @@ var varying = []struct {
 // comparable returns text without the parts that differ between runs.
 func (c *cluster) comparable(text string) string {
 	for i, m := range c.nodes {
-		text = strings.ReplaceAll(text, m.client, fmt.Sprintf("NODE%d", i+1))
-		text = strings.ReplaceAll(text, m.peer, fmt.Sprintf("PEER%d", i+1))
+		text = strings.ReplaceAll(text, m.Client, fmt.Sprintf("NODE%d", i+1))
+		text = strings.ReplaceAll(text, m.Peer, fmt.Sprintf("PEER%d", i+1))
 	}
 	for _, v := range varying {
 		text = v.pattern.ReplaceAllString(text, v.instead)
 	}
 	return text
 }
-
-// etcdEnv names a real etcd, against which the sessions are then also run.
-const etcdEnv = "KEYVAL_TEST_ETCD"
 
 // update rewrites the files with the commands' output: that of etcd, and that of keyval where the file
 // gives a reason for a difference.
@@ -208,12 +203,10 @@ func TestEtcdctl(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			t.Parallel()
-			if program := os.Getenv(etcdEnv); program != "" {
-				t.Run("etcd", func(t *testing.T) { runOnEtcd(t, program, file) })
-			}
+			t.Run("etcd", func(t *testing.T) { runOnEtcd(t, harness.NeedEtcd(t), file) })
 			t.Run("keyval", func(t *testing.T) {
 				all := readSession(t, file)
-				for i, said := range startProgram(t, keyval(), 3, newCertificates(t)).run(t, all) {
+				for i, said := range startProgram(t, keyval(), 3, harness.NewCertificates(t)).run(t, all) {
 					s := all[i]
 					switch {
 					case s.why != "" && update():
@@ -239,7 +232,7 @@ func runOnEtcd(t *testing.T, program, file string) {
 	if filepath.Base(file) == "cluster.txt" {
 		nodes = 3
 	}
-	for i, said := range startProgram(t, program, nodes, newCertificates(t)).run(t, all) {
+	for i, said := range startProgram(t, program, nodes, harness.NewCertificates(t)).run(t, all) {
 		if said != all[i].etcd && !update() {
 			t.Errorf("%s\nprints\n%s\nand not\n%s", all[i].command, said, all[i].etcd)
 		}

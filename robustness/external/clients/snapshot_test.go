@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // mustEtcdctl runs a command of etcdctl.
@@ -89,7 +90,7 @@ func TestSnapshot(t *testing.T) {
 	})
 
 	t.Run("etcd", func(t *testing.T) {
-		etcd := startOnSnapshot(t, os.Getenv(etcdEnv), file)
+		etcd := startOnSnapshot(t, harness.NeedEtcd(t), file)
 		if _, err := etcd.Get(ctx, "leased"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 			t.Errorf("without a password: got %v", err)
 		}
@@ -117,20 +118,17 @@ func TestSnapshot(t *testing.T) {
 // startOnSnapshot starts a program on a snapshot that etcdutl has restored.
 func startOnSnapshot(t *testing.T, program, file string) *cluster {
 	t.Helper()
-	tools := os.Getenv("KEYVAL_TEST_ETCD_TOOLS")
-	if program == "" || tools == "" {
-		t.Skip("it needs etcd and etcdutl: run make test-long")
-	}
-	c := configure(t, program, 1, nil)
-	args := c.nodes[0].args
+	etcdutl := harness.NeedEtcdTool(t, "etcdutl")
+	c := configure(t, 1, nil, []string{program})
+	args := c.nodes[0].Command
 	restore := []string{"snapshot", "restore", file}
 	for _, flag := range []string{"--data-dir", "--name", "--initial-cluster", "--initial-advertise-peer-urls"} {
 		restore = append(restore, flag, args[slices.Index(args, flag)+1])
 	}
-	if out, err := exec.CommandContext(t.Context(), filepath.Join(tools, "etcdutl"), restore...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), etcdutl, restore...).CombinedOutput(); err != nil {
 		t.Fatalf("etcdutl: %v\n%s", err, out)
 	}
-	c.nodes[0].run(t)
+	c.nodes[0].Start(t)
 	c.Client = c.newClient(t)
 	await(t, "it serves", func(ctx context.Context) error {
 		_, err := c.Authenticate(ctx, "root", "secret")
@@ -142,7 +140,7 @@ func startOnSnapshot(t *testing.T, program, file string) *cluster {
 // login returns a client of a user whose password is "secret".
 func (c *cluster) login(t *testing.T, user string) *clientv3.Client {
 	t.Helper()
-	client, err := clientv3.New(clientv3.Config{Endpoints: c.endpoints(), Username: user, Password: "secret", Logger: zap.NewNop()})
+	client, err := clientv3.New(clientv3.Config{Endpoints: c.nodes.Endpoints(), Username: user, Password: "secret", Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

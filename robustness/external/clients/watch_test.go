@@ -98,6 +98,6 @@ func (w *workload) watchOnce(ctx context.Context, told map[string]int64, next in
 // etcdctl returns a command with all nodes as endpoints.
 func (c *cluster) etcdctl(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(programs, "etcdctl"), args...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_ENDPOINTS="+strings.Join(c.endpoints(), ","))
+	cmd.Env = append(os.Environ(), "ETCDCTL_ENDPOINTS="+strings.Join(c.nodes.Endpoints(), ","))
 	return cmd
 }

@@ -4,28 +4,31 @@ package pages
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// start starts a cluster, which is stopped when the test ends.
-func start(t *testing.T, nodes int) *fleet.Cluster {
+// start starts a cluster for a test with a browser.
+func start(t *testing.T, nodes int, flags ...string) *fleet.Cluster {
 	t.Helper()
 	needBrowser(t)
-	c, err := fleet.StartCluster(t.Context(), fleet.Options{Program: keyval, Nodes: nodes})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return c
+	return harness.StartCluster(t, nodes, flags...)
+}
+
+// short are timeouts for tests that lose the quorum.
+var short = harness.Timeouts(time.Second)
+
+// startNode starts a single node with the given arguments.
+func startNode(t *testing.T, args ...string) *harness.Process {
+	t.Helper()
+	return harness.Start(t, filepath.Join(harness.Dir(t), "node.log"), harness.Program(t), args...)
 }
 
 // page returns the URL of a view at node i.
@@ -34,17 +37,20 @@ func page(c *fleet.Cluster, i int, view string) string { return c.Endpoints()[i]
 // ask sends a request to the API, and fails unless the status is 200. It retries a request that was not
 // carried out because the cluster had no leader or was overloaded. header has pairs of names and
 // values.
-func ask(t *testing.T, method, address, body string, header ...string) string {
+func ask(t *testing.T, method, address, body string, header ...string) (answer string) {
 	t.Helper()
-	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
-		status, answer := askOnce(t, method, address, body, header...)
-		if status == http.StatusOK {
-			return answer
+	harness.Await(t, method+" "+address, func() error {
+		var status int
+		if status, answer = askOnce(t, method, address, body, header...); status == http.StatusOK {
+			return nil
 		}
-		if status != http.StatusServiceUnavailable || time.Now().After(end) {
-			t.Fatalf("%s %s: got %d %s, want 200", method, address, status, answer)
+		err := fmt.Errorf("got %d %s, want 200", status, answer)
+		if status == http.StatusServiceUnavailable {
+			return err
 		}
-	}
+		return harness.Final(err)
+	})
+	return answer
 }
 
 func askOnce(t *testing.T, method, address, body string, header ...string) (status int, answer string) {

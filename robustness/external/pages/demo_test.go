@@ -9,13 +9,15 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // startDemo runs keyval demo until the test ends, and returns the address of its page.
 func startDemo(t *testing.T) string {
 	t.Helper()
 	needBrowser(t)
-	cmd := exec.Command(keyval, "demo", "-addr", "localhost:0")
+	cmd := exec.Command(harness.Program(t), "demo", "-addr", "localhost:0")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -81,7 +81,7 @@ func TestPicturesOfScenes(t *testing.T) {
 
 func TestPicturesOfPage(t *testing.T) {
 	docs := needDocs(t)
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"config/cache.json":"{}","config/mail.json":"{}","motd":"Welcome!","services/web/port":"8443"}`)
 	for _, v := range []struct{ hosts, message string }{
@@ -119,7 +119,7 @@ func TestPicturesOfPage(t *testing.T) {
 // the writes. The crash comes before it, so that the change cannot be mistaken for its cause.
 func TestPicturesOfTimeline(t *testing.T) {
 	docs := needDocs(t)
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)

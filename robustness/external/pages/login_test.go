@@ -3,6 +3,7 @@
 package pages
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -10,14 +11,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	cdpbrowser "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // startSecured starts a node that requires a login, and returns its address and the file with root's
@@ -29,34 +30,21 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 }
 
 // startSecuredProcess is like startSecured, and also returns the node's process.
-func startSecuredProcess(t *testing.T) (node *fleet.Process, address, rootToken string, asRoot func(args ...string) string) {
+func startSecuredProcess(t *testing.T) (node *harness.Process, address, rootToken string, asRoot func(args ...string) string) {
 	t.Helper()
 	needBrowser(t)
 	dir := t.TempDir()
 	data, login := filepath.Join(dir, "node"), filepath.Join(dir, "login")
-	addrs, err := fleet.FreeAddrs(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err = fleet.Start(filepath.Join(dir, "log"), keyval, "-secure", "-id", "node0", "-haddr", addrs[0], "-raddr", addrs[1], data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(node.Kill)
-	address, rootToken = "https://"+addrs[0], filepath.Join(data, "security", "root.token")
-	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
-		out, err := exec.Command(keyval, "login", "-login", login, "-token-file", rootToken, address).CombinedOutput()
-		if err == nil {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
+	addr := harness.Addr(t)
+	node = startNode(t, "-secure", "-id", "node0", "-haddr", addr, "-raddr", harness.Addr(t), data)
+	address, rootToken = "https://"+addr, filepath.Join(data, "security", "root.token")
+	harness.Await(t, "a login", func() error {
+		return command(dir, harness.Program(t), "login", "-login", login, "-token-file", rootToken, address)
+	})
 	return node, address, rootToken, func(args ...string) string {
 		t.Helper()
-		cmd := exec.Command(keyval, args...)
-		cmd.Env = append(os.Environ(), "KEYVAL_LOGIN="+login)
+		cmd := exec.Command(harness.Program(t), args...)
+		cmd.Env = harness.Env("KEYVAL_LOGIN=" + login)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()
@@ -174,34 +162,25 @@ func checkLimitedUser(p *tab, asRoot func(args ...string) string) {
 func joinSecured(t *testing.T, leader, joinToken string) string {
 	t.Helper()
 	dir := t.TempDir()
-	file, log := filepath.Join(dir, "token"), filepath.Join(dir, "log")
+	file := filepath.Join(dir, "token")
 	if err := os.WriteFile(file, []byte(joinToken), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addrs, err := fleet.FreeAddrs(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err := fleet.Start(log, keyval, "-id", "node1", "-nonvoter", "-haddr", addrs[0], "-raddr", addrs[1],
+	addr := harness.Addr(t)
+	node := startNode(t, "-id", "node1", "-nonvoter", "-haddr", addr, "-raddr", harness.Addr(t),
 		"-join", leader, "-join-token-file", file, filepath.Join(dir, "node"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(node.Kill)
-	eventually(t, "the follower serves", func() bool {
-		text, _ := os.ReadFile(log) // it may not exist yet
-		return strings.Contains(string(text), "keyval node node1 serves")
-	})
-	return "https://" + addrs[0]
+	harness.Await(t, "the follower to serve", func() error { return node.Says("keyval node node1 serves") })
+	return "https://" + addr
 }
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(waitLimit); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", waitLimit, what)
+	harness.Await(t, strconv.Quote(what), func() error {
+		if !condition() {
+			return errors.New("not yet")
 		}
-	}
+		return nil
+	})
 }
 
 func (p *tab) logIn(name, password string) {
@@ -317,7 +296,7 @@ func checkBackup(p *tab) {
 		saved, _ = filepath.Glob(filepath.Join(dir, "keyval-*.backup")) // the pattern is valid
 		return len(saved) == 1
 	})
-	if err := command(dir, keyval, "backup", "verify", saved[0]); err != nil {
+	if err := command(dir, harness.Program(p.T), "backup", "verify", saved[0]); err != nil {
 		p.Error(err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // statuses sends same-origin requests that reveal as little of the browser as a page can arrange, and
@@ -29,19 +29,11 @@ const statuses = `(async (calls) => {
 // takes over its address, which is what DNS rebinding amounts to.
 func TestDNSRebinding(t *testing.T) {
 	needBrowser(t)
-	addrs, err := fleet.FreeAddrs(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, metrics := addrs[0], addrs[1]
+	node, metrics := harness.Addr(t), harness.Addr(t)
 	as := func(name, addr string) string { return "http://" + strings.Replace(addr, "127.0.0.1", name, 1) }
 	rebound, reboundMetrics := openOnce(t, node, as("rebound.test", node)), openOnce(t, metrics, as("rebound.test", metrics))
-	process, err := fleet.Start(t.TempDir()+"/log", keyval, "-inmem", "-haddr", node, "-metrics-addr", metrics, "-raddr", addrs[2], "-allowed-hosts", "allowed.test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(process.Kill)
-	eventually(t, "the node serves", func() bool { return command(".", keyval, "put", "-endpoints", node, "a", "1") == nil })
+	startNode(t, "-inmem", "-haddr", node, "-metrics-addr", metrics, "-raddr", harness.Addr(t), "-allowed-hosts", "allowed.test")
+	harness.Await(t, "the node to serve", func() error { return command(".", harness.Program(t), "put", "-endpoints", node, "a", "1") })
 	allowed := open(t, as("allowed.test", node))
 	allowed.sees("The only member is healthy")
 

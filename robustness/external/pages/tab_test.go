@@ -5,21 +5,23 @@ package pages
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// waitLimit bounds every wait. Only a hang comes near it.
-const waitLimit = time.Minute
+const waitLimit = harness.Patience
 
 // tab is a browser tab with a page of keyval.
 type tab struct {
@@ -81,10 +83,13 @@ func (p *tab) eval(expression string) any {
 // until waits until a condition in JavaScript holds.
 func (p *tab) until(what, condition string) {
 	p.Helper()
-	for end := time.Now().Add(waitLimit); p.eval("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			p.Fatalf("not within %s: %s; the page has\n%s", waitLimit, what, p.eval("document.body.innerText"))
+	if err := harness.Poll(p.T, strconv.Quote(what), func() error {
+		if p.eval("Boolean("+condition+")") != true {
+			return errors.New("not yet")
 		}
+		return nil
+	}); err != nil {
+		p.Fatalf("%v; the page has\n%s", err, p.eval("document.body.innerText"))
 	}
 }
 

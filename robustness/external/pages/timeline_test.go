@@ -45,7 +45,7 @@ const firstChange = "(document.querySelector('.changes .groups > li')?.innerText
 // A user opens the page after an outage, finds the setting that changed before it among busy keys, and
 // reverts it.
 func TestIncident(t *testing.T) {
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)

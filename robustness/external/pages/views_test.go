@@ -50,7 +50,7 @@ func TestViews(t *testing.T) {
 
 // A user watches a follower while the leader dies, then all others, and then that node.
 func TestClusterDies(t *testing.T) {
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -170,7 +170,7 @@ func TestViewsAgreeOnOutage(t *testing.T) {
 }
 
 func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "8080")
 	writes := map[*tab][]string{}
@@ -202,7 +202,7 @@ func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
 
 // A node that restarts without a quorum cannot apply its log, which does not make it empty.
 func TestRestartedSurvivorIsNotEmpty(t *testing.T) {
-	c := start(t, 3)
+	c := start(t, 3, short...)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
 	for i := range 3 {
 		c.Kill(i)

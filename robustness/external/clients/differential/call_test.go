@@ -90,11 +90,11 @@ func (n *node) doGRPC(ctx context.Context, c call) (proto.Message, error) {
 	path := fmt.Sprintf("/%s/%s", c.method.Parent().FullName(), c.method.Name())
 	all := c.newAnswer()
 	if !c.method.IsStreamingServer() {
-		return all, n.conn.Invoke(ctx, path, c.request, all)
+		return all, n.Conn.Invoke(ctx, path, c.request, all)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := n.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: c.method.IsStreamingClient()}, path)
+	stream, err := n.Conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: c.method.IsStreamingClient()}, path)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,7 @@
 //
 // The seed determines the requests of a run, so a failed run can be repeated:
 //
-//	KEYVAL_TEST_ETCD=path/to/etcd go test -tags long ./differential -seed 7
+//	go test -tags long ./differential -seed 7
 //
 // The table in known_test.go lists the intentional differences.
 package differential

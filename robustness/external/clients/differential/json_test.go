@@ -73,10 +73,10 @@ func (n *node) post(ctx context.Context, c call, token string) (*http.Response, 
 		return nil, err
 	}
 	scheme := "http://"
-	if n.trust != nil {
+	if n.Certs != nil {
 		scheme = "https://"
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+n.addr+c.path(), bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+n.Client+c.path(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

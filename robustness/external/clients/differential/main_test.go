@@ -6,11 +6,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var (
@@ -19,43 +18,11 @@ var (
 	requests  = flag.Int("requests", 1500, "how many requests a run sends")
 )
 
-// etcdEnv names the etcd to compare with.
-const etcdEnv = "KEYVAL_TEST_ETCD"
-
-// keyval is the program under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
-var keyval string
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	code, err := buildAndRun(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-func buildAndRun(m *testing.M) (code int, err error) {
-	if os.Getenv(etcdEnv) == "" {
-		return m.Run(), nil
-	}
-	dir, err := os.MkdirTemp("", "keyval-differential-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(dir) //nolint:errcheck // best effort
-	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../../apps/keyval", "."); err != nil {
-		return 0, err
-	}
-	return m.Run(), nil
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // TestLikeEtcd sends the same requests to keyval and to etcd.
 func TestLikeEtcd(t *testing.T) {
-	etcd := os.Getenv(etcdEnv)
-	if etcd == "" {
-		t.Skipf("%s names no etcd, so keyval's answers are not compared with one: make tools-etcd builds it as bin/tools/etcd-*/server", etcdEnv)
-	}
+	etcd := harness.NeedEtcd(t)
 	end := time.Now().Add(time.Duration(*hours * float64(time.Hour)))
 	for seed := *firstSeed; ; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // compareRequests sends requests for keys, leases, users and roles to all nodes of a cluster, over gRPC
@@ -136,13 +137,11 @@ func (r *run) stop(n *node) {
 func (r *run) restart(all []*node) {
 	r.t.Helper()
 	for _, n := range all {
-		select {
-		case <-n.Exited():
+		if !n.Running() {
 			n.run(r.t)
 			n.restarted = true
 			n.catchUp(r.t)
 			r.openWatches(n, max(1, r.compacted))
-		default:
 		}
 	}
 	r.keyval = append(r.keyval[:0:0], all...)
@@ -159,16 +158,14 @@ func (r *run) checkExpiry() {
 	}
 	there := callOf("KV.Range", &pb.RangeRequest{Key: []byte("lasting/"), RangeEnd: []byte("lasting0")})
 	for _, n := range append(r.keyval[:1:1], r.etcd) {
-		for late := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+		harness.Await(r.t, "the lease to expire at "+n.Name, func() error {
 			a := n.do(r.t.Context(), there, sender{})
-			if a.err == nil && a.Message.(*pb.RangeResponse).Count == 0 {
-				r.revision = a.revision()
-				break
+			if a.err != nil || a.Message.(*pb.RangeResponse).Count > 0 {
+				return fmt.Errorf("got %s, want no keys\n%s", textOf(a), r.again())
 			}
-			if time.Now().After(late) {
-				r.t.Fatalf("%s still has keys %s after the 2 seconds of their lease, want none: %s\n%s", n.name, patience, textOf(a), r.again())
-			}
-		}
+			r.revision = a.revision()
+			return nil
+		})
 	}
 	r.drain()
 	r.compareState(client{})

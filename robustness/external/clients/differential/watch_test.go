@@ -37,7 +37,7 @@ func (n *node) watch(t *testing.T, token string) *watchStream {
 	if token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "token", token)
 	}
-	client, err := pb.NewWatchClient(n.conn).Watch(ctx)
+	client, err := pb.NewWatchClient(n.Conn).Watch(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
