@@ -12,14 +12,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 func testDisk(t *testing.T) *disk {
 	t.Helper()
 	dir := t.TempDir()
-	if err := canMount(dir); err != nil {
-		t.Skip(err)
-	}
+	harness.Need(t, "a disk of its own", canMount(dir))
 	d, err := newDisk(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -3,27 +3,24 @@
 package process
 
 import (
+	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 func TestMain(m *testing.M) {
 	MaybeRunUntrustedClients()
-	os.Exit(m.Run())
+	os.Exit(harness.Main(m))
 }
 
 // Clusters of each log store and each transport survive faults concurrently. One is secured, and one
 // faces only untrusted clients.
 func TestFaults(t *testing.T) {
-	binary := filepath.Join(t.TempDir(), "keyval")
-	if err := fleet.Build(binary, "", "github.com/forkbikash/keyval/apps/keyval"); err != nil {
-		t.Fatal(err)
-	}
+	binary := harness.Program(t)
 	for seed, only := range []string{"", "", "", "abuse"} {
 		o := Choose(uint64(seed))
 		if o.Only = only; only != "" {
@@ -47,12 +44,12 @@ func TestFaults(t *testing.T) {
 			for _, f := range r.Faults {
 				t.Logf("%v to %v: %s %s %s", f.From.Round(time.Millisecond), f.To.Round(time.Millisecond), f.Name, f.On, f.Note)
 			}
-			for _, l := range r.LeftOut {
-				t.Log(l)
-			}
 			t.Logf("%d calls, recovered in %v, undecided %v", len(r.History.Ops), r.Recovery, r.Undecided)
 			if t.Failed() {
 				t.Logf("go run ./robustness/cmd/soak -length 15s -seed %d -only %q does it again, and keeps what the nodes left", o.Seed, o.Only)
+			}
+			if len(r.LeftOut) > 0 {
+				t.Run("other faults", func(t *testing.T) { harness.Need(t, "root, ip and strace", fmt.Errorf("%q", r.LeftOut)) })
 			}
 		})
 	}

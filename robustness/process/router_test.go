@@ -5,14 +5,14 @@ package process
 import (
 	"net"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A link that is cut in one direction still works in the other, and other links are unaffected.
 func TestCutInOneDirection(t *testing.T) {
 	r, err := newRouter(3)
-	if err != nil {
-		t.Skipf("no networks of their own for nodes: %v", err)
-	}
+	harness.Need(t, "network namespaces", err)
 	defer r.close()
 	var sockets []net.PacketConn
 	for i, n := range r.nodes {

@@ -3,11 +3,13 @@
 package walkthrough
 
 import (
+	"fmt"
 	"path"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var (
@@ -62,9 +64,10 @@ func TestGuidesWorkAfterREADME(t *testing.T) {
 
 func (s *session) awaitOutput(p *process, text string) {
 	s.t.Helper()
-	for end := time.Now().Add(patience); !strings.Contains(p.output(), text); time.Sleep(pause) {
-		if time.Now().After(end) {
-			s.t.Fatalf("%s did not print %q", p.text, text)
+	harness.Await(s.t, p.text, func() error {
+		if !strings.Contains(p.output(), text) {
+			return fmt.Errorf("it has not printed %q", text)
 		}
-	}
+		return nil
+	})
 }

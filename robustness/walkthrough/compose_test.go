@@ -9,13 +9,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // Compose reads the file, and machines stand in for its containers, so that no Docker engine is needed.
 func TestCompose(t *testing.T) {
 	s := bootInstalled(t, 4)
 	var stderr strings.Builder
-	cmd := exec.Command(filepath.Join(s.root, "bin/tools/deploy/bin/docker-compose"), "config", "--format", "json")
+	cmd := exec.Command(harness.NeedTool(t, "deploy/bin/docker-compose"), "config", "--format", "json")
 	cmd.Dir, cmd.Env, cmd.Stderr = filepath.Join(s.root, "deploy/compose"), append(os.Environ(), "KEYVAL_IMAGE=keyval:0.2.0"), &stderr
 	out, err := cmd.Output()
 	if err != nil {

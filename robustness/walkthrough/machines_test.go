@@ -11,7 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var packages = flag.String("packages", "", "the directory that make package wrote, for the tests with systemd")
@@ -97,15 +98,7 @@ func (s *session) do(machine, text string, want ...string) {
 // await repeats a command until it succeeds.
 func (s *session) await(machine, text string) {
 	s.t.Helper()
-	for end := time.Now().Add(2 * patience); ; time.Sleep(20 * pause) {
-		err := s.run(command{text: text, machine: machine})
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			s.t.Fatalf("%s: %v", text, err)
-		}
-	}
+	harness.Await(s.t, text, func() error { return s.run(command{text: text, machine: machine}) })
 }
 
 // crash kills a machine's node, and keeps systemd from restarting it.

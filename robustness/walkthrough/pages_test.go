@@ -4,12 +4,8 @@ package walkthrough
 
 import "testing"
 
-// The pages assume that the program was installed as in the README, and most that its first node
-// runs.
-const (
-	install = "go install ./apps/keyval"
-	node0   = "keyval -id node0 ~/node0"
-)
+// The pages assume that the program was installed as in the README, and most that its first node runs.
+const node0 = "keyval -id node0 ~/node0"
 
 func TestAPI(t *testing.T) { walk(t, "docs/api.md", install, node0) }
 

@@ -11,16 +11,18 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // notWalked are pages whose commands need packages, Kubernetes, a browser or minutes.
@@ -157,31 +159,28 @@ func showsFailure(c command) bool {
 	return slices.ContainsFunc(c.want, func(line string) bool { return strings.HasPrefix(line, "keyval: ") })
 }
 
-// installed has the go install commands that were run.
-var installed = struct {
-	sync.Mutex
-	done map[string]bool
-}{done: make(map[string]bool)}
-
 // fromURL matches a program that go install would download. make install-check tests that.
 var fromURL = regexp.MustCompile(`github\.com/forkbikash/keyval/(\S+)@\S+`)
 
-// install installs a program of the working tree unless another session has done so.
+// install runs go install on the working tree. Linking takes longer than most sessions, so only the
+// first of them does it, and the others get the program of the harness.
 func (s *session) install(c command) error {
-	c.text = fromURL.ReplaceAllString(c.text, "./$1")
-	installed.Lock()
-	defer installed.Unlock()
-	if installed.done[c.text] {
-		return nil
+	if c.text = fromURL.ReplaceAllString(c.text, "./$1"); c.text != install || c.line > 0 && !installed.Swap(true) {
+		return s.once(c, true)
 	}
-	err := s.once(c, true)
-	installed.done[c.text] = err == nil
-	return err
+	path := filepath.Join(s.bin(), "keyval")
+	_ = os.Remove(path) // a session may install it twice
+	return errors.Join(os.MkdirAll(s.bin(), 0o700), os.Symlink(harness.Program(s.t), path))
 }
+
+const install = "go install ./apps/keyval"
+
+// installed reports whether a page's own install command has run.
+var installed atomic.Bool
 
 // once runs a command to completion and compares its full output.
 func (s *session) once(c command, mustSucceed bool) error {
-	within := 5 * patience
+	within := patience
 	if strings.HasPrefix(c.text, "go ") {
 		within = buildPatience
 	}

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -15,44 +14,25 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 const (
-	// patience bounds waits for quick events, such as an election, a join or replication. It is
-	// generous for machines that are busy with other tests.
-	patience = time.Minute
+	patience = harness.Patience
 	// buildPatience bounds commands that may compile the program first. With an empty build cache on a
 	// busy machine, that takes twenty minutes.
 	buildPatience = 45 * time.Minute
 	pause         = 10 * time.Millisecond
 )
 
-// programs is where go install puts keyval. All sessions share it, since linking the
-// program takes longer than most of them.
-var programs string
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "keyval-walkthrough-")
-	if err != nil {
-		panic(err)
-	}
-	programs = dir
-	// The sessions spend most of their time waiting for elections.
-	if err := flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0)))); err != nil {
-		panic(err)
-	}
-	code := m.Run()
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m, harness.ManyAtOnce)) }
 
 // session is a reader who types the commands of one file.
 type session struct {
@@ -72,9 +52,7 @@ type session struct {
 func newSession(t *testing.T) *session {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "make", "go"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("the walkthrough needs %s: %v", tool, err)
-		}
+		harness.NeedProgram(t, tool)
 	}
 	s := &session{t: t, root: root(t), home: t.TempDir(), net: newSubnet(t), leases: leases{}}
 	s.env = s.environment()
@@ -83,11 +61,7 @@ func newSession(t *testing.T) *session {
 }
 
 func (s *session) environment() []string {
-	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
-		name, _, _ := strings.Cut(v, "=")
-		return strings.HasPrefix(name, "KEYVAL_") || strings.HasSuffix(strings.ToLower(name), "_proxy")
-	})
-	env = append(env, "GOBIN="+programs, "PATH="+programs+":"+os.Getenv("PATH"),
+	env := harness.Env("GOBIN="+s.bin(), "PATH="+s.bin()+":"+os.Getenv("PATH"),
 		// The defaults, on this session's addresses.
 		"KEYVAL_HADDR="+s.net.real("localhost:11000"), "KEYVAL_RADDR="+s.net.real("localhost:12000"),
 		"KEYVAL_ENDPOINTS="+s.net.real("localhost:11000"))
@@ -100,6 +74,9 @@ func (s *session) environment() []string {
 	return append(env, "GOCACHE="+value[0], "GOMODCACHE="+value[1], "GOPATH="+value[2],
 		"GOFLAGS="+value[3]+" -ldflags=-w") // without debug information it is linked in half the time
 }
+
+// bin returns the directory in which go install puts programs.
+func (s *session) bin() string { return filepath.Join(s.home, "bin") }
 
 // end stops the remaining processes, and checks that they exit cleanly.
 func (s *session) end() {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // serveHelp is the output of keyval serve -h. A test of the program keeps it current.
@@ -172,9 +174,7 @@ func rows(text string) (all [][]string) {
 // run runs a command in the root of the repository.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skipf("this needs %s: %v", name, err)
-	}
+	harness.NeedProgram(t, name)
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Dir = root(t)
 	out, err := cmd.CombinedOutput()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,7 +13,7 @@ import (
 
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/robustness/process"
 	totals "github.com/forkbikash/keyval/robustness/report"
 )
@@ -24,29 +23,7 @@ var (
 	rounds = flag.Int("rounds", 1, "how many rounds must be decided")
 )
 
-// keyval is the program under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
-var keyval string
-
-func TestMain(m *testing.M) {
-	code, err := buildAndRun(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-func buildAndRun(m *testing.M) (code int, err error) {
-	dir, err := os.MkdirTemp("", "keyval-checker-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(dir) //nolint:errcheck // best effort
-	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../apps/keyval", "."); err != nil {
-		return 0, err
-	}
-	return m.Run(), nil
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // round is one cluster under traffic and faults.
 type round struct {
@@ -66,7 +43,7 @@ func (f startFunc) Start(addrs []string) func(context.Context) error { return f(
 func (r round) run(t *testing.T, dir string) (reports []report.ClientReport, broken []string) {
 	t.Helper()
 	o := process.Options{
-		Binary: keyval, Dir: dir, Nodes: 3, Seed: r.number, Length: r.length, Only: r.only,
+		Binary: harness.Program(t), Dir: dir, Nodes: 3, Seed: r.number, Length: r.length, Only: r.only,
 		Store: []string{"wal", "bolt", "wal", "pebble", "wal"}[r.number%5], Transport: []string{"tcp", "tcp", "grpc", "tcp", "tcp", "grpc", "tls"}[r.number%7],
 	}
 	o.Workload = startFunc(func(nodes []string) func(context.Context) error {

@@ -18,16 +18,14 @@ import (
 	"sigs.k8s.io/kustomize/api/provider"
 	"sigs.k8s.io/kustomize/api/resource"
 	"sigs.k8s.io/yaml"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // helm runs a command that needs no cluster.
 func helm(t *testing.T, line string) (string, error) {
 	t.Helper()
-	const program = "../../../bin/tools/helm/bin/helm"
-	if _, err := os.Stat(program); err != nil {
-		t.Skipf("run make tools-helm: %v", err)
-	}
-	cmd := exec.Command(program, strings.Fields(line)...)
+	cmd := exec.Command(harness.NeedTool(t, "helm/bin/helm"), strings.Fields(line)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,10 +15,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// patience bounds every wait. Only a hang comes near it.
-const patience = 2 * time.Minute
+const patience = harness.Patience
 
 // A cluster simulates on one machine what Kubernetes does with the manifests.
 type cluster struct {
@@ -44,20 +44,15 @@ type cluster struct {
 // newCluster returns a cluster without pods.
 func newCluster(t *testing.T, m *manifests) *cluster {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("a network for the nodes can only be made by root")
-	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skipf("a network for the nodes is made with ip (package iproute2): %v", err)
-	}
-	c := &cluster{t: t, m: m, binary: build(t), dir: t.TempDir(), scheme: "http", secrets: map[string]map[string]string{}}
+	harness.NeedRoot(t)
+	harness.NeedProgram(t, "ip")
+	c := &cluster{t: t, m: m, binary: harness.Program(t), dir: t.TempDir(), scheme: "http", secrets: map[string]map[string]string{}}
 	c.speed = speeds{probes: 10, dns: dnsTTL / nameDelay}
 	c.names.hosts = map[string]net.IP{}
 	c.http = &http.Client{Transport: &http.Transport{DialContext: c.dial}, Timeout: 10 * time.Second}
 	var err error
-	if c.net, err = newSandbox(); err != nil {
-		t.Skip(err)
-	}
+	c.net, err = newSandbox()
+	harness.Need(t, "a network namespace", err)
 	t.Cleanup(c.end)
 	if err := c.net.ip("link add pods address 02:00:0a:f4:00:01 type bridge", "addr add "+gateway+"/16 dev pods", "link set lo up", "link set pods up"); err != nil {
 		t.Fatal(err)
@@ -65,40 +60,9 @@ func newCluster(t *testing.T, m *manifests) *cluster {
 	return c
 }
 
-// image has the program, which is built once.
-var image struct {
-	once        sync.Once
-	dir, binary string
-	err         error
-}
-
 func TestMain(m *testing.M) {
-	code := m.Run()
-	_ = os.RemoveAll(image.dir) // best effort
-	os.Exit(code)
-}
-
-func build(t *testing.T) string {
-	t.Helper()
-	image.once.Do(func() {
-		if image.binary = os.Getenv("KEYVAL_TEST_BINARY"); image.binary != "" {
-			return
-		}
-		if image.dir, image.err = os.MkdirTemp("", "keyval-image-"); image.err != nil {
-			return
-		}
-		image.binary = filepath.Join(image.dir, "keyval")
-		// As in the image: without a C library.
-		cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", image.binary, "./apps/keyval")
-		cmd.Dir, cmd.Env = "../../..", append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			image.err = fmt.Errorf("build keyval: %w: %s", err, out)
-		}
-	})
-	if image.err != nil {
-		t.Fatal(image.err)
-	}
-	return image.binary
+	// As in the image, the program has no C library.
+	os.Exit(harness.Main(m, func() error { return os.Setenv("CGO_ENABLED", "0") }))
 }
 
 func (c *cluster) end() {
@@ -277,20 +241,19 @@ func (c *cluster) running() []*pod {
 func (c *cluster) awaitReady(pods ...*pod) {
 	c.t.Helper()
 	for _, p := range pods {
-		for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-			since := p.ready.Load()
-			if since != nil && time.Since(*since) >= nameDelay {
-				break
+		if err := harness.Poll(c.t, p.name+" to be ready", func() error {
+			if since := p.ready.Load(); since != nil && time.Since(*since) >= nameDelay {
+				return nil
 			}
 			select {
 			case <-p.exited:
-				c.t.Fatalf("%s ended: %v", p.name, p.process.ProcessState)
+				return harness.Final(fmt.Errorf("it ended: %v", p.process.ProcessState))
 			default:
+				return errors.New("it is not")
 			}
-			if time.Since(begun) > patience {
-				_, why := c.ask(http.MethodGet, c.hostOf(p), "/readyz", "") // the probe gets no details
-				c.t.Fatalf("%s is not ready after %v: %v", p.name, patience, why)
-			}
+		}); err != nil {
+			_, why := c.ask(http.MethodGet, c.hostOf(p), "/readyz", "") // the probe gets no details
+			c.t.Fatalf("%v: %v", err, why)
 		}
 	}
 }

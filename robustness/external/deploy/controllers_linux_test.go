@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // The commands in docs/helm.md lose no acknowledged write. No duration is shortened.
@@ -90,7 +92,7 @@ func TestControllersKeepLastCopies(t *testing.T) {
 	r.mustFail("helm upgrade"+release+"--set secure=true", "secure-an-open-cluster")
 	const kubectl = "kubectl -n keyval "
 	r.must(kubectl + "scale statefulset/keyval --replicas=0 && " + kubectl + "delete pvc data-keyval-{0,1,2} && " + kubectl + "scale statefulset/keyval --replicas=5")
-	await(t, func() error {
+	harness.Await(t, "the controllers", func() error {
 		err := r.run(kubectl + "exec keyval-0 -- keyval ready")
 		if err == nil {
 			t.Fatal("keyval-0 is ready without the data")
@@ -211,7 +213,7 @@ func (r *reader) createArchiveSecrets() {
 
 // verifyArchive waits for the archiver's report, and runs the verification.
 func (r *reader) verifyArchive() {
-	await(r.c.t, func() error {
+	harness.Await(r.c.t, "the controllers", func() error {
 		if err := r.run("kubectl exec keyval-0 -- keyval status -o json"); err != nil || !strings.Contains(r.said, `"to":`) {
 			return fmt.Errorf("the status has no archive: %s, %v", r.said, err)
 		}

@@ -23,6 +23,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var withControllers = flag.Bool("controllers", false, "run the tests with Kubernetes' API server and controllers, which take minutes")
@@ -95,25 +97,11 @@ func startKubernetes(t *testing.T, speed speeds) *reader {
 		" --token-auth-file=users.csv --service-cluster-ip-range=10.96.0.0/24 --admission-control-config-file=admission.yaml" +
 		" --service-account-issuer=test --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key" +
 		" --feature-gates=TranslateStreamCloseWebsocketRequests=false") // the kubelet has no SPDY
-	await(t, func() error { return cp.call(http.MethodGet, "/readyz", nil, nil) })
+	harness.Await(t, "the API server", func() error { return cp.call(http.MethodGet, "/readyz", nil, nil) })
 	cp.start("kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0" +
 		" --controllers=statefulset,deployment,replicaset,job,disruption,garbagecollector,namespace,serviceaccount,pvc-protection")
 	startKubelet(cp)
 	return r
-}
-
-// await waits until check succeeds.
-func await(t *testing.T, check func() error) {
-	t.Helper()
-	for begun := time.Now(); ; time.Sleep(time.Second) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(begun) > patience {
-			t.Fatal(err)
-		}
-	}
 }
 
 func (cp *controlPlane) command(ctx context.Context, script string) *exec.Cmd {

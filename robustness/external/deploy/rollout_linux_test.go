@@ -14,12 +14,13 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // The nodes of the StatefulSet remain one cluster and lose no acknowledged write, whatever Kubernetes
@@ -51,9 +52,7 @@ func TestOpenCluster(t *testing.T) {
 // The commands in docs/kubernetes.md work as described.
 func TestPage(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("age"); err != nil {
-		t.Skipf("the page needs age: %v", err)
-	}
+	harness.NeedProgram(t, "age")
 	c := newCluster(t, read(t, "testdata/metrics"))
 	r := &reader{c: c, dir: t.TempDir(), backup: read(t, "backup-secured").backup}
 	r.follow("Install")
@@ -288,11 +287,13 @@ func (w *writer) acked() []string {
 // awaitSame waits until clients can write to the same cluster as before.
 func (w *writer) awaitSame(after string) {
 	w.c.t.Helper()
-	for begun, had := time.Now(), len(w.acked()); len(w.acked()) < had+10; time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > patience {
-			w.c.t.Fatalf("after %s nothing was written for %v", after, patience)
+	want := len(w.acked()) + 10
+	harness.Await(w.c.t, "writes after "+after, func() error {
+		if got := len(w.acked()); got < want {
+			return fmt.Errorf("got %d, want %d", got, want)
 		}
-	}
+		return nil
+	})
 	if now := w.c.members(); now != w.cluster {
 		w.c.t.Fatalf("after %s the cluster is %s, and was %s", after, now, w.cluster)
 	}

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var withArchive = flag.Bool("archive", false, "run the tests of the archive, which take minutes")
@@ -161,9 +162,9 @@ func startArchivedStore(t *testing.T) *archivedStore {
 	if !*withArchive {
 		t.Skip("it takes minutes: run make etcd-archive")
 	}
-	s := &archivedStore{t: t, bin: kubernetesPrograms(t), dir: t.TempDir()}
+	s := &archivedStore{t: t, bin: kubernetesPrograms(t), dir: harness.Dir(t)}
 	for range nodes {
-		s.web = append(s.web, freeAddr(t))
+		s.web = append(s.web, harness.Addr(t))
 	}
 	s.env = []string{
 		"HOME=" + s.dir, "PATH=" + strings.Join([]string{s.dir, s.bin, filepath.Join(s.bin, "../../seaweedfs/bin"), os.Getenv("PATH")}, ":"),
@@ -192,7 +193,7 @@ func (s *archivedStore) endpoints() (all []string) {
 }
 
 func (s *archivedStore) startBucket() {
-	port := func() string { return strings.TrimPrefix(freeAddr(s.t), "127.0.0.1:") }
+	port := func() string { return strings.TrimPrefix(harness.Addr(s.t), "127.0.0.1:") }
 	s3 := port()
 	line := "weed -logtostderr server -dir=bucket -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=64 " +
 		"-master.peers=none -volume.max=32 -volume.minFreeSpace=0 -filer.localSocket=filer.sock " +
@@ -215,7 +216,7 @@ func (s *archivedStore) start() {
 	for i, addr := range s.web {
 		s.nodes = append(s.nodes, s.spawn(fmt.Sprint("node", i), fmt.Sprintf(
 			"keyval serve -id node%d -haddr %s -raddr %s -join %s -bootstrap-expect %d -raft-ca nodes/ca.crt -raft-cert %[6]s.crt -raft-key %[6]s.key "+
-				"-http-ca clients/ca.crt -http-cert %[6]s.crt -http-key %[6]s.key data%[1]d", i, addr, freeAddr(s.t), strings.Join(s.web, ","), nodes, cert)))
+				"-http-ca clients/ca.crt -http-cert %[6]s.crt -http-key %[6]s.key data%[1]d", i, addr, harness.Addr(s.t), strings.Join(s.web, ","), nodes, cert)))
 	}
 	s.awaitOutput("keyval members | grep -cE '^node. +(leader|voter) '", fmt.Sprint(nodes))
 	s.must("keyval user add root -roles root -no-password && keyval access enable")
@@ -250,12 +251,11 @@ func (s *archivedStore) spawn(name, line string) *fleet.Process {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(p.Kill)
-	logOnFailure(s.t, log)
 	return p
 }
 
 func (s *archivedStore) run(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), programPatience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "env", s.shell(line)...).CombinedOutput()
 	return string(out), err

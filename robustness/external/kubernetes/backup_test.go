@@ -13,29 +13,21 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// The Makefile sets these variables.
-const (
-	etcdEnv      = "KEYVAL_TEST_ETCD"       // a real etcd
-	etcdToolsEnv = "KEYVAL_TEST_ETCD_TOOLS" // a directory with etcdctl and etcdutl
-)
-
-// etcdTools returns the directory with etcdctl and etcdutl. Without one it skips the test, except in CI.
+// etcdTools returns the directory with etcdctl and etcdutl.
 func etcdTools(t *testing.T) string {
 	t.Helper()
-	dir := os.Getenv(etcdToolsEnv)
-	if dir == "" {
-		skipUnlessCI(t, etcdToolsEnv+" is not set: make tools-etcdctl builds etcdctl and etcdutl into bin/tools/etcdctl-*")
-	}
-	return dir
+	return filepath.Dir(harness.NeedEtcdTool(t, "etcdctl"))
 }
 
 // saveSnapshot runs the usual backup job against the machine's member, and returns the file.
 func (m *machine) saveSnapshot() string {
 	m.p.t.Helper()
 	pki, file := filepath.Join(m.root, "etc/kubernetes/pki/etcd"), filepath.Join(m.p.dir, "backup.db")
-	m.wait(m.start(filepath.Join(m.p.tools, "etcdctl"), "--endpoints=https://127.0.0.1:2379", "--dial-timeout="+programPatience.String(),
+	m.wait(m.start(filepath.Join(m.p.tools, "etcdctl"), "--endpoints=https://127.0.0.1:2379", "--dial-timeout="+patience.String(),
 		"--cacert="+pki+"/ca.crt", "--cert="+pki+"/healthcheck-client.crt", "--key="+pki+"/healthcheck-client.key",
 		"snapshot", "save", file))
 	m.wait(m.start(filepath.Join(m.p.tools, "etcdutl"), "snapshot", "status", file))

@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // TestKubeadm lets kubeadm build a control plane with three members and replace one. Then it takes a
@@ -76,7 +77,7 @@ type kubeadmCluster struct {
 // startKubeadm builds a cluster whose store runs the given image.
 func startKubeadm(t *testing.T, store image) *kubeadmCluster {
 	t.Helper()
-	p := &controlPlane{t: t, bin: kubernetesPrograms(t), dir: t.TempDir(), running: map[string]*fleet.Process{}}
+	p := &controlPlane{t: t, bin: kubernetesPrograms(t), dir: harness.Dir(t), running: map[string]*fleet.Process{}}
 	c := &kubeadmCluster{controlPlane: p, store: store, tools: etcdTools(t)}
 	c.machines = startMachines(c, 3)
 	if err := os.Symlink(program, filepath.Join(p.dir, "etcd")); err != nil {

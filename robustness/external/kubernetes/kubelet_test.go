@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // This file stands in for the kubelets. It runs the commands of static pods without containers, probes
@@ -26,7 +27,7 @@ type image struct{ repository, tag string }
 
 var (
 	keyvalImage = image{"localhost/keyval", "3.7.4-keyval.0.2.0"}
-	etcdImage   = image{"localhost/upstream", "3.7.4-0"} // the program that etcdEnv names
+	etcdImage   = image{"localhost/upstream", "3.7.4-0"} // a real etcd
 )
 
 func (i image) String() string { return i.repository + "/etcd:" + i.tag }
@@ -74,7 +75,7 @@ func (m *machine) startPod(name string) *fleet.Process {
 	case keyvalImage.String():
 		command[0] = filepath.Join(m.p.dir, command[0])
 	case etcdImage.String():
-		command[0] = os.Getenv(etcdEnv)
+		command[0] = harness.NeedEtcd(m.p.t)
 	default:
 		command[0] = filepath.Join(m.p.bin, command[0])
 	}
@@ -93,7 +94,7 @@ func (m *machine) stopPod(name string) {
 		process.Kill()
 		return
 	}
-	process.Stop(programPatience)
+	process.Stop(patience)
 }
 
 // startAPIServer returns when the API server is ready. It restarts one that exits before that, as it

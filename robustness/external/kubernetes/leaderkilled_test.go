@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 	"k8s.io/apiserver/pkg/apis/example"
 	"k8s.io/apiserver/pkg/features"
 	"k8s.io/apiserver/pkg/util/feature"
 	featuregatetesting "k8s.io/component-base/featuregate/testing"
 )
 
-// patience bounds every wait. Only a hang comes near it.
-const patience = 2 * time.Minute
+const patience = harness.Patience
 
 // TestLeaderKilled runs two API servers on three nodes while leaders are killed one after another.
 // KEYVAL_TEST_MATRIX=full tests each log store. Otherwise it tests one, briefly.
@@ -42,7 +42,7 @@ func TestLeaderKilled(t *testing.T) {
 }
 
 func storeWhileLeadersAreKilled(t *testing.T, store string, kills int) {
-	c, err := fleet.StartCluster(t.Context(), fleet.Options{Program: program, Nodes: 3, Flags: []string{"-log-store=" + store}})
+	c, err := fleet.StartCluster(t.Context(), fleet.Options{Program: program, Nodes: 3, Dir: harness.Dir(t), Flags: []string{"-log-store=" + store}})
 	if err != nil {
 		t.Fatal(err)
 	}

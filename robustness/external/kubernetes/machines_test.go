@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A machine is a directory and a network namespace that leads only to the other machines.
@@ -36,9 +37,7 @@ func startMachines(p *kubeadmCluster, count int) (all []*machine) {
 			}
 			return err
 		})
-		if err != nil {
-			p.t.Skip("network namespaces need root:", err)
-		}
+		harness.Need(p.t, "root, for network namespaces", err)
 		p.t.Cleanup(func() { _ = m.namespace.Close() })
 		if all = append(all, m); i == 1 {
 			m.configureNetwork("link add eth0 type bridge")
@@ -124,7 +123,6 @@ func (m *machine) run(name string, command ...string) *fleet.Process {
 	}
 	m.p.running[name] = process
 	m.p.t.Cleanup(process.Kill)
-	logOnFailure(m.p.t, log)
 	return process
 }
 

@@ -4,17 +4,15 @@ package kubernetes
 
 import (
 	"flag"
-	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"k8s.io/klog/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// program is the keyval under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
+// program is the keyval under test.
 var program string
 
 func TestMain(m *testing.M) {
@@ -23,22 +21,8 @@ func TestMain(m *testing.M) {
 		klog.LogToStderr(false) // Kubernetes logs every lost connection
 		klog.SetOutput(nil)
 	}
-	code, err := buildAndRun(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-func buildAndRun(m *testing.M) (code int, err error) {
-	dir, err := os.MkdirTemp("", "keyval-kubernetes-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(dir) //nolint:errcheck // best effort
-	if program, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../apps/keyval", "."); err != nil {
-		return 0, err
-	}
-	return m.Run(), nil
+	os.Exit(harness.Main(m, func() (err error) {
+		program, err = harness.FindProgram()
+		return err
+	}))
 }

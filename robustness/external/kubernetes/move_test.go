@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ var megabytes = flag.Int("megabytes", 0, "size of the data that TestMove moves")
 // TestMove moves a control plane from etcd to keyval and back, as docs/control-plane.md describes, and
 // logs for how long it could not write.
 func TestMove(t *testing.T) {
-	if *megabytes == 0 || os.Getenv(etcdEnv) == "" {
+	if *megabytes == 0 {
 		t.Skip("it takes minutes: run make etcd-move")
 	}
 	c := startKubeadm(t, etcdImage)

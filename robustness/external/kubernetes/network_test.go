@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 const (
@@ -41,7 +42,7 @@ type network struct {
 // through a script, which adds these addresses and records the process ID and the arguments.
 func startRelayed(t *testing.T) (*fleet.Cluster, *network) {
 	t.Helper()
-	n := &network{dir: t.TempDir()}
+	n := &network{dir: harness.Dir(t)}
 	n.heal()
 	t.Cleanup(n.running.Wait)
 	script := "#!/bin/sh\n"
@@ -62,9 +63,6 @@ func startRelayed(t *testing.T) (*fleet.Cluster, *network) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	for i := range nodes {
-		logOnFailure(t, filepath.Join(n.dir, fmt.Sprintf("node%d.log", i)))
-	}
 	return c, n
 }
 
@@ -93,7 +91,7 @@ func (n *network) process(node int, flag string) (pid, value string) {
 // listen returns an address that leads to the one in a flag of a node.
 func (n *network) listen(t *testing.T, node int, flag string) string {
 	t.Helper()
-	l, err := net.Listen("tcp", freeAddr(t))
+	l, err := net.Listen("tcp", harness.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -111,8 +111,8 @@ func (w *writers) retry(what string, request func(ctx context.Context, repeated 
 		if err == nil {
 			return true
 		}
-		if time.Since(began) > programPatience {
-			w.t.Errorf("want to %s; after %s: %v", what, programPatience, err)
+		if time.Since(began) > patience {
+			w.t.Errorf("want to %s; after %s: %v", what, patience, err)
 			break
 		}
 		time.Sleep(50 * time.Millisecond)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,11 +19,8 @@ import (
 	"k8s.io/client-go/util/keyutil"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
-
-// programPatience bounds every wait for the control plane, whose start alone takes many seconds of
-// processor time.
-const programPatience = 5 * time.Minute
 
 // A controlPlane is an API server, a controller manager and a scheduler. It has no kubelet, so pods
 // are scheduled and never run.
@@ -36,29 +32,13 @@ type controlPlane struct {
 	running  map[string]*fleet.Process
 }
 
-// kubernetesPrograms returns the directory with the programs of the control plane. It skips the test
-// if one is missing, except in CI.
-func kubernetesPrograms(t *testing.T) string {
+// kubernetesPrograms returns the directory with the programs of the control plane.
+func kubernetesPrograms(t *testing.T) (bin string) {
 	t.Helper()
-	bin, err := filepath.Abs("../../../bin/tools/kubernetes/bin")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, name := range []string{"kubeadm", "kubectl", "kube-apiserver", controllerManager, "kube-scheduler"} {
-		if _, err := exec.LookPath(filepath.Join(bin, name)); err != nil {
-			skipUnlessCI(t, name+" is missing: make tools-kubernetes installs it into bin/tools, with micromamba")
-		}
+		bin = filepath.Dir(harness.NeedTool(t, "kubernetes/bin/"+name))
 	}
 	return bin
-}
-
-// skipUnlessCI skips a test that lacks a program. In CI it fails the test.
-func skipUnlessCI(t *testing.T, missing string) {
-	t.Helper()
-	if os.Getenv("CI") != "" {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
 }
 
 const kubeconfig = `apiVersion: v1
@@ -72,8 +52,8 @@ current-context: test
 // startControlPlane starts the programs in bin on a store, and returns when the API server is ready.
 func startControlPlane(t *testing.T, bin string, endpoints []string, apiServerFlags ...string) *controlPlane {
 	t.Helper()
-	p := &controlPlane{t: t, bin: bin, dir: t.TempDir(), running: map[string]*fleet.Process{}}
-	addr, token := freeAddr(t), rand.Text()
+	p := &controlPlane{t: t, bin: bin, dir: harness.Dir(t), running: map[string]*fleet.Process{}}
+	addr, token := harness.Addr(t), rand.Text()
 	host, port, _ := strings.Cut(addr, ":")
 	certificate, key, err := cert.GenerateSelfSignedCertKey(host, nil, nil)
 	if err != nil {
@@ -161,54 +141,25 @@ func (p *controlPlane) run(name string, args ...string) {
 	}
 	p.running[name] = process
 	p.t.Cleanup(process.Kill)
-	logOnFailure(p.t, log)
 }
 
 // await calls cond until it returns nil. It fails the test early if a program exits.
 func (p *controlPlane) await(want string, cond func(context.Context) error) {
 	p.t.Helper()
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(p.t.Context(), 10*time.Second)
+	began := time.Now()
+	harness.AwaitCall(p.t, want, func(ctx context.Context) error {
 		err := cond(ctx)
-		cancel()
 		if err == nil {
-			p.t.Logf("waited %.1f s for %s", time.Since(began).Seconds(), want)
-			return
+			return nil
 		}
 		for name, process := range p.running {
 			select {
 			case <-process.Exited():
-				p.t.Fatalf("want %s, but %s has exited", want, name)
+				return harness.Final(fmt.Errorf("%s has exited", name))
 			default:
 			}
 		}
-		if time.Since(began) > programPatience {
-			p.t.Fatalf("want %s; after %s: %v", want, programPatience, err)
-		}
-	}
-}
-
-// logOnFailure prints the last lines of a log file if the test fails.
-func logOnFailure(t *testing.T, file string) {
-	t.Cleanup(func() {
-		if !t.Failed() {
-			return
-		}
-		text, _ := os.ReadFile(file) // a missing log is an empty one
-		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		var tail strings.Builder
-		for _, line := range lines[max(0, len(lines)-5):] {
-			fmt.Fprintf(&tail, "\n%.300s", line)
-		}
-		t.Logf("%s ends with:%s", filepath.Base(file), &tail)
+		return err
 	})
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	addrs, err := fleet.FreeAddrs(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addrs[0]
+	p.t.Logf("waited %.1f s for %s", time.Since(began).Seconds(), want)
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var runawayOnEtcd = flag.Bool("runaway-on-etcd", false, "run TestRunawayOnEtcd, which logs what docs/performance.md shows of etcd")
@@ -77,8 +77,8 @@ func TestRunawayOnEtcd(t *testing.T) {
 	if !*runawayOnEtcd {
 		t.Skip("it only describes etcd: run make etcd-runaway")
 	}
-	dir, client, peer := t.TempDir(), "http://"+freeAddr(t), "http://"+freeAddr(t)
-	etcd, err := fleet.Start(filepath.Join(dir, "etcd.log"), os.Getenv(etcdEnv), "--data-dir="+filepath.Join(dir, "data"), fmt.Sprint("--quota-backend-bytes=", runawayQuota),
+	dir, client, peer := t.TempDir(), "http://"+harness.Addr(t), "http://"+harness.Addr(t)
+	etcd, err := fleet.Start(filepath.Join(dir, "etcd.log"), harness.NeedEtcd(t), "--data-dir="+filepath.Join(dir, "data"), fmt.Sprint("--quota-backend-bytes=", runawayQuota),
 		"--listen-client-urls="+client, "--advertise-client-urls="+client, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
 	if err != nil {
 		t.Fatal(err)
