@@ -3,107 +3,63 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 // etcd returns a peer that runs etcd with its defaults. Its clients share one connection, like
 // goroutines of one program, and connect to the leader, because both are faster.
 func etcd(name, program string) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {
-		members, err := fleet.EtcdMembers(dir, nodes, false)
-		if err != nil {
-			return nil, err
-		}
 		c := new(etcdCluster)
-		for _, m := range members {
-			p, err := fleet.Start(m.Log, program, m.Flags...)
-			if err != nil {
-				return nil, errors.Join(err, c.Close())
-			}
-			c.endpoints, c.nodes = append(c.endpoints, m.Client), append(c.nodes, p)
+		c.Dir = dir
+		if err := c.Open(ctx, nodes, program); err != nil {
+			return nil, errors.Join(err, c.Close())
 		}
-		if _, err = c.leader(ctx); err != nil {
-			err = errors.Join(err, c.Close())
-		}
-		return c, err
+		return c, nil
 	}}
 }
 
-type etcdCluster struct {
-	endpoints []string
-	nodes     []*fleet.Process
-}
+type etcdCluster struct{ servers.Cluster }
 
 func (c *etcdCluster) CPU() (all time.Duration) {
-	for _, p := range c.nodes {
+	for _, p := range c.Running {
 		all += p.CPU()
 	}
 	return all
 }
 
 func (c *etcdCluster) Close() error {
-	for _, p := range c.nodes {
-		p.Kill()
-	}
+	c.Kill()
 	return nil
 }
 
-// startTimeout is far beyond what a busy machine needs.
-const startTimeout = time.Minute
-
-// leader waits until a node reports that it is the leader, and returns its index.
-func (c *etcdCluster) leader(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	cli, err := clientv3.New(clientv3.Config{Endpoints: c.endpoints, Context: ctx, Logger: zap.NewNop()})
-	if err != nil {
-		return 0, err
-	}
-	defer cli.Close() //nolint:errcheck // it was only queried
-	for {
-		for i, addr := range c.endpoints {
-			s, err := cli.Status(ctx, addr)
-			if err == nil && s.Leader == s.Header.MemberId {
-				return i, nil
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return 0, fmt.Errorf("etcd has no leader: %w", ctx.Err())
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-}
-
 func (c *etcdCluster) KillLeader(ctx context.Context) error {
-	i, err := c.leader(ctx)
+	i, err := c.Leader(ctx)
 	if err == nil {
-		c.nodes[i].Kill()
+		c.Running[i].Kill()
 	}
 	return err
 }
 
 func (c *etcdCluster) Connect(clients int, u Use) ([]load.Conn, error) {
-	leader, err := c.leader(context.Background())
+	leader, err := c.Leader(context.Background())
 	if err != nil {
 		return nil, err
 	}
 	// A client uses its endpoints round-robin, and a follower forwards what it cannot
 	// serve.
-	endpoints := c.endpoints
+	endpoints := c.Endpoints
 	if !u.Failover {
-		endpoints = []string{c.endpoints[leader]}
+		endpoints = []string{c.Endpoints[leader]}
 	}
-	shared, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	shared, err := c.Dial(endpoints)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/load"
@@ -66,9 +65,7 @@ func byEtcdAPI(name, program string) Peer {
 		}
 		k := c.(*keyvalCluster)
 		clients := new(etcdCluster)
-		for _, url := range k.Endpoints() {
-			clients.endpoints = append(clients.endpoints, strings.TrimPrefix(url, "http://"))
-		}
+		clients.Endpoints = k.Endpoints()
 		return etcdAPICluster{k, clients}, nil
 	}}
 }

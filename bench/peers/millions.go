@@ -19,10 +19,10 @@ import (
 	"go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -72,9 +72,7 @@ func (l *large) open(ctx context.Context, program string) error {
 	l.addr = addrs[0]
 	l.command = []string{program, "-id", "large", "-haddr", addrs[0], "-raddr", addrs[1], "-log-store=wal", filepath.Join(l.dir, "data")}
 	// By default gRPC waits up to two minutes before it reconnects, which would count as start time.
-	often := grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: 20 * time.Millisecond}, MinConnectTimeout: time.Minute,
-	})
+	often := servers.Reconnect(20 * time.Millisecond)
 	if l.writer, err = clientv3.New(clientv3.Config{Endpoints: addrs[:1], Logger: zap.NewNop(), DialOptions: []grpc.DialOption{often}}); err != nil {
 		return err
 	}

@@ -17,10 +17,15 @@ const viaTool = "benchmark-"
 // speaksEtcd is a cluster that the benchmark can use.
 type speaksEtcd interface{ EtcdEndpoints() []string }
 
-func (c *etcdCluster) EtcdEndpoints() []string { return c.endpoints }
+func (c *etcdCluster) EtcdEndpoints() (all []string) {
+	for i := range c.Endpoints {
+		all = append(all, c.Addr(i))
+	}
+	return all
+}
 
 // EtcdEndpoints implements speaksEtcd.
-func (c etcdAPICluster) EtcdEndpoints() []string { return c.clients.endpoints }
+func (c etcdAPICluster) EtcdEndpoints() []string { return c.clients.EtcdEndpoints() }
 
 // toolCases lists the tool's measurements. Each takes a few seconds.
 var toolCases = []struct {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 // A scenario is a fault on a cluster of some size.
@@ -48,12 +50,12 @@ func (sc scenario) run(ctx context.Context, c *cluster, w *writer, faults int) (
 	outages := make([]outage, faults)
 	for i := range outages {
 		settle(ctx)
-		leader, err := c.leader(ctx)
+		leader, err := c.Leader(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if sc.kills {
-			outages[i].killed = c.members[leader].Client
+			outages[i].killed = c.Addr(leader)
 		}
 		outages[i].from = time.Now()
 		if outages[i].until, err = sc.inject(ctx, c, w, leader); err != nil {
@@ -68,7 +70,7 @@ func settle(ctx context.Context) { sleep(ctx, settleTime+rand.N(100*time.Millise
 
 // crash kills the leader, and starts it again once writes succeed.
 func crash(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	c.running[leader].Kill()
+	c.Running[leader].Kill()
 	if err := w.awaitSuccess(ctx); err != nil {
 		return until, err
 	}
@@ -78,24 +80,24 @@ func crash(ctx context.Context, c *cluster, w *writer, leader int) (until time.T
 
 // freeze pauses the leader's process. Its connections stay open, like those of a machine without power.
 func freeze(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	resume, err := pause(c.running[leader].PID())
+	resume, err := pause(c.Running[leader].PID())
 	if err != nil {
 		return until, err
 	}
 	sleep(ctx, freezeTime)
 	err = w.awaitSuccess(ctx)
 	until = time.Now()
-	return until, errors.Join(err, resume(), c.awaitMember(ctx, leader))
+	return until, errors.Join(err, resume(), c.AwaitMember(ctx, leader))
 }
 
 // rollingRestart shuts each member down gracefully and starts it again, beginning with the leader.
 func rollingRestart(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	for step := range c.members {
+	for step := range c.Endpoints {
 		if step > 0 {
 			settle(ctx)
 		}
-		i := (leader + step) % len(c.members)
-		c.running[i].Stop(awaitTimeout)
+		i := (leader + step) % len(c.Endpoints)
+		c.Running[i].Stop(servers.Patience)
 		if err := c.restart(ctx, i); err != nil {
 			return until, err
 		}

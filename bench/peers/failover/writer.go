@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 const (
@@ -87,7 +89,7 @@ func (w *writer) stop() []call {
 
 // awaitSuccess waits until a write that begins after the call is acknowledged.
 func (w *writer) awaitSuccess(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, servers.Patience)
 	defer cancel()
 	for since := time.Now(); ctx.Err() == nil; {
 		sleep(ctx, 250*time.Millisecond)
@@ -103,7 +105,7 @@ func (w *writer) awaitSuccess(ctx context.Context) error {
 
 // verify checks that the store has every acknowledged write, and has applied none twice.
 func verify(ctx context.Context, kv clientv3.KV, calls []call) error {
-	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, servers.Patience)
 	defer cancel()
 	listed, err := kv.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {

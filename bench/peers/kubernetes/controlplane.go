@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 // controlPlaneBenchmark runs an API server, a controller manager and a scheduler on the
@@ -45,8 +46,8 @@ func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []res
 		return nil, fmt.Errorf("-pods is too large: a node runs at most %d", podsOfNode)
 	}
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{processes: processes{dir: c.dir}, token: rand.Text()}
-		defer p.kill()
+		p := &controlPlane{Processes: servers.Processes{Dir: c.Dir}, token: rand.Text()}
+		defer p.Kill()
 		if err := p.startAPIServer(ctx, b.bin, c); err != nil {
 			return err
 		}
@@ -60,7 +61,7 @@ func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []res
 		}
 		idle, err := b.measureIdle(ctx, c, p)
 		all = []result{busy, idle}
-		return errors.Join(err, p.exited())
+		return errors.Join(err, p.Exited())
 	})
 	return all, err
 }
@@ -120,7 +121,7 @@ func (b *controlPlaneBenchmark) measureIdle(ctx context.Context, c *cluster, p *
 
 // A controlPlane is the running programs of Kubernetes, and a client of its API server.
 type controlPlane struct {
-	processes
+	servers.Processes
 	url, token string
 	client     *http.Client
 }
@@ -130,29 +131,29 @@ func (p *controlPlane) startAPIServer(ctx context.Context, bin string, c *cluste
 	if err != nil {
 		return err
 	}
-	ca, err := os.ReadFile(p.path(caCert))
+	ca, err := os.ReadFile(p.Path(caCert))
 	if err != nil {
 		return err
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	p.url, p.client = "https://"+addrs[0], &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: time.Minute}
-	if err := os.WriteFile(p.path("tokens.csv"), []byte(p.token+",admin,1,system:masters\n"), 0o600); err != nil {
+	if err := os.WriteFile(p.Path("tokens.csv"), []byte(p.token+",admin,1,system:masters\n"), 0o600); err != nil {
 		return err
 	}
 	host, port, _ := strings.Cut(addrs[0], ":")
 	args := []string{
-		"--etcd-servers=" + strings.Join(c.endpoints, ","),
+		"--etcd-servers=" + strings.Join(c.Endpoints, ","),
 		"--bind-address=" + host, "--advertise-address=" + host, "--secure-port=" + port, "--endpoint-reconciler-type=none",
-		"--tls-cert-file=" + p.path(serverCert), "--tls-private-key-file=" + p.path(serverKey),
-		"--token-auth-file=" + p.path("tokens.csv"), "--authorization-mode=Node,RBAC",
+		"--tls-cert-file=" + p.Path(serverCert), "--tls-private-key-file=" + p.Path(serverKey),
+		"--token-auth-file=" + p.Path("tokens.csv"), "--authorization-mode=Node,RBAC",
 		"--service-account-issuer=" + p.url, "--service-cluster-ip-range=10.96.0.0/16",
-		"--service-account-key-file=" + p.path(serverKey), "--service-account-signing-key-file=" + p.path(serverKey),
+		"--service-account-key-file=" + p.Path(serverKey), "--service-account-signing-key-file=" + p.Path(serverKey),
 	}
-	if c.tls != nil {
-		args = append(args, "--etcd-cafile="+p.path(caCert), "--etcd-certfile="+p.path(clientCert), "--etcd-keyfile="+p.path(clientKey))
+	if c.TLS != nil {
+		args = append(args, "--etcd-cafile="+p.Path(caCert), "--etcd-certfile="+p.Path(clientCert), "--etcd-keyfile="+p.Path(clientKey))
 	}
-	if err := p.start("kube-apiserver", filepath.Join(bin, "kube-apiserver"), args...); err != nil {
+	if err := p.Start("kube-apiserver", filepath.Join(bin, "kube-apiserver"), args...); err != nil {
 		return err
 	}
 	return p.awaitPath(ctx, "/readyz")
@@ -168,10 +169,10 @@ current-context: bench
 
 // startControllers starts the other programs, and returns when pods can be created.
 func (p *controlPlane) startControllers(ctx context.Context, b *controlPlaneBenchmark) error {
-	if err := os.WriteFile(p.path("kubeconfig"), fmt.Appendf(nil, kubeconfig, p.url, caCert, p.token), 0o600); err != nil {
+	if err := os.WriteFile(p.Path("kubeconfig"), fmt.Appendf(nil, kubeconfig, p.url, caCert, p.token), 0o600); err != nil {
 		return err
 	}
-	config := "--kubeconfig=" + p.path("kubeconfig")
+	config := "--kubeconfig=" + p.Path("kubeconfig")
 	kwok := []string{config, "--manage-all-nodes", "--node-lease-duration-seconds=40"}
 	for _, stage := range []string{"node/fast/node-initialize", "node/heartbeat-with-lease/node-heartbeat-with-lease", "pod/fast/pod-ready", "pod/fast/pod-delete"} {
 		file := filepath.Join(b.kwokModule, "kustomize", "stage", stage+".yaml")
@@ -181,11 +182,11 @@ func (p *controlPlane) startControllers(ctx context.Context, b *controlPlaneBenc
 		kwok = append(kwok, "--config="+file)
 	}
 	if err := errors.Join(
-		p.start("kube-controller-manager", filepath.Join(b.bin, "kube-controller-manager"), config, "--secure-port=0",
-			"--service-account-private-key-file="+p.path(serverKey), "--root-ca-file="+p.path(caCert),
-			"--flex-volume-plugin-dir="+p.path("plugins")),
-		p.start("kube-scheduler", filepath.Join(b.bin, "kube-scheduler"), config, "--secure-port=0"),
-		p.start("kwok", b.kwok, kwok...),
+		p.Start("kube-controller-manager", filepath.Join(b.bin, "kube-controller-manager"), config, "--secure-port=0",
+			"--service-account-private-key-file="+p.Path(serverKey), "--root-ca-file="+p.Path(caCert),
+			"--flex-volume-plugin-dir="+p.Path("plugins")),
+		p.Start("kube-scheduler", filepath.Join(b.bin, "kube-scheduler"), config, "--secure-port=0"),
+		p.Start("kwok", b.kwok, kwok...),
 	); err != nil {
 		return err
 	}
@@ -213,7 +214,7 @@ func (p *controlPlane) call(ctx context.Context, method, path, body string) ([]b
 }
 
 func (p *controlPlane) awaitPath(ctx context.Context, path string) error {
-	return p.await(ctx, path, 250*time.Millisecond, func(ctx context.Context) error {
+	return p.Await(ctx, path, 250*time.Millisecond, func(ctx context.Context) error {
 		_, err := p.call(ctx, http.MethodGet, path, "")
 		return err
 	})
@@ -257,7 +258,7 @@ func (p *controlPlane) rollOut(ctx context.Context, nodes, pods int) error {
 			return err
 		}
 	}
-	return p.await(ctx, "the pods", 500*time.Millisecond, func(ctx context.Context) error {
+	return p.Await(ctx, "the pods", 500*time.Millisecond, func(ctx context.Context) error {
 		ready, err := p.readyPods(ctx)
 		if err == nil && ready < pods {
 			err = fmt.Errorf("%d of %d are ready", ready, pods)
@@ -286,7 +287,7 @@ func (p *controlPlane) readyPods(ctx context.Context) (ready int, err error) {
 // written for two seconds.
 func (p *controlPlane) awaitIdle(ctx context.Context) error {
 	last := -1.0
-	return p.await(ctx, "the controllers to finish", 2*time.Second, func(ctx context.Context) error {
+	return p.Await(ctx, "the controllers to finish", 2*time.Second, func(ctx context.Context) error {
 		totals, err := p.storeRequests(ctx)
 		if err != nil {
 			return err

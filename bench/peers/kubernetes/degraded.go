@@ -74,11 +74,11 @@ func (b *degradedBenchmark) measure(ctx context.Context, s store) (all []result,
 
 // roles returns a client of the leader, and the indexes of the leader and a follower.
 func (c *cluster) roles(ctx context.Context) (client *clientv3.Client, leader, follower int, err error) {
-	if leader, err = c.leader(ctx); err != nil {
+	if leader, err = c.Leader(ctx); err != nil {
 		return nil, 0, 0, err
 	}
-	client, err = c.connect(c.endpoints[leader])
-	return client, leader, (leader + 1) % len(c.endpoints), err
+	client, err = c.connect(c.Endpoints[leader])
+	return client, leader, (leader + 1) % len(c.Endpoints), err
 }
 
 // delaySyncs makes each sync of the given members take longer, for the time that it lasts.
@@ -87,7 +87,7 @@ func (c *cluster) delaySyncs(ctx context.Context, delay, lasts time.Duration, me
 	defer cancel()
 	args := []string{"-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dus", delay.Microseconds())}
 	for _, i := range members {
-		args = append(args, "-p", strconv.Itoa(c.running[i].PID()))
+		args = append(args, "-p", strconv.Itoa(c.Running[i].PID()))
 	}
 	if out, err := exec.CommandContext(ctx, "strace", args...).CombinedOutput(); ctx.Err() == nil { //nolint:gosec // the arguments are numbers
 		return fmt.Errorf("strace has ended early: %w", errors.Join(err, errors.New(string(out))))
@@ -116,7 +116,7 @@ func slowLeaderDisk(delay time.Duration) func(context.Context, store) ([]figure,
 			if err != nil {
 				return err
 			}
-			client, err := c.connect(c.endpoints[follower])
+			client, err := c.connect(c.Endpoints[follower])
 			if err != nil {
 				return err
 			}
@@ -214,7 +214,7 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 			return err
 		}
 		if !s.isEtcd() {
-			if err := s.run(ctx, "settings", "-endpoints", c.endpoints[leader], "history_bytes=1073741824"); err != nil {
+			if err := s.run(ctx, "settings", "-endpoints", c.Endpoints[leader], "history_bytes=1073741824"); err != nil {
 				return err
 			}
 		}
@@ -228,13 +228,13 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 		}
 		if err == nil && s.isEtcd() {
 			if _, err = client.Delete(ctx, "k/", clientv3.WithPrefix()); errors.Is(err, rpctypes.ErrTimeout) { // it is still being applied
-				err = c.await(ctx, "the deletion", time.Second, func(ctx context.Context) error {
+				err = c.Await(ctx, "the deletion", time.Second, func(ctx context.Context) error {
 					_, err := client.Put(ctx, "mark", "")
 					return err
 				})
 			}
 		} else if err == nil {
-			err = s.run(ctx, "revert", "-endpoints", c.endpoints[leader], "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
+			err = s.run(ctx, "revert", "-endpoints", c.Endpoints[leader], "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
 		}
 		if err != nil || sleep(ctx, 5*time.Second) != nil {
 			return err

@@ -46,8 +46,8 @@ func (f floodCase) measure(ctx context.Context, s store) (figures []figure, err 
 			target = leader
 		}
 		// Kubernetes' API server has a connection for each resource.
-		flooder, floodErr := c.connect(c.endpoints[target])
-		other, otherErr := c.connect(c.endpoints[target])
+		flooder, floodErr := c.connect(c.Endpoints[target])
+		other, otherErr := c.connect(c.Endpoints[target])
 		if err := errors.Join(floodErr, otherErr); err != nil {
 			return err
 		}

@@ -62,11 +62,11 @@ func revisionOf(ctx context.Context, member *clientv3.Client) (int64, error) {
 // returns.
 func (c *cluster) rejoin(ctx context.Context, i int, goal func() int64) (time.Duration, error) {
 	began := time.Now()
-	if err := c.restart(i); err != nil {
+	if err := c.Restart(i); err != nil {
 		return 0, err
 	}
-	err := c.await(ctx, "the member to catch up", 50*time.Millisecond, func(ctx context.Context) error {
-		member, err := c.dial(c.endpoints[i]) // a new one, since gRPC backs off after a refused connection
+	err := c.Await(ctx, "the member to catch up", 50*time.Millisecond, func(ctx context.Context) error {
+		member, err := c.Dial(c.Endpoints[i : i+1]) // a new one, since gRPC backs off after a refused connection
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func catchUp(mebibytes int, mbit int64) func(context.Context, store) ([]figure, 
 			if err != nil {
 				return err
 			}
-			c.running[follower].Kill()
+			c.Running[follower].Kill()
 			if err := putRandom(ctx, client, mebibytes, 1<<20); err != nil {
 				return err
 			}
@@ -118,7 +118,7 @@ func snapshotDuringWrites(ctx context.Context, s store) (figures []figure, err e
 		if err != nil {
 			return err
 		}
-		c.running[follower].Kill()
+		c.Running[follower].Kill()
 		if err := putRandom(ctx, client, values, size); err != nil {
 			return err
 		}
@@ -199,7 +199,7 @@ func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 			if err != nil {
 				return err
 			}
-			return c.await(ctx, "the non-voter to catch up", time.Millisecond, func(ctx context.Context) error {
+			return c.Await(ctx, "the non-voter to catch up", time.Millisecond, func(ctx context.Context) error {
 				if got, err := revisionOf(ctx, far); err != nil || got < goal {
 					return errors.Join(err, fmt.Errorf("it is at revision %d of %d", got, goal))
 				}
@@ -239,15 +239,15 @@ func (c *cluster) addNonvoter(ctx context.Context, s store, leader *clientv3.Cli
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-id", name, "-haddr", client, "-raddr", peer, "-raddr-adv", advertised, "-join", c.endpoints[0], "-nonvoter", c.path(name)}
+	args := []string{"-id", name, "-haddr", client, "-raddr", peer, "-raddr-adv", advertised, "-join", c.Endpoints[0], "-nonvoter", c.Path(name)}
 	if s.isEtcd() {
 		if _, err := leader.MemberAddAsLearner(ctx, []string{"http://" + advertised}); err != nil {
 			return nil, err
 		}
-		args = append(c.memberFlags(name, "http://", client, peer, advertised), "--log-level=warn", "--initial-cluster-state=existing",
+		args = append(c.MemberFlags(name, client, peer, advertised), "--initial-cluster-state=existing",
 			fmt.Sprintf("--initial-cluster=member0=http://%s,%s=http://%s", c.links[0].Addr(), name, advertised))
 	}
-	if err := c.start(name, s.command[0], args...); err != nil {
+	if err := c.Start(name, s.command[0], args...); err != nil {
 		return nil, err
 	}
 	return c.connect(client)
@@ -272,7 +272,7 @@ func lateLink(ctx context.Context, s store) (figures []figure, err error) {
 			}
 			for written := time.Now(); time.Since(written) < 3*time.Second && sleep(ctx, 50*time.Millisecond) == nil; {
 				late := time.Since(written) > time.Second/2
-				got, served := getStale(ctx, c.endpoints[follower]+"/key/key?max_stale=500ms")
+				got, served := getStale(ctx, c.Endpoints[follower]+"/key/key?max_stale=500ms")
 				if round == 0 && late && !served {
 					return fmt.Errorf("a follower with a fast link refuses a read: %s", got)
 				}

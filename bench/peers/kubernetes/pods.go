@@ -141,7 +141,7 @@ func cpuUntilIdle(ctx context.Context, c *cluster, r *resource, write func() err
 	if err := r.awaitWatch(ctx); err != nil {
 		return 0, err
 	}
-	err := c.await(ctx, "the store to be idle", 0, func(ctx context.Context) error {
+	err := c.Await(ctx, "the store to be idle", 0, func(ctx context.Context) error {
 		rate := c.cpuRate()
 		if err := sleep(ctx, time.Second); err != nil || rate() < idle {
 			return err
@@ -154,20 +154,20 @@ func cpuUntilIdle(ctx context.Context, c *cluster, r *resource, write func() err
 // measureRestart kills the member, and measures the time from its start until a linearizable read
 // counts all pods.
 func (b *podsBenchmark) measureRestart(ctx context.Context, c *cluster) (figure, error) {
-	c.kill()
+	c.Kill()
 	start := time.Now()
-	if err := c.restart(0); err != nil {
+	if err := c.Restart(0); err != nil {
 		return figure{}, err
 	}
 	var count int64
-	err := c.await(ctx, "the restart", 10*time.Millisecond, func(ctx context.Context) error {
-		_, addr, _ := strings.Cut(c.endpoints[0], "://")
+	err := c.Await(ctx, "the restart", 10*time.Millisecond, func(ctx context.Context) error {
+		_, addr, _ := strings.Cut(c.Endpoints[0], "://")
 		conn, err := net.DialTimeout("tcp", addr, requestTimeout) // gRPC would back off for a second
 		if err != nil {
 			return err
 		}
 		_ = conn.Close()
-		client, err := c.dial(c.endpoints...)
+		client, err := c.Dial(c.Endpoints)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 // A samplePod is a running pod as an API server has stored it: in protobuf, with its defaults and
@@ -27,8 +29,8 @@ func (p samplePod) named(name string) string {
 func encodePods(ctx context.Context, s store, bin string) (all []samplePod, err error) {
 	const namespace = "/api/v1/namespaces/default"
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{processes: processes{dir: c.dir}, token: rand.Text()}
-		defer p.kill()
+		p := &controlPlane{Processes: servers.Processes{Dir: c.Dir}, token: rand.Text()}
+		defer p.Kill()
 		if err := p.startAPIServer(ctx, bin, c); err != nil {
 			return err
 		}
