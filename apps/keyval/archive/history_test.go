@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -53,6 +54,20 @@ func accept(t *testing.T, c *fakeCluster, s *memoryStore) {
 	must(a.Verify(t.Context(), c.state.ClusterID(), false))
 	c.with(func() { c.verification.Verified = time.Now() })
 	c.write(3, reportEvery)
+}
+
+func TestVerificationCausesSurveyAtOnce(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		archiveWrites(t, lost, s, Options{}, 1)
+		c := newCluster("TWO")
+		start(t, c, s, Options{Interval: time.Second})
+		c.write(1, 5*time.Second)
+		must(openCompared(c, s).AcceptLoss(t.Context(), "TWO"))
+		c.with(func() { c.verification.Verified = time.Now() })
+		c.commit(command.ReportArchive(&pb.Archive{Name: "a"}), command.ReportArchive(&pb.Archive{Name: "a", VerifiedMs: 1}))
+		c.write(5, time.Second)
+		wantLacking(t, c, s, "")
+	})
 }
 
 // asLastRelease removes the notes that the last release did not write.
@@ -354,5 +369,25 @@ func TestOnlyManualPruningDeletesLackingEntries(t *testing.T) {
 		must(0, s.open().PlanPruning("ONE", time.Now()).Apply(t.Context()))
 		archiveWrites(t, c, s, Options{}, 2)
 		wantLacking(t, c, s, "")
+	})
+}
+
+// Once the log is compacted, only the archiver's note shows the loss of an entry that made no revision.
+func TestLostRevocationIsRememberedAfterGap(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		lost.commit(command.AddUser(&pb.User{Name: "leaver"}))
+		stop := start(t, lost, s, Options{})
+		lost.commit(command.DeleteUser("leaver"))
+		must(0, stop())
+		timeline, c := s.open().Ranges()[0].Timeline, lost.copyAt(2)
+		for range 2 {
+			c.write(3, time.Second)
+			if len(s.open().timelines) > 1 {
+				c.compact()
+			}
+			archiveWrites(t, c, s, Options{}, 1)
+			wantLacking(t, c, s, timeline)
+			wantRefusal(t, s.open(), Target{}, "choose one of 2 timelines")
+		}
 	})
 }

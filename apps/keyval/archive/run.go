@@ -260,9 +260,7 @@ func (c *cutter) add(ctx context.Context, r record) error {
 			return fmt.Errorf("cannot read entry %d; the archiver's release must be as new as the members': %w", r.Index, err)
 		}
 		purge = slices.ContainsFunc(commands, func(c *pb.Command) bool { return c.GetPurge() != nil })
-		if slices.ContainsFunc(commands, func(c *pb.Command) bool { return c.GetRestoreBackup() != nil }) {
-			c.restored.Store(true)
-		}
+		c.notice(commands)
 		if t := c.decoder.Time(); !t.IsZero() {
 			at = t.UnixMilli()
 		}
@@ -286,6 +284,18 @@ func (c *cutter) add(ctx context.Context, r record) error {
 		return c.cut(ctx)
 	}
 	return nil
+}
+
+// notice reacts to the commands that can begin or end a warning.
+func (c *cutter) notice(commands []*pb.Command) {
+	for _, one := range commands {
+		if one.GetRestoreBackup() != nil {
+			c.restored.Store(true)
+		}
+		if one.GetReportArchive().GetVerifiedMs() != 0 {
+			signal(c.status.changed) // each report is followed by a look at the verification
+		}
+	}
 }
 
 // cut queues the open segment, and opens the next.
