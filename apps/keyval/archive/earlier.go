@@ -33,7 +33,11 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	if err != nil {
 		return false, err
 	}
-	r.status.setEarlier(c.worst(), c.err())
+	if r.status.setEarlier(c.worst()) && len(c.lacking) > 0 {
+		r.Logger.Error("pruning waits", "error", c.err())
+		// Once a base shows that the archiver runs, users trust keyval doctor. The next report repeats a failed one.
+		_ = r.status.send(ctx, r.cluster)
+	}
 	var notes []note
 	for _, s := range c.foreign {
 		if s.timeline.cluster == c.cluster {
@@ -52,15 +56,13 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	return len(c.lacking) == 0, err
 }
 
-// setEarlier notes the end of a history that the cluster lacks, or the zero value.
-func (s *status) setEarlier(e api.EarlierCluster, lacking error) {
+// setEarlier notes the end of a history that the cluster lacks, or the zero value. It reports whether that is
+// another timeline than before.
+func (s *status) setEarlier(e api.EarlierCluster) (changed bool) {
 	s.mu.Lock()
-	changed := e.Timeline != s.report.Earlier.Timeline
-	s.report.Earlier = e
-	s.mu.Unlock()
-	if changed && lacking != nil {
-		s.log.Error("pruning waits", "error", lacking)
-	}
+	defer s.mu.Unlock()
+	changed, s.report.Earlier = e.Timeline != s.report.Earlier.Timeline, e
+	return changed
 }
 
 // sendReport omits what the leader's release does not know: the timeline, or the whole earlier cluster.

@@ -391,3 +391,17 @@ func TestLostRevocationIsRememberedAfterGap(t *testing.T) {
 		}
 	})
 }
+
+func TestLossIsReportedBeforeFirstBase(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		archiveWrites(t, lost, s, Options{}, 1)
+		c := newCluster("TWO")
+		s.setFault(func(name string) (bool, error) {
+			if strings.HasSuffix(name, ".base") && c.reported().Earlier.ClusterID != "ONE" {
+				t.Errorf("got the report %+v at the first base, want one about ONE", c.reported())
+			}
+			return true, nil
+		})
+		archiveWrites(t, c, s, Options{}, 1)
+	})
+}

@@ -30,6 +30,7 @@ const reportEvery = time.Minute
 type status struct {
 	log     *slog.Logger
 	changed chan struct{} // asks for a report
+	sending chan struct{} // full during a report, so that an older one cannot follow a newer one
 
 	verifiedAt time.Time   // of the last verification; belongs to reportTo
 	verified   atomic.Bool // that verification, which may have found or accepted a loss, still needs a survey
@@ -49,7 +50,8 @@ type status struct {
 
 func newStatus(o Options) *status {
 	return &status{
-		log: o.Logger, changed: make(chan struct{}, 1), failures: map[task]string{}, logged: map[task]time.Time{},
+		log: o.Logger, changed: make(chan struct{}, 1), sending: make(chan struct{}, 1),
+		failures: map[task]string{}, logged: map[task]time.Time{},
 		report: api.Archive{Name: o.Name},
 	}
 }
@@ -202,6 +204,12 @@ func (s *status) checkVerification(ctx context.Context, c Cluster) {
 }
 
 func (s *status) send(ctx context.Context, c Cluster) error {
+	select {
+	case s.sending <- struct{}{}:
+		defer func() { <-s.sending }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	s.mu.Lock()
 	report, started, cleared := s.report, s.refused || !s.until.IsZero(), s.cleared
 	failure := cmp.Or(report.Error, s.failures[taskSegments], s.failures[taskBases], s.failures[taskSurvey], s.failures[taskLog])
