@@ -362,7 +362,7 @@ func TestOnlyManualPruningDeletesLackingEntries(t *testing.T) {
 		time.Sleep(8 * day)
 		full := &versionedBucket{memoryStore: s}
 		full.quota.Store(int64(len(s.objects)))
-		if err := Run(t.Context(), c, full, Options{}); err == nil {
+		if stop := start(t, c, full, Options{}); stop() == nil {
 			t.Error("the archiver has made room")
 		}
 		wantState(t, s.open(), Target{Timeline: timeline}, lost, 6)
