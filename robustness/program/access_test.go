@@ -78,7 +78,7 @@ func (a *asker) onStream(t *testing.T, n *node, o mux.Operation) int {
 // Every node enforces the caller's permissions, for requests and streams, even right after they change.
 func TestEveryNodeEnforcesPermissions(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 3, steady...)
+	o := startOwn(t, 3)
 	for path, body := range map[string]string{
 		"/roles": `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`,
 		"/key":   `{"app/a":"1","other":"1"}`,

@@ -19,13 +19,13 @@ func TestAliasOfAMemberIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, "", 3, steady...)
+			c := startCluster(t, "", 3)
 			c.checkAliasIsRefused(pick(c))
 		})
 	}
 	t.Run("the only member", func(t *testing.T) {
 		t.Parallel()
-		c := startCluster(t, "", 1, steady...)
+		c := startCluster(t, "", 1)
 		c.checkAliasIsRefused(c.nodes[0])
 	})
 }

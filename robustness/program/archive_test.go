@@ -47,16 +47,7 @@ func startS3(t *testing.T) (query string) {
 			t.Cleanup(func() { _ = os.Remove("/tmp/seaweedfs-" + part + "-grpc-" + port + ".sock") })
 		}
 	}
-	server, err := launchProgram(weed, nil, "", []string{"HOME=" + dir}, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		server.kill()
-		if <-server.exited; t.Failed() {
-			t.Log(server.tail())
-		}
-	})
+	harness.Start(t, filepath.Join(harness.Dir(t), "weed.log"), "env", append([]string{"-i", "HOME=" + dir, weed}, args...)...)
 	s3, err := minio.New(addrs[0], &minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", MaxRetries: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -78,16 +69,16 @@ func (c *cluster) s3Command(secret string, args ...string) *process {
 // wantOutput waits for a command, and checks its exit code and a part of what it printed.
 func (p *process) wantOutput(t *testing.T, code int, want string) {
 	t.Helper()
-	if got := p.code(t); got != code || !strings.Contains(p.stdout.String()+p.stderr.String(), want) {
-		t.Fatalf("%v: got the exit code %d and\n%s\nwant %d and %q", p.cmd.Args[1:], got, p.tail(), code, want)
+	if got := p.Code(t); got != code || !strings.Contains(p.Printed(), want) {
+		t.Fatalf("%v: got the exit code %d and\n%s\nwant %d and %q", p.Cmd.Args[1:], got, p.Tail(), code, want)
 	}
 }
 
 func (p *process) awaitLog(t *testing.T, want string) {
 	t.Helper()
 	await(t, want, func() error {
-		if !strings.Contains(p.stderr.String(), want) {
-			return errors.New(p.tail())
+		if !strings.Contains(p.Stderr.String(), want) {
+			return errors.New(p.Tail())
 		}
 		return nil
 	})
@@ -113,8 +104,8 @@ func TestArchiveInS3(t *testing.T) {
 	awaitRange := func(want string) {
 		t.Helper()
 		await(t, "the range "+want, func() error {
-			if p := keyval("archive", "list", url); p.code(t) != 0 || !strings.Contains(p.stdout.String(), want) {
-				return errors.New(p.tail())
+			if p := keyval("archive", "list", url); p.Code(t) != 0 || !strings.Contains(p.Stdout.String(), want) {
+				return errors.New(p.Tail())
 			}
 			return nil
 		})
@@ -137,7 +128,7 @@ func TestArchiveInS3(t *testing.T) {
 	kill9(c.leader())
 	c.keyval("put", "k", "after the election")
 	awaitRange("r6 to r8")
-	archiver.kill()
+	archiver.Crash()
 	c.keyval("put", "k", "while the archiver was down")
 	archiver = as("writer", archiveRun...)
 	awaitRange("r6 to r9")
@@ -152,7 +143,7 @@ func TestArchiveInS3(t *testing.T) {
 	c.keyval("put", "last", "write")
 	awaitRange("r12 to r13")
 	kill9(c.running()...)
-	archiver.kill()
+	archiver.Crash()
 
 	c = startCluster(t, "wal", 1)
 	keyval("restore", "-archive", url, "-identity", key, "-at", "r11").wantOutput(t, 1, "does not have r11")

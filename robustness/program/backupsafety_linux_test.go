@@ -17,7 +17,7 @@ import (
 // A terminal translates line endings, which would corrupt a backup.
 func TestBackupToATerminalIsRefused(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	term := openTerminal(t, c)
 	for _, command := range []string{"backup", "debug"} {
 		term.types("$KEYVAL " + command + " -; echo $? is the code\n")
@@ -29,7 +29,7 @@ func TestBackupToATerminalIsRefused(t *testing.T) {
 // A message after the data would corrupt it.
 func TestBackupToDevStdout(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	for _, command := range []string{"backup", "debug"} {
 		r := runIn(t, c.dir, command, "-endpoints", c.nodes[0].haddr, "/dev/stdout")
 		if _, message, found := strings.Cut(r.stdout, "wrote /dev/stdout"); r.code != 0 || r.stdout == "" || found {
@@ -41,7 +41,7 @@ func TestBackupToDevStdout(t *testing.T) {
 // The newest backup is kept even if the clock was set back, so that its name sorts first.
 func TestNewestBackupIsKept(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	bin, backups := filepath.Join(c.dir, "bin"), filepath.Join(c.dir, "backups")
 	for _, dir := range []string{bin, backups} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
@@ -86,7 +86,7 @@ func TestNewestBackupIsKept(t *testing.T) {
 // and that advice works.
 func TestLoginAfterUsersAreRestored(t *testing.T) {
 	t.Parallel()
-	old, o := startOwn(t, 1, steady...), startOwn(t, 1, steady...)
+	old, o := startOwn(t, 1), startOwn(t, 1)
 	file := filepath.Join(o.dir, "backup")
 	old.logIn(old.nodes[0])
 	old.does(0, "", "backup", file)
@@ -125,7 +125,7 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 func TestCommandsSyncTheDirectory(t *testing.T) {
 	t.Parallel()
 	harness.NeedCommand(t, "strace", "strace", "true")
-	c := startCluster(t, "wal", 1, steady...)
+	c := startCluster(t, "wal", 1)
 	n := c.nodes[0]
 	n.put("user1", "batman")
 	check := func(args ...string) {
@@ -157,7 +157,7 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 // The parent of a symbolic link is not the directory that holds the link.
 func TestRestoreNamesTheSavedFile(t *testing.T) {
 	t.Parallel()
-	n, dir := startCluster(t, "wal", 1, steady...).nodes[0], t.TempDir()
+	n, dir := startCluster(t, "wal", 1).nodes[0], t.TempDir()
 	n.put("user1", "batman")
 	if err := os.Symlink(t.TempDir(), filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)

@@ -60,12 +60,9 @@ func TestNodeStartsAfterRefusedStart(t *testing.T) {
 		// Without -id and -log-store, the node uses the stored values.
 		kill9(n)
 		home := t.TempDir()
-		p, err := launch(home, []string{"HOME=" + home}, append(addrs, n.dir)...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := launch(t, home, []string{"HOME=" + home}, append(addrs, n.dir)...)
 		n.process = p
-		if err := p.awaitServing(); err != nil {
+		if err := p.awaitServing(t); err != nil {
 			t.Fatal(err)
 		}
 		c.awaitKey("user1", "batman", n)
@@ -110,11 +107,8 @@ func TestUnwritableDirectory(t *testing.T) {
 	t.Cleanup(func() { chmod(t, dir, 0o700) }) // so that it can be removed
 	untouched(t, dir)
 	for _, path := range []string{dir, filepath.Join(dir, "new")} {
-		p, err := launchAs(user, "/", []string{"HOME=/"}, errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t), path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		result{p.code(t), p.stdout.String(), p.stderr.String()}.expect(t, 1, dir, "permission denied", "another directory")
+		p := launchAs(t, user, binary, "/", []string{"HOME=/"}, errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t), path)
+		p.result(t).expect(t, 1, dir, "permission denied", "another directory")
 	}
 }
 
@@ -133,11 +127,8 @@ func TestDirectoryWithoutPermission(t *testing.T) {
 	for _, denied := range []string{dir, filepath.Join(dir, "log")} {
 		chmod(t, denied, 0)
 		for _, command := range [][]string{serve, {"log", "verify"}, {"log", "inspect"}, {"log", "migrate", "-to=pebble"}, {"recover"}} {
-			p, err := launchAs(user, "/", []string{"HOME=/"}, append(slices.Clone(command), dir)...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			result{p.code(t), p.stdout.String(), p.stderr.String()}.expect(t, 1, dir, "permission denied", "the user that runs keyval the owner")
+			p := launchAs(t, user, binary, "/", []string{"HOME=/"}, append(slices.Clone(command), dir)...)
+			p.result(t).expect(t, 1, dir, "permission denied", "the user that runs keyval the owner")
 		}
 		chmod(t, denied, 0o700)
 	}

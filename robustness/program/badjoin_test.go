@@ -18,7 +18,7 @@ import (
 
 func TestRefusedJoinsLeaveClusterUnchanged(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...) // the heartbeat timeout decides whether a member counts as alive
+		c := startCluster(t, store, 3) // the heartbeat timeout decides whether a member counts as alive
 		c.nodes[0].put("user1", "batman")
 		before := c.members(c.nodes...)
 		asked := c.follower()
@@ -51,7 +51,7 @@ func TestRefusedJoinsLeaveClusterUnchanged(t *testing.T) {
 // restarted without -join.
 func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...)
+		c := startCluster(t, store, 3)
 		c.nodes[0].put("user1", "batman")
 		left := c.follower()
 		kill9(others(c.nodes, left)...) // there is no quorum to admit anyone
@@ -70,7 +70,7 @@ func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 		if err := n.launch(errorsOnly); err != nil {
 			t.Fatal(err)
 		}
-		result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, "has not finished joining", "-join")
+		result{n.Code(t), n.Stdout.String(), n.Stderr.String()}.expect(t, 1, "has not finished joining", "-join")
 		c.startAll(others(c.nodes, left, n)...)
 		n.start("-join", left.haddr)
 		c.awaitKey("user1", "batman", n)
@@ -80,7 +80,7 @@ func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 // expectRefused waits for the node to exit, and checks that it reports a refused join.
 func (n *node) expectRefused(t *testing.T, words ...string) {
 	t.Helper()
-	result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, append(words, "refused the join")...)
+	result{n.Code(t), n.Stdout.String(), n.Stderr.String()}.expect(t, 1, append(words, "refused the join")...)
 }
 
 // checkSameMembers compares two member lists, ignoring roles and contact times.
@@ -105,7 +105,7 @@ func TestJoinOfUnreachableNodePreservesQuorum(t *testing.T) {
 	for size := 1; size <= 2; size++ {
 		t.Run(fmt.Sprint("of ", size), func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, "", size, steady...)
+			c := startCluster(t, "", size)
 			c.nodes[0].put("user1", "batman")
 			w := startWriting("key", c.nodes...)
 			// A real node that advertises the wrong address is refused too, and can join once that is
@@ -138,7 +138,7 @@ func TestJoinAtARaftAddress(t *testing.T) {
 	if err := n.launch(errorsOnly, "-join", founder.raddr); err != nil {
 		t.Fatal(err)
 	}
-	result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, "is not a keyval node", "Raft address")
+	result{n.Code(t), n.Stdout.String(), n.Stderr.String()}.expect(t, 1, "is not a keyval node", "Raft address")
 	c.members(founder)
 }
 

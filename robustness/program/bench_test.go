@@ -61,13 +61,9 @@ func TestBench(t *testing.T) {
 	}
 	// A flag overrides the environment, which may name a cluster in production.
 	dir := t.TempDir()
-	p, err := launch(dir, []string{"HOME=" + dir, "KEYVAL_ENDPOINTS=" + n.haddr}, "bench", "-o=json", "-nodes=1", "-turns=1", "-duration=1s", "-keys=100")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(p.kill)
-	if code := p.code(t); code != 0 || strings.Contains(p.stdout.String(), n.haddr) {
-		t.Errorf("bench -nodes with KEYVAL_ENDPOINTS: exit code %d and %s%s, want a temporary cluster", code, p.stdout.String(), p.stderr.String())
+	p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_ENDPOINTS=" + n.haddr}, "bench", "-o=json", "-nodes=1", "-turns=1", "-duration=1s", "-keys=100")
+	if code := p.Code(t); code != 0 || strings.Contains(p.Stdout.String(), n.haddr) {
+		t.Errorf("bench -nodes with KEYVAL_ENDPOINTS: exit code %d and %s%s, want a temporary cluster", code, p.Stdout.String(), p.Stderr.String())
 	}
 	for _, args := range [][]string{{"-nodes=3,"}, {"-nodes=3,10"}, {"-nodes=3,5", "-compare", n.haddr}} {
 		if r := run(t, append([]string{"bench"}, args...)...); r.code != 2 || !strings.Contains(r.stderr, "-nodes") {
@@ -81,7 +77,7 @@ func TestBench(t *testing.T) {
 
 func TestBenchOverHTTPS(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
 	for _, client := range []string{"go", "http"} {

@@ -71,14 +71,14 @@ func (e unansweredError) Final() error {
 	if e.asked.process == nil {
 		return fmt.Errorf("%s was never started", e.asked.id)
 	}
-	if e.asked.running() {
+	if e.asked.Running() {
 		return nil
 	}
 	last := ""
-	if lines := append(e.asked.stdout.lines(), e.asked.stderr.lines()...); len(lines) > 0 {
+	if lines := append(e.asked.Stdout.Lines(), e.asked.Stderr.Lines()...); len(lines) > 0 {
 		last = lines[len(lines)-1]
 	}
-	return fmt.Errorf("%s cannot answer because its process has exited (%v); its last line is: %s", e.asked.id, e.asked.cmd.ProcessState, last)
+	return fmt.Errorf("%s cannot answer because its process has exited (%v); its last line is: %s", e.asked.id, e.asked.Cmd.ProcessState, last)
 }
 
 // ask is like do, but fails the test if there is no response.
@@ -278,25 +278,17 @@ func (c *cluster) commandWith(env []string, args ...string) *process {
 	for _, n := range c.nodes {
 		endpoints = append(endpoints, n.haddr)
 	}
-	p, err := launch(c.dir, append(env, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+strings.Join(endpoints, ",")), args...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
-	return p
+	return launch(c.t, c.dir, append(env, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+strings.Join(endpoints, ",")), args...)
 }
 
 // keyval runs a client command, which must succeed, and returns its output.
 func (c *cluster) keyval(args ...string) string {
 	c.t.Helper()
 	p := c.command(slices.Insert(args, 1, "-timeout="+patience.String())...)
-	if code := p.code(c.t); code != 0 {
-		c.t.Fatalf("keyval %s exited with %d: %s", strings.Join(args, " "), code, p.stderr.String())
+	if code := p.Code(c.t); code != 0 {
+		c.t.Fatalf("keyval %s exited with %d: %s", strings.Join(args, " "), code, p.Stderr.String())
 	}
-	return p.stdout.String()
+	return p.Stdout.String()
 }
 
 // oldCommand runs a command of an earlier release, which must succeed.

@@ -30,7 +30,7 @@ func dialEtcdWithTLS(t *testing.T, n *node, conf *tls.Config) *grpc.ClientConn {
 // Idle watches of both APIs end when the CA of their clients is no longer trusted.
 func TestClientCAIsReplaced(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -67,7 +67,7 @@ func TestClientCAIsReplaced(t *testing.T) {
 
 func TestGRPCClientIsToldToUseCertificate(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
 	_, err := pb.NewKVClient(dialEtcdWithTLS(t, n, &tls.Config{RootCAs: s.tls.RootCAs})).Range(t.Context(), &pb.RangeRequest{Key: []byte("k")})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,20 +28,18 @@ var fast = func() []string {
 	return harness.Timeouts(300 * time.Millisecond)
 }()
 
-// steady are the default timeouts.
-var steady = harness.Timeouts(harness.ElectionTimeout)
-
 // A cluster is the nodes of one test, which are killed when it ends.
 type cluster struct {
-	t        *testing.T
-	dir      string
-	store    string
-	timeouts []string               // nil for the program's own defaults
-	flags    []string               // flags for every node
-	program  string                 // what the nodes run; empty for the binary under test
-	line     func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
-	nodes    []*node
-	http     *http.Client
+	t         *testing.T // a subtest may replace it for a time
+	owner     *testing.T // whose end frees the processes and addresses
+	dir, logs string
+	store     string
+	timeouts  []string               // nil for the program's own defaults
+	flags     []string               // flags for every node
+	program   string                 // what the nodes run; empty for the binary under test
+	line      func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
+	nodes     []*node
+	http      *http.Client
 }
 
 // A node is a command line and the process most recently started from it.
@@ -59,13 +58,14 @@ type node struct {
 
 // newCluster returns a cluster without nodes.
 func newCluster(t *testing.T, store string, flags ...string) *cluster {
-	// The directory is created first, so that it is removed after the processes have exited.
-	c := &cluster{t: t, dir: t.TempDir(), store: store, timeouts: steady, flags: flags, http: &http.Client{
+	// The directories are created first, so that they are removed after the processes have exited.
+	c := &cluster{t: t, owner: t, dir: t.TempDir(), logs: harness.Dir(t), store: store, timeouts: harness.Timeouts(harness.ElectionTimeout), flags: flags}
+	c.http = &http.Client{
 		Transport:     &http.Transport{MaxIdleConnsPerHost: 64},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       patience,
-	}}
-	t.Cleanup(c.end)
+	}
+	t.Cleanup(c.http.CloseIdleConnections)
 	return c
 }
 
@@ -83,51 +83,12 @@ func startCluster(t *testing.T, store string, n int, flags ...string) *cluster {
 	return c
 }
 
-func (c *cluster) end() {
-	for _, n := range c.nodes {
-		if n.process != nil {
-			n.kill()
-			<-n.exited
-		}
-		for _, p := range n.processes() {
-			p.checkRaces(c.t)
-		}
-	}
-	c.http.CloseIdleConnections()
-	if c.t.Failed() {
-		c.showLogs()
-	}
-}
-
 // processes returns all processes that the node has started, oldest first.
 func (n *node) processes() []*process {
 	if n.process == nil {
 		return n.earlier
 	}
 	return append(slices.Clone(n.earlier), n.process)
-}
-
-// showLogs logs the end of each node's output, and saves the full output in files.
-func (c *cluster) showLogs() {
-	c.t.Helper()
-	dir, err := os.MkdirTemp("", "keyval-logs-")
-	if err != nil {
-		c.t.Error(err)
-		return
-	}
-	for _, n := range c.nodes {
-		var whole strings.Builder
-		for _, p := range n.processes() {
-			fmt.Fprintf(&whole, "%s\n%s%sended: %v\n\n", p.cmd, &p.stdout, &p.stderr, p.cmd.ProcessState)
-		}
-		if err := os.WriteFile(filepath.Join(dir, n.id+".log"), []byte(whole.String()), 0o600); err != nil {
-			c.t.Error(err)
-		}
-		if n.process != nil {
-			c.t.Logf("last output of %s (%v):\n%s", n.id, n.cmd.ProcessState, n.tail())
-		}
-	}
-	c.t.Logf("the nodes' full output is in %s", dir)
 }
 
 // node adds a node without starting it.
@@ -140,7 +101,7 @@ func (c *cluster) node(flags ...string) *node {
 	}
 	n := &node{
 		c: c, id: id, dir: filepath.Join(home, "data"),
-		haddr: freeAddr(c.t), raddr: freeAddr(c.t), flags: flags,
+		haddr: freeAddr(c.owner), raddr: freeAddr(c.owner), flags: flags,
 	}
 	c.nodes = append(c.nodes, n)
 	return n
@@ -192,7 +153,7 @@ func (n *node) tryStart(extra ...string) error {
 		if err := n.launch(extra...); err != nil {
 			return err
 		}
-		err := n.awaitServing()
+		err := n.awaitServing(n.c.t)
 		// Another test may be probing whether the port is free.
 		if err == nil || try == tries || !strings.Contains(err.Error(), "address already in use") {
 			return err
@@ -204,10 +165,11 @@ func (n *node) tryStart(extra ...string) error {
 // launch starts the node without waiting for it to serve.
 func (n *node) launch(extra ...string) error {
 	home := filepath.Dir(n.dir)
-	p, err := launchProgram(cmp.Or(n.program, n.c.program, binary), dieWithParent(), home, append([]string{"HOME=" + home, "TMPDIR=" + home}, n.env...), n.args(extra...)...)
+	cmd := newCommand(cmp.Or(n.program, n.c.program, binary), home, append([]string{"HOME=" + home, "TMPDIR=" + home}, n.env...), n.args(extra...)...)
+	p, err := harness.Launch(n.c.owner, filepath.Join(n.c.logs, n.id+".log"), cmd)
 	if err == nil {
 		n.earlier = n.processes()
-		n.process = p
+		n.process = &process{p}
 	}
 	return err
 }
@@ -229,24 +191,24 @@ func (c *cluster) startAll(nodes ...*node) {
 // kill9 kills the nodes simultaneously, and waits until they have exited.
 func kill9(nodes ...*node) {
 	for _, n := range nodes {
-		n.kill()
+		n.Crash()
 	}
 	for _, n := range nodes {
-		<-n.exited
+		<-n.Exited
 	}
 }
 
 // term sends SIGTERM and returns the exit code.
 func (n *node) term() int {
 	n.c.t.Helper()
-	n.terminate(n.c.t)
-	return n.code(n.c.t)
+	n.Signal(n.c.t, syscall.SIGTERM)
+	return n.Code(n.c.t)
 }
 
 // running returns the nodes whose processes are running.
 func (c *cluster) running() []*node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool {
-		return n.process == nil || !n.process.running()
+		return n.process == nil || !n.process.Running()
 	})
 }
 
@@ -389,7 +351,7 @@ func (c *cluster) begin(nodes ...*node) {
 func (c *cluster) oneCluster() (id string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		err := n.awaitServing()
+		err := n.awaitServing(n.c.t)
 		if err != nil && strings.Contains(err.Error(), "address already in use") { // as in tryStart
 			err = n.tryStart()
 		}

@@ -57,8 +57,8 @@ func testCommandLine(t *testing.T, c *cluster) {
 		t.Errorf("got %q, want %q", got, binary)
 	}
 	status := c.command("status", "-timeout="+patience.String())
-	code, lines := status.code(t), status.stdout.lines()
-	if all := status.stdout.String() + status.stderr.String(); code != 1 || strings.Count(all, lost.haddr) != 1 || len(lines) != 3 {
+	code, lines := status.Code(t), status.Stdout.Lines()
+	if all := status.Printed(); code != 1 || strings.Count(all, lost.haddr) != 1 || len(lines) != 3 {
 		t.Errorf("status exited with %d, want 1, three lines, and %s named once:\n%s", code, lost.haddr, all)
 	}
 
@@ -95,8 +95,8 @@ func testCommandLine(t *testing.T, c *cluster) {
 
 	await(t, "the removal of "+lost.id, func() error { // under load the remaining follower may appear dead too
 		p := c.command("members", "-remove", lost.id)
-		if p.code(t) != 0 && !strings.Contains(p.stderr.String(), "no member has the id") {
-			return errors.New(p.stderr.String())
+		if p.Code(t) != 0 && !strings.Contains(p.Stderr.String(), "no member has the id") {
+			return errors.New(p.Stderr.String())
 		}
 		return nil
 	})
@@ -106,16 +106,16 @@ func testCommandLine(t *testing.T, c *cluster) {
 
 	const changes = keys + 1 + keys + 1 + 2*(keys+1)
 	await(t, "all changes", func() error {
-		if n := len(watch.stdout.lines()); n < changes {
-			return cmp.Or(watch.ended(), fmt.Errorf("the watch has printed %d of %d: %s", n, changes, watch.stderr.String()))
+		if n := len(watch.Stdout.Lines()); n < changes {
+			return cmp.Or(watch.Ended(), fmt.Errorf("the watch has printed %d of %d: %s", n, changes, watch.Stderr.String()))
 		}
 		return nil
 	})
-	if err := watch.cmd.Process.Signal(syscall.SIGINT); err != nil {
+	if err := watch.Cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	if code := watch.code(t); code != 0 || watch.stderr.String() != "" || len(watch.stdout.lines()) != changes {
-		t.Errorf("the watch exited with %d after %d changes, want %d: %s", code, len(watch.stdout.lines()), changes, watch.stderr.String())
+	if code := watch.Code(t); code != 0 || watch.Stderr.String() != "" || len(watch.Stdout.Lines()) != changes {
+		t.Errorf("the watch exited with %d after %d changes, want %d: %s", code, len(watch.Stdout.Lines()), changes, watch.Stderr.String())
 	}
 }
 

@@ -56,8 +56,8 @@ func etcdContents(ctx context.Context, n *node) (text string) {
 	n.c.t.Helper()
 	conn := dialEtcd(n)
 	await(n.c.t, "the keys of "+n.id, func() error {
-		if !n.running() {
-			return harness.Final(n.ended())
+		if !n.Running() {
+			return harness.Final(n.Ended())
 		}
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
@@ -208,7 +208,7 @@ func TestStartsOnKilledEtcd(t *testing.T) {
 
 	n.program = etcd
 	c.begin(n)
-	if code := n.code(t); code == 0 {
+	if code := n.Code(t); code == 0 {
 		t.Error("etcd accepts keyval's directory")
 	}
 	replaceEtcd(n)
@@ -220,8 +220,8 @@ func etcdLogin(n *node, user string) context.Context {
 	n.c.t.Helper()
 	conn, token := dialEtcd(n), ""
 	await(n.c.t, "a login", func() error {
-		if !n.running() {
-			return harness.Final(n.ended())
+		if !n.Running() {
+			return harness.Final(n.Ended())
 		}
 		conn.ResetConnectBackoff()
 		r, err := pb.NewAuthClient(conn).Authenticate(n.c.t.Context(), &pb.AuthenticateRequest{Name: user, Password: user})
@@ -311,12 +311,12 @@ func TestStartsOnEtcdCluster(t *testing.T) {
 	kill9(first)
 	before := fileSizes(t, first.dir)
 	replaceEtcd(first)
-	if code := first.code(t); code != 1 || !strings.Contains(first.tail(), "etcd still runs") || fileSizes(t, first.dir) != before {
+	if code := first.Code(t); code != 1 || !strings.Contains(first.Tail(), "etcd still runs") || fileSizes(t, first.dir) != before {
 		t.Fatalf("beside etcd, keyval exited with %d, and left\n%sof\n%s", code, fileSizes(t, first.dir), before)
 	}
 	first.flags = []string{"--force-new-cluster"}
 	c.begin(first)
-	if code := first.code(t); code != 1 || fileSizes(t, first.dir) != before {
+	if code := first.Code(t); code != 1 || fileSizes(t, first.dir) != before {
 		t.Fatalf("beside etcd, and with --force-new-cluster, keyval exited with %d", code)
 	}
 	etcdContents(ctx, rest[0])

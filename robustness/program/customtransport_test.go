@@ -62,7 +62,7 @@ func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
 			if err := n.launch("-transport=ignores-tls"); err != nil {
 				t.Fatal(err)
 			}
-			if code, said := n.code(t), n.stderr.String(); code != 2 || !strings.Contains(said, "it must use the Config.TLS") || strings.Contains(said, claimsEncryption) {
+			if code, said := n.Code(t), n.Stderr.String(); code != 2 || !strings.Contains(said, "it must use the Config.TLS") || strings.Contains(said, claimsEncryption) {
 				t.Errorf("got exit code %d, want 2 with advice and no claim of encryption:\n%s", code, said)
 			}
 			if files, _ := os.ReadDir(n.dir); len(files) > 0 {
@@ -92,8 +92,8 @@ func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 		if err := n.getJSON("/encryption", &e); err != nil || e.Goal != api.EncryptionOff || e.Change != 0 {
 			t.Errorf("%s reports %+v, %v, want no change", n.id, e, err)
 		}
-		if _, err := os.Stat(n.security()); !os.IsNotExist(err) || strings.Contains(n.stderr.String(), claimsEncryption) {
-			t.Errorf("%s has certificates (%v), or claims encryption:\n%s", n.id, err, n.tail())
+		if _, err := os.Stat(n.security()); !os.IsNotExist(err) || strings.Contains(n.Stderr.String(), claimsEncryption) {
+			t.Errorf("%s has certificates (%v), or claims encryption:\n%s", n.id, err, n.Tail())
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestClusterOnSharedPortIsSecured(t *testing.T) {
 	last := c.join(first)
 	way := newTurnable(c)
 	c.secure("-prepare")
-	if said := last.stderr.String(); strings.Contains(said, claimsEncryption) {
+	if said := last.Stderr.String(); strings.Contains(said, claimsEncryption) {
 		t.Errorf("a node that accepts plain text claims encryption:\n%s", said)
 	}
 	c.secure("-yes")
@@ -121,7 +121,7 @@ func TestClusterOnSharedPortIsSecured(t *testing.T) {
 	last.put("user1", "batman")
 	c.awaitKey("user1", "batman", c.nodes...)
 	for _, n := range c.nodes {
-		if said := n.stderr.String(); !strings.Contains(said, claimsEncryption) || strings.Contains(said, claimsEncryption+", but") {
+		if said := n.Stderr.String(); !strings.Contains(said, claimsEncryption) || strings.Contains(said, claimsEncryption+", but") {
 			t.Errorf("%s does not report full encryption:\n%s", n.id, said)
 		}
 	}
@@ -138,8 +138,8 @@ func TestDoctorListsWhatBackendsLack(t *testing.T) {
 		c.program = faultyStores(t)
 		n := c.found("-auto-rejoin")
 		got := run(t, "doctor", "-endpoints", n.haddr).stdout
-		if warns := strings.Contains(n.stderr.String(), "checks Config.ClusterID"); warns == strings.Contains(flags, "grpc") {
-			t.Errorf("%s: want a warning about cluster ids only for a custom transport, got:\n%s", flags, n.tail())
+		if warns := strings.Contains(n.Stderr.String(), "checks Config.ClusterID"); warns == strings.Contains(flags, "grpc") {
+			t.Errorf("%s: want a warning about cluster ids only for a custom transport, got:\n%s", flags, n.Tail())
 		}
 		for _, word := range append(want, "checked node") {
 			if !strings.Contains(got, word) || strings.Count(got, "(backend)") != len(want) {

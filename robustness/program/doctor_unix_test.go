@@ -76,8 +76,8 @@ func TestDoctor(t *testing.T) {
 	if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].haddr); !slices.Contains(found, "no-answer node1") || strings.Contains(fmt.Sprint(found), "unreachable") {
 		t.Errorf("right after the kill, got %q, want no-answer node1 and no network problems", found)
 	}
-	c.nodes[2].signal(t, syscall.SIGSTOP)
-	defer c.nodes[2].signal(t, syscall.SIGCONT)
+	c.nodes[2].Signal(t, syscall.SIGSTOP)
+	defer c.nodes[2].Signal(t, syscall.SIGCONT)
 	await(t, "the end of the leader's term", func() error {
 		s, err := c.nodes[0].status()
 		if err == nil && s.Leader != nil {
@@ -108,7 +108,7 @@ func TestDoctor(t *testing.T) {
 // A member's directory names the cluster to check, and where its nodes are.
 func TestDoctorChecksTheClusterOfTheDirectory(t *testing.T) {
 	t.Parallel()
-	c, other := startCluster(t, "", 2, steady...), startCluster(t, "", 1, steady...).nodes[0]
+	c, other := startCluster(t, "", 2), startCluster(t, "", 1).nodes[0]
 	n, id := c.nodes[1], c.nodes[1].mustStatus().ClusterID
 	await(t, "the node to record its peers", func() error {
 		b, err := os.ReadFile(datadir.PeersFile(n.dir))
@@ -133,7 +133,7 @@ func TestDoctorChecksTheClusterOfTheDirectory(t *testing.T) {
 func TestDebugArchiveHasNoSecrets(t *testing.T) {
 	t.Parallel()
 	profiles := freeAddr(t)
-	o := newOwnCluster(t, steady...)
+	o := newOwnCluster(t)
 	n := o.node("-metrics-addr=" + profiles)
 	n.start("-secure")
 	o.login(n)

@@ -21,7 +21,7 @@ import (
 func (n *node) awaitRenewed(times int) {
 	n.c.t.Helper()
 	await(n.c.t, "new certificates at "+n.id, func() error {
-		if got := strings.Count(n.stderr.String(), "new certificates are in use"); got != times {
+		if got := strings.Count(n.Stderr.String(), "new certificates are in use"); got != times {
 			return fmt.Errorf("it loaded new certificates %d times, want %d", got, times)
 		}
 		return nil
@@ -33,7 +33,7 @@ func (n *node) awaitRenewed(times int) {
 func TestCertificatesAreRenewedWithoutDowntime(t *testing.T) {
 	t.Parallel()
 	before, after := newAuthority(t), newAuthority(t)
-	c := newCluster(t, "", append([]string{"-transport=tls", "-raft-ca=ca.crt", "-raft-cert=node.crt", "-raft-key=node.key"}, steady...)...)
+	c := newCluster(t, "", "-transport=tls", "-raft-ca=ca.crt", "-raft-cert=node.crt", "-raft-key=node.key")
 	for range 3 {
 		n := c.node()
 		cert, key := before.issue(t, n)
@@ -131,7 +131,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 		t.Errorf("%s answered an untrusted peer with %d bytes", n.id, got)
 	}
 	await(t, "the refusal in the log of "+n.id, func() error {
-		for _, line := range n.stderr.lines() {
+		for _, line := range n.Stderr.Lines() {
 			if strings.Contains(line, "refused a connection") && strings.Contains(line, conn.LocalAddr().String()) && strings.Contains(line, "unknown authority") {
 				return nil
 			}
@@ -143,7 +143,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 // Nodes can bootstrap a cluster over HTTPS.
 func TestClusterFormsOverHTTPS(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	var all []string
 	for range 3 {
 		all = append(all, s.node(t).haddr)
@@ -158,7 +158,7 @@ func TestClusterFormsOverHTTPS(t *testing.T) {
 // Browsers use HTTP/2, in which one connection carries many requests.
 func TestHTTP2(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
 	n.put("user1", "batman")
@@ -196,7 +196,7 @@ func TestHTTP2(t *testing.T) {
 // A client finds the leader from the response of a follower that rejects writes.
 func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	s.start(t, "-forward=reject")
 	kv, err := client.New([]string{"https://" + s.follower().haddr}, client.Options{TLS: s.tls, Timeout: patience})
 	if err != nil {
@@ -211,7 +211,7 @@ func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 // A client that connects the wrong way learns how to connect, and nothing else.
 func TestSecuredNodeRejectsUntrustedClients(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
 	n.put("user1", "batman")
@@ -253,10 +253,10 @@ func TestSecuredNodeRejectsUntrustedClients(t *testing.T) {
 // Either all nodes of a cluster serve HTTPS, or none does.
 func TestPlainNodeCannotJoinSecuredCluster(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	n := s.node(t)
 	n.start()
-	plain := newCluster(t, "", steady...).node()
+	plain := newCluster(t, "").node()
 	if err := plain.launch(errorsOnly, "-join", n.haddr); err != nil {
 		t.Fatal(err)
 	}

@@ -71,8 +71,8 @@ func (c *cluster) foundAlone() *node {
 func (n *node) awaitLogged(text string) {
 	n.c.t.Helper()
 	await(n.c.t, n.id+" to log "+text, func() error {
-		if !strings.Contains(n.stderr.String(), text) {
-			return fmt.Errorf("it logged:\n%s", n.tail())
+		if !strings.Contains(n.Stderr.String(), text) {
+			return fmt.Errorf("it logged:\n%s", n.Tail())
 		}
 		return nil
 	})
@@ -93,12 +93,12 @@ func TestEmptiedFirstMember(t *testing.T) {
 	first.start()
 	c.startAll(rest...)
 	for range 2 {
-		if code := first.code(t); code != 1 || !strings.Contains(first.stderr.String(), "run keyval rejoin ") {
-			t.Fatalf("got the exit code %d, want 1 and a remedy:\n%s", code, first.tail())
+		if code := first.Code(t); code != 1 || !strings.Contains(first.Stderr.String(), "run keyval rejoin ") {
+			t.Fatalf("got the exit code %d, want 1 and a remedy:\n%s", code, first.Tail())
 		}
 		c.begin(first)
 	}
-	first.code(t)
+	first.Code(t)
 
 	// With an empty directory it hears their call, unless the machine is too busy. It then stops again.
 	await(t, "the first member to return", func() error {
@@ -106,8 +106,8 @@ func TestEmptiedFirstMember(t *testing.T) {
 		if err := first.tryStart(); err != nil {
 			return fmt.Errorf("%v", err) // not final
 		}
-		if !strings.Contains(first.stderr.String(), "joined the cluster") {
-			return fmt.Errorf("it founded a cluster, and exited with %d", first.code(t))
+		if !strings.Contains(first.Stderr.String(), "joined the cluster") {
+			return fmt.Errorf("it founded a cluster, and exited with %d", first.Code(t))
 		}
 		return nil
 	})
@@ -131,10 +131,10 @@ func TestContestedClusterCanBeKept(t *testing.T) {
 	first.start()
 	first.put("k", "new")
 	c.begin(second)
-	first.code(t)
-	file := regexp.MustCompile(`delete (\S+contested)`).FindStringSubmatch(first.stderr.String())
+	first.Code(t)
+	file := regexp.MustCompile(`delete (\S+contested)`).FindStringSubmatch(first.Stderr.String())
 	if file == nil {
-		t.Fatalf("the error names no file:\n%s", first.tail())
+		t.Fatalf("the error names no file:\n%s", first.Tail())
 	}
 	if err := os.Remove(file[1]); err != nil {
 		t.Fatal(err)
@@ -161,7 +161,7 @@ func TestLogsWhetherStillAMember(t *testing.T) {
 	first.remove(n, "")
 	c.begin(n)
 	n.awaitLogged(removed)
-	if strings.Contains(n.stderr.String(), connected) {
+	if strings.Contains(n.Stderr.String(), connected) {
 		t.Errorf("a removed member logged %q", connected)
 	}
 }

@@ -176,7 +176,7 @@ func (m *mixin) observe(f func()) (all []promSeries) {
 	after := m.scrape()
 	scale := float64(sampleEvery) / float64(time.Since(began))
 	for _, n := range m.nodes {
-		up := map[bool]int{true: 1}[n.running()]
+		up := map[bool]int{true: 1}[n.Running()]
 		all = append(all, promSeries{fmt.Sprintf(`up{job="etcd",instance=%q}`, n.id), fmt.Sprintf("%d+0x%d", up, samples)})
 	}
 	for name, value := range after {

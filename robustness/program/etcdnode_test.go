@@ -105,7 +105,7 @@ func TestEtcdFlagsInSecuredCluster(t *testing.T) {
 	c.begin(c.nodes...)
 	clusters := map[string]bool{}
 	for _, n := range c.nodes {
-		if err := n.awaitServing(); err != nil {
+		if err := n.awaitServing(n.c.t); err != nil {
 			t.Fatal(err)
 		}
 		marker, err := os.ReadFile(filepath.Join(n.dir, "member", "keyval", "keyval.json"))

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -118,14 +119,13 @@ func TestEventSourceSurvivesRestarts(t *testing.T) {
 		}
 	}
 	await(api.EventPut, `"value":"0"`)
-	n.terminate(t)
-	<-n.exited
+	n.Signal(t, syscall.SIGTERM)
+	<-n.Exited
 	other.put("a", "1")
 	n.start()
 	await(api.EventPut, `"value":"1"`)
 	for _, each := range c.nodes {
-		each.kill()
-		<-each.exited
+		each.Kill()
 	}
 	n.start() // without the others, it has no leader
 	await(api.EventError, `"status":503`)

@@ -111,8 +111,8 @@ func TestImportRejectsInvalidFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := c.command(tt.command, file)
-			if code := p.code(t); code != 2 || !strings.Contains(p.stderr.String(), tt.want) {
-				t.Errorf("it exited with %d, want 2 and %q: %s", code, tt.want, p.stderr.String())
+			if code := p.Code(t); code != 2 || !strings.Contains(p.Stderr.String(), tt.want) {
+				t.Errorf("it exited with %d, want 2 and %q: %s", code, tt.want, p.Stderr.String())
 			}
 			if got := c.keyval("export"); got != "" {
 				t.Errorf("%d keys were stored", strings.Count(got, "\n"))

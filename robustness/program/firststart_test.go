@@ -67,7 +67,7 @@ func (n *node) killAndRestart(write int) (killed bool) {
 	t.Helper()
 	n.program = faultyStores(t)
 	err := n.tryStart(fmt.Sprint("-log-store=dying:", write))
-	if killed = err != nil; killed && n.code(t) != 137 {
+	if killed = err != nil; killed && n.Code(t) != 137 {
 		t.Fatalf("%s did not end at write %d: %v", n.id, write, err)
 	}
 	kill9(n)

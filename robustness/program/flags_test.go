@@ -12,7 +12,7 @@ import (
 // and replication.
 func TestWildcardAddresses(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", steady...)
+	c := newCluster(t, "")
 	for i := range 3 {
 		n := c.node()
 		var everyHTTP, everyRaft string
@@ -67,7 +67,7 @@ func TestDefaultID(t *testing.T) {
 
 func TestNodesWithoutALogCache(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, append([]string{"-log-cache=0"}, steady...)...)
+		c := startCluster(t, store, 3, "-log-cache=0")
 		w := startWriting("key", c.nodes...)
 		w.awaitMore(t, 50)
 		away := c.follower()
@@ -93,7 +93,7 @@ func TestJSONLog(t *testing.T) {
 			t.Errorf("%s ended with %d", n.id, code)
 		}
 		seen := make(map[string]bool)
-		for _, line := range n.stderr.lines() {
+		for _, line := range n.Stderr.Lines() {
 			var event struct{ Time, Level, Msg, From string }
 			if err := json.Unmarshal([]byte(line), &event); err != nil || event.Time == "" || event.Level == "" || event.Msg == "" {
 				t.Errorf("%s: %v in the line %s", n.id, err, line)

@@ -10,7 +10,7 @@ import (
 
 func TestFollowersObeyForwardFlag(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", steady...)
+	c := newCluster(t, "")
 	c.found("-forward=reject")
 	c.join(c.nodes[0], "-forward=redirect")
 	c.join(c.nodes[1], "-forward=proxy") // through a follower, which forwards a join in every mode
@@ -56,7 +56,7 @@ func (a answer) names(leader *node, status int) error {
 
 func TestJoinThroughFollower(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...)
+		c := startCluster(t, store, 3)
 		c.nodes[0].put("user1", "batman")
 		c.join(c.follower())
 		c.members(c.nodes...)

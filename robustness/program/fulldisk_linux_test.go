@@ -72,13 +72,13 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 				} else {
 					delete(acked, key)
 				}
-				if !strings.Contains(full.stdout.String(), "ended with") {
+				if !strings.Contains(full.Stdout.String(), "ended with") {
 					return fmt.Errorf("it serves on after %d writes", writes)
 				}
 				return nil
 			})
-			if said := full.stdout.String(); strings.Contains(said, "ended with 2") {
-				t.Fatalf("systemd would not start it again:\n%s", full.tail())
+			if said := full.Stdout.String(); strings.Contains(said, "ended with 2") {
+				t.Fatalf("systemd would not start it again:\n%s", full.Tail())
 			}
 			full.awaitReady()
 			c.awaitKeys(acked, c.nodes...)

@@ -47,7 +47,7 @@ func (n *node) mustAsk(method, path, body string) string {
 // the same history, even after a crash.
 func TestHistoryOfASecuredCluster(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 3, steady...)
+	o := startOwn(t, 3)
 	follower := o.follower()
 	follower.mustAsk("POST", "/roles", `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`)
 	follower.mustAsk("POST", "/users", `{"name":"anna","roles":["app"]}`)
@@ -142,7 +142,7 @@ func origins(t *testing.T, body string) (all []string) {
 func TestRevertOfManyKeys(t *testing.T) {
 	t.Parallel()
 	const keys, perWrite = 100_000, 20_000
-	c := startCluster(t, "", 3, steady...)
+	c := startCluster(t, "", 3)
 	for from := 0; from < keys; from += perWrite {
 		batch := map[string]string{}
 		for i := from; i < from+perWrite; i++ {
@@ -174,7 +174,7 @@ func (c *cluster) expectNoHistory() {
 		}
 	}
 	for _, p := range running {
-		result{p.code(c.t), p.stdout.String(), p.stderr.String()}.expect(c.t, 1, "older release", "upgrade all nodes")
+		result{p.Code(c.t), p.Stdout.String(), p.Stderr.String()}.expect(c.t, 1, "older release", "upgrade all nodes")
 	}
 }
 
@@ -193,7 +193,7 @@ func (c *cluster) expectHistorySince(ctx context.Context, upgraded time.Time) {
 // The history shows a restore, and rejects times that the restore discarded.
 func TestHistoryAcrossARestore(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	keyval := o.loginAt(o.leader(), o.asker("root"))
 	for _, step := range []struct {
 		line string

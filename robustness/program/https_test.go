@@ -77,7 +77,7 @@ func (s *securedCluster) start(t *testing.T, flags ...string) {
 // All requests, from nodes and from clients, use HTTPS.
 func TestClusterOverHTTPS(t *testing.T) {
 	t.Parallel()
-	s := newSecuredCluster(t, steady...)
+	s := newSecuredCluster(t)
 	s.start(t)
 	follower := s.follower()
 	follower.put("user1", "batman") // forwarded to the leader

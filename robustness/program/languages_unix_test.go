@@ -11,7 +11,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -78,7 +77,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 	for range 3 {
 		updates = append(updates, l.start(c, "update", endpoints...))
 	}
-	leader.signal(t, fault)
+	leader.Signal(t, fault)
 	defer kill9(leader)
 	var numbers []int
 	for _, update := range updates {
@@ -94,7 +93,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 		t.Fatal(err)
 	}
 	await(t, "a warning that names the key", func() error {
-		if got := reload.stderr.String(); !strings.Contains(got, "shop/image") {
+		if got := reload.Stderr.String(); !strings.Contains(got, "shop/image") {
 			return fmt.Errorf("got %q", got)
 		}
 		return nil
@@ -103,7 +102,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 	if _, err := recipes.TryAcquire(t.Context(), kv, "report", recipes.Options{}); !errors.Is(err, recipes.ErrHeld) {
 		t.Errorf("the Go client got %v, want %v", err, recipes.ErrHeld)
 	}
-	if got := waiter.stdout.String(); got != "" {
+	if got := waiter.Stdout.String(); got != "" {
 		t.Fatalf("the waiter printed %q while the lock was held", got)
 	}
 	holder.finish(t, "done")
@@ -189,21 +188,13 @@ type script struct {
 
 func (l language) start(c *cluster, name string, endpoints ...string) *script {
 	c.t.Helper()
-	cmd := exec.Command(l.interpreter, name+l.extension)
-	cmd.Dir, cmd.SysProcAttr = c.dir, dieWithParent()
-	cmd.Env = append(os.Environ(), "KEYVAL_TOKEN=", "KEYVAL_ENDPOINTS="+strings.Join(endpoints, ","))
+	cmd := harness.Command(l.interpreter, name+l.extension)
+	cmd.Dir, cmd.Env = c.dir, harness.Env("KEYVAL_ENDPOINTS="+strings.Join(endpoints, ","))
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	p, err := startProcess(cmd)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
+	p := startProcess(c.t, cmd)
 	return &script{p, stdin}
 }
 
@@ -212,9 +203,9 @@ func (s *script) awaitOutput(t *testing.T, pattern string) (number int) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
 	await(t, "the output "+pattern, func() error {
-		match := re.FindStringSubmatch(s.stdout.String())
+		match := re.FindStringSubmatch(s.Stdout.String())
 		if match == nil {
-			return fmt.Errorf("%v printed %.200q, and logged: %s", s.cmd, s.stdout.String(), s.stderr.String())
+			return fmt.Errorf("%v printed %.200q, and logged: %s", s.Cmd, s.Stdout.String(), s.Stderr.String())
 		}
 		number, _ = strconv.Atoi(match[len(match)-1])
 		return nil
@@ -228,7 +219,7 @@ func (s *script) finish(t *testing.T, want string) {
 	if _, err := io.WriteString(s.stdin, "\n"); err != nil {
 		t.Fatal(err)
 	}
-	if code := s.code(t); code != 0 || !strings.HasSuffix(s.stdout.String(), want+"\n") {
-		t.Errorf("got exit code %d and %q, want 0 and %q: %s", code, s.stdout.String(), want, s.stderr.String())
+	if code := s.Code(t); code != 0 || !strings.HasSuffix(s.Stdout.String(), want+"\n") {
+		t.Errorf("got exit code %d and %q, want 0 and %q: %s", code, s.Stdout.String(), want, s.Stderr.String())
 	}
 }

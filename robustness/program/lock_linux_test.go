@@ -26,10 +26,10 @@ func (c *cluster) lock(args ...string) (p *process, pid int) {
 	c.t.Helper()
 	p = c.command(append([]string{"lock"}, args...)...)
 	await(c.t, "the command under the lock", func() (err error) {
-		if err := p.ended(); err != nil {
+		if err := p.Ended(); err != nil {
 			return err
 		}
-		first, _, _ := strings.Cut(p.stdout.String(), "\n")
+		first, _, _ := strings.Cut(p.Stdout.String(), "\n")
 		pid, err = strconv.Atoi(first)
 		return err
 	})
@@ -57,24 +57,24 @@ func TestLockCommand(t *testing.T) {
 		t.Errorf("another client held the lock: %+v", r)
 	}
 	next := c.command("lock", "job", "/bin/sh", "-c", "echo $KEYVAL_FENCING_TOKEN")
-	first.terminate(t)
-	if code := first.code(t); code != 7 || !strings.HasSuffix(first.stdout.String(), "asked\n") {
-		t.Errorf("it exited with %d: %s", code, first.tail())
+	first.Signal(t, syscall.SIGTERM)
+	if code := first.Code(t); code != 7 || !strings.HasSuffix(first.Stdout.String(), "asked\n") {
+		t.Errorf("it exited with %d: %s", code, first.Tail())
 	}
-	if code := next.code(t); code != 0 || len(next.stdout.lines()) != 1 {
-		t.Errorf("the next ended with %d: %s", code, next.tail())
+	if code := next.Code(t); code != 0 || len(next.Stdout.Lines()) != 1 {
+		t.Errorf("the next ended with %d: %s", code, next.Tail())
 	}
 
 	// The lock is released if the command's keyval process is killed.
 	orphaned, pid := c.lock("-ttl=5s", "job", "/bin/sh", "-c", "echo $$; exec sleep 1000")
-	orphaned.kill()
+	orphaned.Crash()
 	awaitGone(t, pid)
 
 	// If the cluster is lost, the command gets SIGTERM, and is killed a fifth of the TTL later.
 	lost, pid := c.lock("-ttl=20s", "job", "/bin/sh", "-c", stubborn)
 	kill9(c.nodes[0])
-	if code := lost.code(t); code != 1 || !strings.Contains(lost.stderr.String(), "lost") || !strings.HasSuffix(lost.stdout.String(), "asked\n") {
-		t.Errorf("it exited with %d: %s", code, lost.tail())
+	if code := lost.Code(t); code != 1 || !strings.Contains(lost.Stderr.String(), "lost") || !strings.HasSuffix(lost.Stdout.String(), "asked\n") {
+		t.Errorf("it exited with %d: %s", code, lost.Tail())
 	}
 	awaitGone(t, pid)
 }
@@ -97,13 +97,13 @@ func TestLockKillsChildProcesses(t *testing.T) {
 		code          int
 	}{
 		{"by itself", "exit 7", func(*testing.T, *process) {}, 7},
-		{"when told to", "exec sleep 1000", func(t *testing.T, p *process) { p.terminate(t) }, 128 + 15},
+		{"when told to", "exec sleep 1000", func(t *testing.T, p *process) { p.Signal(t, syscall.SIGTERM) }, 128 + 15},
 		{"its key deleted", "exec sleep 1000", func(*testing.T, *process) {
 			c.keyval("del", "-prefix", "_locks/"+url.PathEscape("its key deleted")+"/")
 		}, 1},
-		{"keyval killed", "exec sleep 1000", func(_ *testing.T, p *process) { p.kill() }, -1},
+		{"keyval killed", "exec sleep 1000", func(_ *testing.T, p *process) { p.Crash() }, -1},
 		{"the process behind it killed", "exec sleep 1000", func(t *testing.T, p *process) {
-			for _, pid := range childrenOf(t, p.cmd.Process.Pid) {
+			for _, pid := range childrenOf(t, p.Cmd.Process.Pid) {
 				if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 					t.Error(err)
 				}
@@ -115,11 +115,11 @@ func TestLockKillsChildProcesses(t *testing.T) {
 			dir := t.TempDir()
 			p, _ := c.lock("-ttl=10s", test.name, "/bin/sh", "-c", "cd '"+dir+"';"+workers+test.command)
 			test.end(t, p)
-			if code := p.code(t); code != test.code {
-				t.Errorf("it exited with %d, want %d: %s", code, test.code, p.tail())
+			if code := p.Code(t); code != test.code {
+				t.Errorf("it exited with %d, want %d: %s", code, test.code, p.Tail())
 			}
-			if next := c.command("lock", test.name, "/bin/true"); next.code(t) != 0 {
-				t.Errorf("the next ended with %s", next.tail())
+			if next := c.command("lock", test.name, "/bin/true"); next.Code(t) != 0 {
+				t.Errorf("the next ended with %s", next.Tail())
 			}
 			b, err := os.ReadFile(filepath.Join(dir, "pids"))
 			if err != nil {
@@ -158,18 +158,11 @@ func TestLockAsInitProcess(t *testing.T) {
 	c := startCluster(t, "inmem", 1)
 	const orphan = `orphan=$( (true & echo $!) ); while kill -0 $orphan 2>/dev/null; do sleep 0.05; done; echo $$ collected; exit 7`
 	for _, proc := range []string{"--mount-proc", "--mount"} { // with the latter, /proc shows the processes outside
-		p, err := launchProgram("/usr/bin/unshare", dieWithParent(), c.dir,
+		p := startProcess(t, newCommand("/usr/bin/unshare", c.dir,
 			[]string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr},
-			"--pid", "--fork", "--kill-child", proc, binary, "lock", "job", "/bin/sh", "-c", orphan)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			p.kill()
-			<-p.exited
-		})
-		if code := p.code(t); code != 7 || !strings.HasSuffix(p.stdout.String(), " collected\n") {
-			t.Errorf("%s: it ended with %d: %s", proc, code, p.tail())
+			"--pid", "--fork", "--kill-child", proc, binary, "lock", "job", "/bin/sh", "-c", orphan))
+		if code := p.Code(t); code != 7 || !strings.HasSuffix(p.Stdout.String(), " collected\n") {
+			t.Errorf("%s: it ended with %d: %s", proc, code, p.Tail())
 		}
 	}
 }
@@ -183,8 +176,8 @@ func TestDeletingAllKeysReleasesLocks(t *testing.T) {
 	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `has lost the lock "job"`) {
 		t.Errorf("del: %+v", deletion)
 	}
-	if code := holder.code(t); code != 1 || !strings.Contains(holder.stderr.String(), "its key _locks/job/") || !strings.Contains(holder.stderr.String(), " was deleted") {
-		t.Errorf("the lock's command ended with %d: %s", code, holder.tail())
+	if code := holder.Code(t); code != 1 || !strings.Contains(holder.Stderr.String(), "its key _locks/job/") || !strings.Contains(holder.Stderr.String(), " was deleted") {
+		t.Errorf("the lock's command ended with %d: %s", code, holder.Tail())
 	}
 	awaitGone(t, pid)
 }

@@ -13,13 +13,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // terminal is a shell with job control, and its simulated user.
 type terminal struct {
 	t      *testing.T
 	keys   *os.File
-	screen output
+	screen harness.Output
 	seen   int // bytes of the screen already matched
 }
 
@@ -108,8 +110,8 @@ func TestLockOnATerminal(t *testing.T) {
 			term.shows("got this")
 			term.types("\x1a") // Ctrl-Z
 			term.shows("Stopped")
-			if next := c.command("lock", "-wait=10s", test.name, "/bin/true"); next.code(t) != 3 {
-				t.Errorf("another client held the lock of a command that was stopped: %s", next.tail())
+			if next := c.command("lock", "-wait=10s", test.name, "/bin/true"); next.Code(t) != 3 {
+				t.Errorf("another client held the lock of a command that was stopped: %s", next.Tail())
 			}
 			term.types("fg\nthat\n")
 			term.shows("got that")

@@ -39,7 +39,7 @@ func (o *ownCluster) does(code int, words string, args ...string) {
 // After a login, every command runs as that user until the login ends.
 func TestLogin(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	password := filepath.Join(o.dir, "password")
 	if err := os.WriteFile(password, []byte("Пароль 1\r\n"), 0o600); err != nil {
@@ -72,7 +72,7 @@ func TestLogin(t *testing.T) {
 	}
 
 	// The token is never sent to another server, whatever the name resolves to now.
-	elsewhere := startOwn(t, 1, steady...)
+	elsewhere := startOwn(t, 1)
 	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+elsewhere.nodes[0].haddr, "app/1")
 
 	kept := filepath.Join(o.dir, "kept.json")
@@ -91,7 +91,7 @@ func TestLogin(t *testing.T) {
 // A login at one member is valid for any other members, in the form that keyval members prints.
 func TestLoginIsValidAtEveryMember(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 3, steady...)
+	o := startOwn(t, 3)
 	o.logIn(o.nodes[0])
 	second, third := o.nodes[1].haddr, o.nodes[2].haddr
 	for _, endpoints := range []string{second, second + "," + third, "https://" + second + ",https://" + third} {
@@ -140,7 +140,7 @@ func TestLoginOutlivesFirstNode(t *testing.T) {
 // A cluster that was recreated at the same address is a different cluster, and is not sent the token.
 func TestLoginIsNotSentToRecreatedCluster(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	o.logIn(n)
 	kill9(n)
@@ -166,7 +166,7 @@ func TestCommandLineAfterLogin(t *testing.T) {
 // After a rotation, commands name it as the reason why a login no longer works.
 func TestLoginAfterRotation(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	o.logIn(n)
 	await(t, "the rotation", func() error {

@@ -27,7 +27,7 @@ func (t *terminal) hides(hidden bool) {
 // A login at a terminal shows the cluster's identity, and does not echo the password.
 func TestLoginAtATerminal(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	password := filepath.Join(o.dir, "password")
 	if err := os.WriteFile(password, []byte("geheim"), 0o600); err != nil {

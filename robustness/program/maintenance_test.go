@@ -117,8 +117,8 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	reader.start()
 	c.awaitRole(rest, reader, "voter")
 	await(t, reader.id+" to say that -nonvoter has no effect", func() error {
-		if !strings.Contains(reader.stderr.String(), "this node remains a voter") {
-			return errors.New(reader.tail())
+		if !strings.Contains(reader.Stderr.String(), "this node remains a voter") {
+			return errors.New(reader.Tail())
 		}
 		return nil
 	})

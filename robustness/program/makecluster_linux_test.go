@@ -46,14 +46,14 @@ func TestMakeCluster(t *testing.T) {
 			}
 			await(t, "the nodes to say that they serve", func() error { return eachSays(p, " serves http://") })
 			interruptGroup(t, p)
-			if got := p.cmd.ProcessState.Sys(); got != tt.status {
-				t.Errorf("it ended with %v, want %v:\n%s", p.cmd.ProcessState, tt.status, p.tail())
+			if got := p.Cmd.ProcessState.Sys(); got != tt.status {
+				t.Errorf("it ended with %v, want %v:\n%s", p.Cmd.ProcessState, tt.status, p.Tail())
 			}
 			if err := eachSays(p, "stopping"); err != nil {
 				t.Error(err)
 			}
 			label := regexp.MustCompile(`^node[0-2] \| `)
-			for _, line := range p.stdout.lines() {
+			for _, line := range p.Stdout.Lines() {
 				if !label.MatchString(line) {
 					t.Errorf("a line without a name: %s", line)
 				}
@@ -69,13 +69,10 @@ func startGroup(t *testing.T, dir, home string, args ...string) *process {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	p, err := startProcess(cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := startProcess(t, cmd)
 	t.Cleanup(func() {
-		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // normally no process is left
-		<-p.exited
+		_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // normally no process is left
+		<-p.Exited
 	})
 	return p
 }
@@ -83,12 +80,12 @@ func startGroup(t *testing.T, dir, home string, args ...string) *process {
 // interruptGroup simulates Ctrl-C, and waits until all processes have exited.
 func interruptGroup(t *testing.T, p *process) {
 	t.Helper()
-	if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT); err != nil {
+	if err := syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	p.code(t)
+	p.Code(t)
 	await(t, "nothing of it to be left", func() error {
-		if err := syscall.Kill(-p.cmd.Process.Pid, 0); !errors.Is(err, syscall.ESRCH) {
+		if err := syscall.Kill(-p.Cmd.Process.Pid, 0); !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("something still runs: %w", err)
 		}
 		return nil
@@ -114,8 +111,8 @@ func loopback(t *testing.T) string {
 func awaitReadyAt(t *testing.T, p *process, addr string) {
 	t.Helper()
 	await(t, addr+" to be ready", func() error {
-		if !p.running() {
-			t.Fatalf("it ended: %s", p.tail())
+		if !p.Running() {
+			t.Fatalf("it ended: %s", p.Tail())
 		}
 		resp, err := http.Get("http://" + addr + "/readyz")
 		if err != nil {
@@ -132,8 +129,8 @@ func awaitReadyAt(t *testing.T, p *process, addr string) {
 // eachSays returns an error unless every node printed want after its name.
 func eachSays(p *process, want string) error {
 	for i := range 3 {
-		if !regexp.MustCompile(fmt.Sprintf(`(?m)^node%d \| .*%s`, i, want)).MatchString(p.stdout.String()) {
-			return fmt.Errorf("node%d did not say %q:\n%s", i, want, p.tail())
+		if !regexp.MustCompile(fmt.Sprintf(`(?m)^node%d \| .*%s`, i, want)).MatchString(p.Stdout.String()) {
+			return fmt.Errorf("node%d did not say %q:\n%s", i, want, p.Tail())
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
@@ -31,8 +32,8 @@ func testUpgradeIsUndone(t *testing.T, release string) {
 	h := startHeld(t, old, holdFormatOf(release))
 	h.grant(old, "before")
 	h.roll(binary)
-	if got := h.start(binary, "doctor"); got.code(t) > 1 || strings.Contains(got.stdout.String(), fmt.Sprint("held at ", format)) != held {
-		t.Errorf("doctor should show a hold: %t; got %s%s", held, got.stdout.String(), got.stderr.String())
+	if got := h.start(binary, "doctor"); got.Code(t) > 1 || strings.Contains(got.Stdout.String(), fmt.Sprint("held at ", format)) != held {
+		t.Errorf("doctor should show a hold: %t; got %s%s", held, got.Stdout.String(), got.Stderr.String())
 	}
 	h.use()
 	const report = `{"name":"/a","keep_seconds":3600,"earlier":{"cluster_id":"lost","revision":1,"time":"2027-01-01T00:00:00Z"}}`
@@ -49,8 +50,8 @@ func testUpgradeIsUndone(t *testing.T, release string) {
 		_, err := h.run(binary, "restore", "-dry-run", "-archive", archive, "-at", fmt.Sprint("r", revision))
 		return err
 	})
-	archiver.terminate(t)
-	archiver.code(t)
+	archiver.Signal(t, syscall.SIGTERM)
+	archiver.Code(t)
 	h.awaitFormat(format)
 
 	h.roll(old)
@@ -166,8 +167,8 @@ func TestMaxFormatWithEtcdFlags(t *testing.T) {
 }
 
 func hasLogged(p *process, text string) error {
-	if !strings.Contains(p.stderr.String(), text) {
-		return fmt.Errorf("the log lacks %q:\n%s", text, p.tail())
+	if !strings.Contains(p.Stderr.String(), text) {
+		return fmt.Errorf("the log lacks %q:\n%s", text, p.Tail())
 	}
 	return nil
 }
@@ -202,24 +203,16 @@ func startHeld(t *testing.T, program, hold string) *heldCluster {
 // start starts a command of program as root.
 func (h *heldCluster) start(program string, args ...string) *process {
 	h.t.Helper()
-	p, err := launchProgram(program, dieWithParent(), h.dir, []string{"HOME=" + h.dir}, args...)
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	h.t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
-	return p
+	return startProcess(h.t, newCommand(program, h.dir, []string{"HOME=" + h.dir}, args...))
 }
 
 func (h *heldCluster) run(program string, args ...string) (string, error) {
 	h.t.Helper()
 	p := h.start(program, append(args, "-timeout="+patience.String())...)
-	if code := p.code(h.t); code != 0 {
-		return "", fmt.Errorf("%s %s exited with %d: %s", filepath.Base(program), strings.Join(args, " "), code, p.stderr.String())
+	if code := p.Code(h.t); code != 0 {
+		return "", fmt.Errorf("%s %s exited with %d: %s", filepath.Base(program), strings.Join(args, " "), code, p.Stderr.String())
 	}
-	return strings.TrimSpace(p.stdout.String()), nil
+	return strings.TrimSpace(p.Stdout.String()), nil
 }
 
 func (h *heldCluster) must(program string, args ...string) string {

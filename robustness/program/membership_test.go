@@ -84,10 +84,10 @@ func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 // expectRemoved waits until the running node exits because it was removed.
 func (n *node) expectRemoved(t *testing.T) {
 	t.Helper()
-	if code := n.code(t); code != 0 {
+	if code := n.Code(t); code != 0 {
 		t.Errorf("the removed %s ended with %d", n.id, code)
 	}
-	if !strings.Contains(n.stderr.String(), "this node was removed from the cluster") {
-		t.Errorf("the removed %s does not say so:\n%s", n.id, n.tail())
+	if !strings.Contains(n.Stderr.String(), "this node was removed from the cluster") {
+		t.Errorf("the removed %s does not say so:\n%s", n.id, n.Tail())
 	}
 }

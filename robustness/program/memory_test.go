@@ -45,7 +45,7 @@ func (n *node) expectNoOpenFile(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		return
 	}
-	proc := fmt.Sprintf("/proc/%d", n.cmd.Process.Pid)
+	proc := fmt.Sprintf("/proc/%d", n.Cmd.Process.Pid)
 	open, err := os.ReadDir(proc + "/fd")
 	if err != nil || len(open) == 0 {
 		t.Fatalf("what %s has open: %v, %v", n.id, open, err)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -56,15 +57,15 @@ func TestMemoryRules(t *testing.T) {
 	c.churn(1)
 	backup := c.command("backup", "-timeout="+patience.String(), "during-writes")
 	c.write(1)
-	if backup.code(t) != 0 {
-		t.Fatal(backup.ended())
+	if backup.Code(t) != 0 {
+		t.Fatal(backup.Ended())
 	}
 	c.checkNodes("overwrite during a backup")
 	c.install(10)
 	c.checkNodes("install with a tenth changed")
 	c.checkCommand("backup", c.command("backup", "-timeout="+patience.String(), "full"), streamingMemory)
-	if export := c.command("export", "-timeout="+patience.String(), "-file=keys.jsonl"); export.code(t) != 0 {
-		t.Fatal(export.ended())
+	if export := c.command("export", "-timeout="+patience.String(), "-file=keys.jsonl"); export.Code(t) != 0 {
+		t.Fatal(export.Ended())
 	}
 	c.checkNodes("export")
 
@@ -188,13 +189,13 @@ func (c *fullCluster) checkCommands() {
 	archive := filepath.Join(c.dir, "archive")
 	archiver := c.command("archive", "run", "-interval=100ms", archive)
 	await(c.t, "a base", func() error {
-		if strings.Contains(archiver.stderr.String(), "stored a base") {
+		if strings.Contains(archiver.Stderr.String(), "stored a base") {
 			return nil
 		}
-		return errors.Join(archiver.ended(), errors.New("there is none"))
+		return errors.Join(archiver.Ended(), errors.New("there is none"))
 	})
-	archiver.terminate(c.t)
-	archiver.code(c.t)
+	archiver.Signal(c.t, syscall.SIGTERM)
+	archiver.Code(c.t)
 	changes := 64 << 20 / (*memoryValue + 64) // the default of history_bytes
 	c.checkCommand("restore -dry-run", c.command("restore", "-dry-run", "-timeout="+patience.String(), "full"), uint64(streamingMemory+changes*memoryPerChange))
 	limit := 2*c.quota + 256<<20 // see docs/reference/backups.md
@@ -208,11 +209,11 @@ func (c *fullCluster) checkCommands() {
 func (c *fullCluster) checkCommand(name string, p *process, limit uint64) {
 	c.t.Helper()
 	var peak uint64
-	for ; p.running(); time.Sleep(pollInterval / 4) {
+	for ; p.Running(); time.Sleep(pollInterval / 4) {
 		peak = max(peak, p.peakMemory())
 	}
-	if p.code(c.t) != 0 {
-		c.t.Fatalf("keyval %s: %v", name, p.ended())
+	if p.Code(c.t) != 0 {
+		c.t.Fatalf("keyval %s: %v", name, p.Ended())
 	}
 	c.checkPeak("keyval "+name, peak, limit)
 }
@@ -240,7 +241,7 @@ func (c *fullCluster) checkPeak(what string, peak, limit uint64) {
 
 // peakMemory returns the most resident memory that the process has had, or 0 once it has exited.
 func (p *process) peakMemory() uint64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	_, line, _ := strings.Cut(string(status), "VmHWM:")
 	var kib uint64
 	_, _ = fmt.Sscan(line, &kib)

@@ -236,25 +236,20 @@ func TestMigrationResumesAfterRepeatedKills(t *testing.T) {
 		killed := 0
 		for round := range 6 {
 			home := t.TempDir()
-			p, err := launch(home, []string{"HOME=" + home}, "log", "migrate", "-to", target, path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { p.kill(); <-p.exited })
+			p := launch(t, home, []string{"HOME=" + home}, "log", "migrate", "-to", target, path)
 			// First the copy's directory appears, then its files, and then they grow.
 			await(t, "the copy to get on", func() error {
-				if size := bytesIn(newLog); p.running() && size < int64(round)*step {
+				if size := bytesIn(newLog); p.Running() && size < int64(round)*step {
 					return fmt.Errorf("it has %d bytes", size)
 				}
 				_, err := os.Stat(newLog)
 				return err
 			})
-			p.kill()
-			if p.code(t) == 0 {
+			p.Crash()
+			if p.Code(t) == 0 {
 				break // the migration finished first
 			}
 			killed++
-			p.checkRaces(t)
 			if got := succeeds(t, "verify", path); !strings.Contains(got, fmt.Sprintf("%d log entries, 1 to %d", entries, entries)) {
 				t.Fatalf("after kill %d: %s", killed, got)
 			}

@@ -79,7 +79,7 @@ func usedKeys(t *testing.T) map[string]string {
 
 	keys, line := map[string]string{}, regexp.MustCompile(`stable (number|bytes) (\S+)\n`)
 	for _, p := range append(founder.processes(), joiner.processes()...) {
-		for _, m := range line.FindAllStringSubmatch(p.stderr.String(), -1) {
+		for _, m := range line.FindAllStringSubmatch(p.Stderr.String(), -1) {
 			keys[m[2]] = m[1]
 		}
 	}

@@ -30,7 +30,7 @@ import (
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	debianTool(t, "prometheus")
-	c := newCluster(t, "", steady...)
+	c := newCluster(t, "")
 	profiled := freeAddr(t)
 	c.found("-metrics-addr=" + profiled)
 	c.join(c.nodes[0])
@@ -274,7 +274,6 @@ func TestAlertRules(t *testing.T) {
 
 // prometheus is a Prometheus server that scrapes nodes with the shipped configuration.
 type prometheus struct {
-	*process
 	cluster *cluster
 	addr    string
 }
@@ -302,19 +301,8 @@ func (c *cluster) startPrometheus(made []string) *prometheus {
 			c.t.Fatal(err)
 		}
 	}
-	var err error
-	p.process, err = launchProgram(program, dieWithParent(), dir, nil,
-		"--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+p.addr, "--log.level=warn")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-		if c.t.Failed() {
-			c.t.Logf("prometheus printed:\n%s", p.tail())
-		}
-	})
+	harness.Start(c.t, filepath.Join(c.logs, "prometheus.log"), program, "--config.file="+filepath.Join(dir, "prometheus.yml"),
+		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+p.addr, "--log.level=warn")
 	return p
 }
 
@@ -326,9 +314,6 @@ type sample struct {
 
 // query runs an instant query. An empty result or a value that is not a number is an error.
 func (p *prometheus) query(expr string) (all []sample, err error) {
-	if !p.running() {
-		p.cluster.t.Fatalf("prometheus has ended: %s", p.tail())
-	}
 	resp, err := p.cluster.http.Get("http://" + p.addr + "/api/v1/query?query=" + url.QueryEscape(expr))
 	if err != nil {
 		return nil, err

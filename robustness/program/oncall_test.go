@@ -39,13 +39,13 @@ func (c *cluster) expectAllNamed(via *node, silent ...*node) {
 // and one when it returns.
 func TestUnreachableMemberIsReported(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 3, steady...) // so that the same leader loses the member and sees it return
+	c := startCluster(t, "", 3) // so that the same leader loses the member and sees it return
 	leader := c.leader()
 	dead := others(c.nodes, leader)[0]
 	said := func(words string) func() error {
 		return func() error {
-			if !strings.Contains(leader.stderr.String(), words+`" member=`+dead.id) {
-				return errors.New(leader.tail())
+			if !strings.Contains(leader.Stderr.String(), words+`" member=`+dead.id) {
+				return errors.New(leader.Tail())
 			}
 			return nil
 		}
@@ -55,16 +55,16 @@ func TestUnreachableMemberIsReported(t *testing.T) {
 	c.expectAllNamed(leader, dead)
 	dead.start()
 	await(t, "the leader to hear it again", said("a member is responding again"))
-	if n := strings.Count(leader.stderr.String(), "level=ERROR"); n > 0 {
-		t.Errorf("the leader logged %d errors:\n%s", n, leader.tail())
+	if n := strings.Count(leader.Stderr.String(), "level=ERROR"); n > 0 {
+		t.Errorf("the leader logged %d errors:\n%s", n, leader.Tail())
 	}
 
 	kill9(c.nodes...)
 	c.flags = fast
 	dead.start()
 	c.expectAllNamed(dead, others(c.nodes, dead)...)
-	if n := strings.Count(dead.stderr.String(), "lection timeout reached"); n > 1 {
-		t.Errorf("without a majority it logged %d elections:\n%s", n, dead.tail())
+	if n := strings.Count(dead.Stderr.String(), "lection timeout reached"); n > 1 {
+		t.Errorf("without a majority it logged %d elections:\n%s", n, dead.Tail())
 	}
 }
 
@@ -80,7 +80,7 @@ func TestNearlyExhaustedQuotaIsReported(t *testing.T) {
 	n.put("key", strings.Repeat("x", 95_000))
 	said := func(words string) func() error {
 		return func() error {
-			if got := strings.Count(n.stderr.String(), words); got != 1 {
+			if got := strings.Count(n.Stderr.String(), words); got != 1 {
 				return fmt.Errorf("the log has %q %d times", words, got)
 			}
 			return nil
@@ -116,8 +116,8 @@ func TestClusterRecoversWhenAllAddressesChange(t *testing.T) {
 	lost := c.nodes[0]
 	lost.start()
 	await(t, "advice in the log", func() error {
-		if !strings.Contains(lost.stderr.String(), "if all nodes have new addresses, start each with -join") {
-			return errors.New(lost.tail())
+		if !strings.Contains(lost.Stderr.String(), "if all nodes have new addresses, start each with -join") {
+			return errors.New(lost.Tail())
 		}
 		return nil
 	})

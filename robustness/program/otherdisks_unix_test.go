@@ -28,15 +28,7 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 		user := unprivileged(t, home)
 		asUser := func(program string, args ...string) *process {
 			t.Helper()
-			p, err := launchProgram(program, user, home, []string{"HOME=" + home}, args...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() {
-				p.kill()
-				<-p.exited
-			})
-			return p
+			return launchAs(t, user, program, home, []string{"HOME=" + home}, args...)
 		}
 		run := func() {
 			t.Helper()
@@ -45,8 +37,8 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 		}
 		sh := func(script string) {
 			t.Helper()
-			if p := asUser("/bin/sh", "-c", script, "sh", n.dir); p.code(t) != 0 {
-				t.Fatal(p.tail())
+			if p := asUser("/bin/sh", "-c", script, "sh", n.dir); p.Code(t) != 0 {
+				t.Fatal(p.Tail())
 			}
 		}
 		sh(`mkdir -m 755 "$1" && mkdir -m 0 "$1/lost+found"`)
@@ -70,8 +62,8 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 
 		to := map[string]string{"bolt": "wal", "wal": "bolt", "pebble": "bolt"}[store]
 		p := asUser(binary, "log", "migrate", "-prune", "-to", to, n.dir)
-		if code := p.code(t); code != 0 || !strings.Contains(p.stdout.String(), "the old log is still in "+n.dir+"-log;") {
-			t.Errorf("it exited with %d and does not say what became of the log:\n%s", code, p.tail())
+		if code := p.Code(t); code != 0 || !strings.Contains(p.Stdout.String(), "the old log is still in "+n.dir+"-log;") {
+			t.Errorf("it exited with %d and does not say what became of the log:\n%s", code, p.Tail())
 		}
 		if _, err := os.Lstat(filepath.Join(n.dir, "log")); err == nil {
 			t.Error("the link to the old log is still there")

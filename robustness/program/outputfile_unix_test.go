@@ -82,10 +82,10 @@ func TestExportPreservesLinksAndSpecialFiles(t *testing.T) {
 	}
 	holds("all", "before\n"+want)
 
-	if p := c.command("export", "-file", file("backups")); p.code(t) != 2 || !strings.Contains(p.stderr.String(), "directory") {
-		t.Errorf("a directory as the file: %s", p.stderr.String())
+	if p := c.command("export", "-file", file("backups")); p.Code(t) != 2 || !strings.Contains(p.Stderr.String(), "directory") {
+		t.Errorf("a directory as the file: %s", p.Stderr.String())
 	}
-	if p := c.command("export", "-file", "/dev/full"); p.code(t) != 1 {
-		t.Errorf("a full device: %s", p.stderr.String())
+	if p := c.command("export", "-file", "/dev/full"); p.Code(t) != 1 {
+		t.Errorf("a full device: %s", p.Stderr.String())
 	}
 }

@@ -11,14 +11,6 @@ import (
 	"testing"
 )
 
-// signal sends sig, which the process cannot ignore.
-func (p *process) signal(t *testing.T, sig syscall.Signal) {
-	t.Helper()
-	if err := p.cmd.Process.Signal(sig); err != nil {
-		t.Fatalf("%v: %v", sig, err)
-	}
-}
-
 // A leader that was paused for longer than its lease still believes that it is the leader when it
 // resumes. It finds new requests waiting, and responses from followers that are as old as its state. It
 // must serve no stale data.
@@ -29,7 +21,7 @@ func TestPausedLeaderServesNoStaleData(t *testing.T) {
 	c.nodes[0].put("user1", "batman")
 	for round := range 3 {
 		old := c.leader()
-		old.signal(t, syscall.SIGSTOP)
+		old.Signal(t, syscall.SIGSTOP)
 		awaitOtherLeader(t, old, others(c.nodes, old))
 		value := fmt.Sprint("robin", round)
 		others(c.nodes, old)[0].put("user1", value)
@@ -52,7 +44,7 @@ func TestPausedLeaderServesNoStaleData(t *testing.T) {
 			})
 		}
 		sent.Wait()
-		old.signal(t, syscall.SIGCONT)
+		old.Signal(t, syscall.SIGCONT)
 		reading.Wait()
 		await(t, "linearizable reads at "+old.id, func() error {
 			a, err := old.do(http.MethodGet, "/key/user1?consistency=linearizable", "")

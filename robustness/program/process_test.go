@@ -1,17 +1,12 @@
 package program_test
 
 import (
-	"bytes"
-	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
@@ -22,166 +17,53 @@ const (
 
 var await = harness.Await
 
-// output collects what a process prints. It is safe for concurrent use.
-type output struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
+// A process is one run of a program.
+type process struct{ *harness.Process }
+
+// launch starts the binary in dir with no other environment than env, and does not wait for it.
+func launch(t *testing.T, dir string, env []string, args ...string) *process {
+	t.Helper()
+	return startProcess(t, newCommand(binary, dir, env, args...))
 }
 
-func (o *output) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(b)
+// launchAs is like launch, for any program and with the attributes of [unprivileged].
+func launchAs(t *testing.T, user *syscall.SysProcAttr, program, dir string, env []string, args ...string) *process {
+	t.Helper()
+	cmd := newCommand(program, dir, env, args...)
+	cmd.SysProcAttr = user
+	return startProcess(t, cmd)
 }
 
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
+func newCommand(program, dir string, env []string, args ...string) *exec.Cmd {
+	cmd := harness.Command(program, args...)
+	cmd.Dir, cmd.Env = dir, env
+	return cmd
 }
 
-// lines returns the output as lines, without the final newline.
-func (o *output) lines() []string {
-	s := strings.TrimSuffix(o.String(), "\n")
-	if s == "" {
-		return nil
-	}
-	return strings.Split(s, "\n")
-}
-
-// A process is one run of the binary.
-type process struct {
-	cmd            *exec.Cmd
-	stdout, stderr output
-	exited         chan struct{} // closed once it has exited and its output is complete
-}
-
-// launch starts the binary in dir with env added to a clean environment, and
-// does not wait for it.
-func launch(dir string, env []string, args ...string) (*process, error) {
-	return launchAs(dieWithParent(), dir, env, args...)
-}
-
-// launchAs is like launch, with process attributes.
-func launchAs(attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
-	return launchProgram(binary, attr, dir, env, args...)
-}
-
-// launchProgram is launchAs for another binary.
-func launchProgram(program string, attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
-	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, env, attr
-	if harness.Race && env != nil { // by default it sleeps for a second before the program exits
-		cmd.Env = append(slices.Clip(env), "GORACE=atexit_sleep_ms=0")
-	}
-	return startProcess(cmd)
-}
-
-func startProcess(cmd *exec.Cmd) (*process, error) {
-	p := &process{cmd: cmd, exited: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
-	ended, err := fleet.Launch(cmd)
+func startProcess(t *testing.T, cmd *exec.Cmd) *process {
+	t.Helper()
+	p, err := harness.Launch(t, "", cmd)
 	if err != nil {
-		return nil, err
+		t.Fatal(err)
 	}
-	go func() {
-		<-ended //nolint:errcheck // the exit code is read from ProcessState
-		close(p.exited)
-	}()
-	return p, nil
-}
-
-func (p *process) running() bool {
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-// ended returns nil while the process runs, and afterwards a final error that says how it exited.
-func (p *process) ended() error {
-	if p.running() {
-		return nil
-	}
-	return harness.Final(fmt.Errorf("the process has ended: %v; it printed:\n%s", p.cmd.ProcessState, p.tail()))
-}
-
-// kill sends kill -9 and does not wait.
-func (p *process) kill() { _ = p.cmd.Process.Kill() } // it may have exited already
-
-// terminate sends SIGTERM and does not wait.
-func (p *process) terminate(t *testing.T) {
-	t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatalf("SIGTERM: %v", err)
-	}
-}
-
-// code waits until the process exits and returns its exit code.
-func (p *process) code(t *testing.T) int {
-	t.Helper()
-	select {
-	case <-p.exited:
-	case <-time.After(patience):
-		t.Fatalf("waited %v for the process to end; it printed:\n%s", patience, p.tail())
-	}
-	return p.cmd.ProcessState.ExitCode()
-}
-
-// checkRaces fails the test if the race detector reported a race. A killed process has no exit code
-// that would show it.
-func (p *process) checkRaces(t *testing.T) {
-	t.Helper()
-	if _, report, found := strings.Cut(p.stderr.String(), "WARNING: DATA RACE"); found {
-		t.Errorf("a data race:%s", report)
-	}
+	return &process{p}
 }
 
 // awaitServing waits until the process reports that it is serving.
-func (p *process) awaitServing() error {
-	deadline := time.After(patience)
-	for !strings.Contains(p.stdout.String(), " serves http") && !strings.Contains(p.stderr.String(), "ready to serve client requests") {
-		select {
-		case <-p.exited:
-			return p.ended()
-		case <-deadline:
-			return fmt.Errorf("the process does not serve after %v; it printed:\n%s", patience, p.tail())
-		case <-time.After(pollInterval):
+func (p *process) awaitServing(t *testing.T) error {
+	return harness.Poll(t, "the node to serve", func() error {
+		if strings.Contains(p.Stdout.String(), " serves http") {
+			return nil
 		}
-	}
-	return nil
+		return p.Says("ready to serve client requests")
+	})
 }
 
-// tail returns the shortened end of the process's output.
-func (p *process) tail() string {
-	return strings.Join(shortened(append(p.stdout.lines(), p.stderr.lines()...)), "\n")
-}
-
-// shortened returns the last lines of a log. It keeps only the newest of each INFO message, and
-// truncates very long lines.
-func shortened(lines []string) []string {
-	const mostLines, mostBytes = 15, 200
-	seen := make(map[string]bool)
-	var short []string
-	for _, line := range slices.Backward(lines) {
-		if _, event, found := strings.Cut(line, "level=INFO msg="); found {
-			message, _, _ := strings.Cut(strings.TrimPrefix(event, `"`), `"`)
-			if seen[message] {
-				continue
-			}
-			seen[message] = true
-		}
-		if len(line) > mostBytes {
-			line = line[:mostBytes] + "..."
-		}
-		if short = append(short, line); len(short) == mostLines {
-			break
-		}
-	}
-	slices.Reverse(short)
-	return short
+// result waits until the process exits.
+func (p *process) result(t *testing.T) result {
+	t.Helper()
+	code := p.Code(t)
+	return result{code, p.Stdout.String(), p.Stderr.String()}
 }
 
 // A result is the exit code and output of a finished run.
@@ -198,16 +80,7 @@ func run(t *testing.T, args ...string) result {
 
 func runIn(t *testing.T, dir string, args ...string) result {
 	t.Helper()
-	p, err := launch(dir, []string{"HOME=" + dir}, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
-	code := p.code(t)
-	return result{code, p.stdout.String(), p.stderr.String()}
+	return launch(t, dir, []string{"HOME=" + dir}, args...).result(t)
 }
 
 // expect checks the exit code, and that standard error is a single line that contains all the words.

@@ -113,8 +113,8 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 	c.awaitKeys(acked, c.nodes...)
 	c.awaitSameState()
 	for _, n := range c.nodes {
-		if s, err := n.status(); err != nil || s.PurgePending || strings.Contains(n.stderr.String(), "purge") {
-			t.Errorf("%s repeats a finished purge: %v\n%s", n.id, err, n.tail())
+		if s, err := n.status(); err != nil || s.PurgePending || strings.Contains(n.Stderr.String(), "purge") {
+			t.Errorf("%s repeats a finished purge: %v\n%s", n.id, err, n.Tail())
 		}
 	}
 

@@ -12,7 +12,7 @@ import (
 // A quota holds in both APIs, at a follower and after a restart, and every diagnosis names its prefix.
 func TestPrefixQuota(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 3, steady...)
+	c := startCluster(t, "", 3)
 	follower := c.follower()
 	follower.awaitAnswer(http.MethodPut, "/quotas?prefix=team/", `{"max_keys":2}`, http.StatusOK, `"max_keys":2`)
 	follower.put("team/a", "1")

@@ -17,7 +17,7 @@ import (
 // at any level if the read names the write's revision.
 func TestAcknowledgedWritesAreVisible(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 2, steady...)
+	c := startCluster(t, "", 2)
 	c.join(c.nodes[0], "-consistency=linearizable").awaitReady()
 	c.leader()
 	for i, query := range []string{

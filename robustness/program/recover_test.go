@@ -19,7 +19,7 @@ import (
 // of the old cluster, restart, exit on their own, and join the new cluster.
 func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "wal", 5, steady...)
+	c := startCluster(t, "wal", 5)
 	c.nodes[0].put("user1", "batman")
 	c.awaitKey("user1", "batman", c.nodes...)
 	old := c.nodes[0].mustStatus().ClusterID
@@ -49,8 +49,8 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 		}
 	}
 	for _, n := range rest {
-		if code := n.code(t); code != 0 || !strings.Contains(n.stderr.String(), "was removed from the cluster") {
-			t.Errorf("%s came back to the old cluster and ended with %d:\n%s", n.id, code, n.tail())
+		if code := n.Code(t); code != 0 || !strings.Contains(n.Stderr.String(), "was removed from the cluster") {
+			t.Errorf("%s came back to the old cluster and ended with %d:\n%s", n.id, code, n.Tail())
 		}
 	}
 	for _, n := range rest[:2] {

@@ -81,8 +81,8 @@ func TestFounderRejoins(t *testing.T) {
 	}{
 		{"removed", func(string) {
 			succeedsIn(t, c.dir, "members", "remove", "-endpoints", rest[0].haddr, n.id)
-			if n.code(t); !strings.Contains(n.stderr.String(), "keyval rejoin "+n.dir) {
-				t.Errorf("the removed node does not advise keyval rejoin:\n%s", n.tail())
+			if n.Code(t); !strings.Contains(n.Stderr.String(), "keyval rejoin "+n.dir) {
+				t.Errorf("the removed node does not advise keyval rejoin:\n%s", n.Tail())
 			}
 			if got := runIn(t, c.dir, "doctor", n.dir); got.code != 1 || !strings.Contains(got.stdout, "no longer a member") {
 				t.Errorf("doctor on the removed node's directory: got %+v", got)
@@ -170,7 +170,7 @@ func TestFounderWithoutFilesRejoins(t *testing.T) {
 
 func TestDamagedFilesAdviseRejoin(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	n.term()
 	for file, text := range map[string]string{
@@ -196,10 +196,7 @@ func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 	n.awaitPeers(leader)
 	kill9(n)
 	before := fileSizes(t, n.dir)
-	p, err := launch(c.dir, nil, "rejoin", "-yes", n.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := launch(t, c.dir, nil, "rejoin", "-yes", n.dir)
 	await(t, "the leader to step down", func() error {
 		if leader.mustStatus().Leader != nil {
 			return errors.New("it still leads")
@@ -207,8 +204,8 @@ func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 		return nil
 	})
 	kill9(leader) // or the command would wait for an election
-	if code := p.code(t); code != 1 || !strings.Contains(p.stderr.String(), "keyval recover") || fileSizes(t, n.dir) != before {
-		t.Errorf("got exit code %d and %q, want 1, the advice to recover, and no change", code, p.stderr.String())
+	if code := p.Code(t); code != 1 || !strings.Contains(p.Stderr.String(), "keyval recover") || fileSizes(t, n.dir) != before {
+		t.Errorf("got exit code %d and %q, want 1, the advice to recover, and no change", code, p.Stderr.String())
 	}
 }
 
@@ -286,7 +283,7 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	}
 	succeedsIn(t, o.dir, "login", "-token-file", root, "https://"+n.haddr)
 	succeedsIn(t, o.dir, "members", "remove", first.id)
-	first.code(t)
+	first.Code(t)
 	o.members(o.nodes[1:]...)
 	await(t, "the rotation", func() error { // an election interrupts it
 		if got := runIn(t, o.dir, "cert", "rotate", "-endpoints", n.haddr, n.dir); got.code != 0 {
@@ -474,8 +471,8 @@ func TestRecoveryOnEveryNode(t *testing.T) {
 			kept.awaitReady()
 			c.begin(c.nodes[2]) // it gives way to one that already serves
 			for _, n := range others(c.nodes, kept) {
-				if code := n.code(t); code != 2 || !strings.Contains(n.stderr.String(), "were both recovered") {
-					t.Fatalf("%s exited with %d:\n%s", n.id, code, n.tail())
+				if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "were both recovered") {
+					t.Fatalf("%s exited with %d:\n%s", n.id, code, n.Tail())
 				}
 			}
 			for _, n := range others(c.nodes, kept) {

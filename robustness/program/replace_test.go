@@ -32,8 +32,8 @@ func backUpLargeCluster(t *testing.T) string {
 func (c *cluster) expectNote(code int, note string, args ...string) {
 	c.t.Helper()
 	p := c.command(args...)
-	if got := p.code(c.t); got != code || !strings.Contains(p.stderr.String(), note) {
-		c.t.Errorf("keyval %s: got %d and %q, want %d and %q", strings.Join(args, " "), got, p.stderr.String(), code, note)
+	if got := p.Code(c.t); got != code || !strings.Contains(p.Stderr.String(), note) {
+		c.t.Errorf("keyval %s: got %d and %q, want %d and %q", strings.Join(args, " "), got, p.Stderr.String(), code, note)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 	if got := run(t, "backup", "verify", file).stdout; !regexp.MustCompile(`expanded +4\d(\.\d+)? ?MiB`).MatchString(got) {
 		t.Errorf("backup verify: got %q, want an expanded size of about 46 MiB", got)
 	}
-	c := startCluster(t, "wal", 3, steady...)
+	c := startCluster(t, "wal", 3)
 	small := c.follower()
 	kill9(small)
 	small.env = []string{smallMemory}
@@ -114,11 +114,8 @@ func TestLogBackupBeforeARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	withLittle := func(args ...string) result {
-		p, err := launch(c.dir, []string{"HOME=" + c.dir, smallMemory}, args...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return result{p.code(t), p.stdout.String(), p.stderr.String()}
+		p := launch(t, c.dir, []string{"HOME=" + c.dir, smallMemory}, args...)
+		return p.result(t)
 	}
 	whole := runIn(t, c.dir, "log", "backup", "-file", "whole", n.dir)
 	until := regexp.MustCompile(`add -until (\d+)`).FindStringSubmatch(whole.stdout)
@@ -137,7 +134,7 @@ func TestLogBackupBeforeARestore(t *testing.T) {
 	n.env = []string{smallMemory}
 	n.start()
 	n.awaitReady()
-	if !strings.Contains(n.stderr.String(), "run keyval log backup") {
-		t.Errorf("a node with too little memory does not say what to do:\n%s", n.tail())
+	if !strings.Contains(n.Stderr.String(), "run keyval log backup") {
+		t.Errorf("a node with too little memory does not say what to do:\n%s", n.Tail())
 	}
 }

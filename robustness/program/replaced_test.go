@@ -48,23 +48,23 @@ func TestClientsDetectReplacedCluster(t *testing.T) {
 		t.Errorf("a read of all that was seen: %v", err)
 	}
 	await(t, "the watch to go on", func() error { return printed(watch, "a/new") })
-	if text := watch.stderr.String(); strings.Count(text, "replaced or restored") != 1 {
+	if text := watch.Stderr.String(); strings.Count(text, "replaced or restored") != 1 {
 		t.Errorf("the watch said %q, want once that the cluster was replaced or restored", text)
 	}
 	await(t, "the election to be open", func() error { return printed(observer, "no leader") })
-	if code := leader.code(t); code != 1 || !strings.Contains(leader.stderr.String(), "replaced or restored") {
-		t.Errorf("the old leader ended with %d: %s", code, leader.stderr.String())
+	if code := leader.Code(t); code != 1 || !strings.Contains(leader.Stderr.String(), "replaced or restored") {
+		t.Errorf("the old leader ended with %d: %s", code, leader.Stderr.String())
 	}
 	bob := c.command("elect", "boss", "bob")
 	await(t, "bob to lead", func() error { return printed(observer, "bob leads") })
-	if !bob.running() {
-		t.Errorf("bob does not lead: %s", bob.tail())
+	if !bob.Running() {
+		t.Errorf("bob does not lead: %s", bob.Tail())
 	}
 }
 
 func printed(p *process, text string) error {
-	if !strings.Contains(p.stdout.String(), text) {
-		return fmt.Errorf("it printed %q", p.tail())
+	if !strings.Contains(p.Stdout.String(), text) {
+		return fmt.Errorf("it printed %q", p.Tail())
 	}
 	return nil
 }

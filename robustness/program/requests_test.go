@@ -10,7 +10,7 @@ import (
 // Both nodes of a cluster get every kind of write, and invalid requests that must change nothing.
 func TestWritesAndBadRequests(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 2, steady...)
+	c := startCluster(t, "", 2)
 	c.members(c.nodes...)
 	eachWriteIsOneRevision(t, c)
 	badRequestsChangeNothing(t, c)

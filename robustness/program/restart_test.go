@@ -22,8 +22,8 @@ func (n *node) refusesToStart(code int, words []string, flags ...string) {
 	if err := n.launch(flags...); err != nil {
 		t.Fatal(err)
 	}
-	got := n.code(t)
-	lines := strings.Split(strings.TrimSpace(n.stderr.String()), "\n")
+	got := n.Code(t)
+	lines := strings.Split(strings.TrimSpace(n.Stderr.String()), "\n")
 	result{code: got, stderr: lines[len(lines)-1] + "\n"}.expect(t, code, words...)
 }
 
@@ -58,7 +58,7 @@ func TestMemberIgnoresSettingsOfFirstStart(t *testing.T) {
 		kill9(n)
 		n.start(flags...)
 		o.awaitKey("user1", "batman", n)
-		if log := n.stderr.String(); !strings.Contains(log, "only its first start needs") || strings.Contains(log, "moved-to-vault") {
+		if log := n.Stderr.String(); !strings.Contains(log, "only its first start needs") || strings.Contains(log, "moved-to-vault") {
 			t.Errorf("%s: got %s, want a note without the token", flags, log)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // backups of the lost one, and all that it cannot verify.
 func TestRotationKeepsOtherClusters(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	n, bin, backups := c.nodes[0], t.TempDir(), t.TempDir()
 	passphrase := filepath.Join(c.dir, "passphrase")
 	if err := errors.Join(
@@ -65,7 +65,7 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 // FILE may be the wrong one, that of the slower of two jobs, or from disks that were rolled back.
 func TestRotationKeepsLaterBackups(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	for _, day := range []string{"1", "2", "3", "4", "5"} {
 		c.nodes[0].put("day", day)
 		succeedsIn(t, c.dir, "backup", "-endpoints", c.nodes[0].haddr, "keyval-"+day+".backup")

@@ -87,8 +87,8 @@ func TestRevokedSecretIsReplacedByToken(t *testing.T) {
 	})
 	o.login(first)
 	late := o.node("-join", first.haddr, "-join-token-file", o.join)
-	if err := late.tryStart(); err == nil || !strings.Contains(late.stderr.String(), "create a token with keyval token join") {
-		t.Fatalf("with the revoked secret: got %v and %s", err, late.stderr.String())
+	if err := late.tryStart(); err == nil || !strings.Contains(late.Stderr.String(), "create a token with keyval token join") {
+		t.Fatalf("with the revoked secret: got %v and %s", err, late.Stderr.String())
 	}
 	o.admit(first, 0)
 	late.start()

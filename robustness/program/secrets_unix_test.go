@@ -57,7 +57,7 @@ func random(token string) string { return token[strings.LastIndexByte(token, '_'
 // the secrets folder. The secrets are sent to every endpoint, as valid and as invalid input.
 func TestSecretsAreNowhere(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 2, append(slices.Clone(steady), "-log-level=debug", "-audit-log=stderr")...)
+	o := startOwn(t, 2, "-log-level=debug", "-audit-log=stderr")
 	o.nodes[1].awaitAuthorityKey()
 	all := o.secrets()
 	const password, wrong, next = "Vogelflug-7-Quitte", "Nebelhorn-3-Distel", "Kupferdach-5-Amsel"
@@ -80,17 +80,17 @@ func TestSecretsAreNowhere(t *testing.T) {
 	o.everyCall(all, token.Secret, password, wrong, next)
 
 	for _, n := range o.nodes {
-		for _, arg := range n.cmd.Args {
+		for _, arg := range n.Cmd.Args {
 			all.lookIn(t, "the command line of "+n.id, arg)
 		}
-		if err := n.cmd.Process.Signal(syscall.SIGQUIT); err != nil { // it exits with the stacks of all goroutines
+		if err := n.Cmd.Process.Signal(syscall.SIGQUIT); err != nil { // it exits with the stacks of all goroutines
 			t.Fatal(err)
 		}
-		n.code(t)
-		if !strings.Contains(n.stderr.String(), "goroutine ") || !strings.Contains(n.stderr.String(), `"event":"login_failed"`) {
+		n.Code(t)
+		if !strings.Contains(n.Stderr.String(), "goroutine ") || !strings.Contains(n.Stderr.String(), `"event":"login_failed"`) {
 			t.Errorf("%s logged neither a stack nor who failed to log in", n.id)
 		}
-		all.lookIn(t, "the output of "+n.id, n.stdout.String()+n.stderr.String())
+		all.lookIn(t, "the output of "+n.id, n.Printed())
 		err := filepath.WalkDir(n.dir, func(path string, d fs.DirEntry, err error) error {
 			if d.IsDir() && path == n.security() {
 				return filepath.SkipDir
@@ -248,13 +248,10 @@ func (o *ownCluster) everyCommand(all secrets, password, wrong string) {
 		all.lookIn(t, "what keyval "+c.args[0]+" prints", got.stdout+got.stderr)
 	}
 	for _, text := range []string{wrong, o.root.Secret, "x." + o.root.Secret} {
-		p, err := launch(dir, []string{"HOME=" + dir, "KEYVAL_JOIN_TOKEN=" + text}, "-join", o.nodes[0].haddr, "./data")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if code := p.code(t); code != 2 {
+		p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_JOIN_TOKEN=" + text}, "-join", o.nodes[0].haddr, "./data")
+		if code := p.Code(t); code != 2 {
 			t.Errorf("a garbled token in the environment gives exit code %d", code)
 		}
-		all.lookIn(t, "what a node prints of its environment", p.stdout.String()+p.stderr.String())
+		all.lookIn(t, "what a node prints of its environment", p.Printed())
 	}
 }

@@ -162,7 +162,7 @@ func TestSecuredCluster(t *testing.T) {
 	o.startAll(o.nodes...)
 	o.members(o.nodes...)
 	o.awaitKey("user1", "batman", o.nodes...)
-	if got := o.nodes[0].stdout.String(); strings.Contains(got, "log in as root") {
+	if got := o.nodes[0].Stdout.String(); strings.Contains(got, "log in as root") {
 		t.Errorf("a node that came back said %q", got)
 	}
 }

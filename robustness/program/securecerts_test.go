@@ -79,7 +79,7 @@ func nodeFrom(from, until time.Duration, name nodecert.Node) x509.Certificate {
 // Only a current node certificate authenticates a caller as a node, on either port.
 func TestSecuredNodeRejectsInvalidCertificates(t *testing.T) {
 	t.Parallel()
-	o, other := startOwn(t, 1, steady...), startOwn(t, 1, steady...)
+	o, other := startOwn(t, 1), startOwn(t, 1)
 	n := o.nodes[0]
 	name, key := n.nameAndKey()
 	client := nodeFrom(-time.Hour, time.Hour, name)
@@ -194,7 +194,7 @@ func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 	for name, flags := range map[string][]string{"log": nil, "snapshot": {"-snapshot-threshold=1", "-snapshot-interval=20ms", "-trailing-logs=1"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := startOwn(t, 1, steady...)
+			o := startOwn(t, 1)
 			voter := o.nodes[0]
 			o.admit(voter, 0)
 			gone, n := o.node("-nonvoter"), o.node(append(flags, "-nonvoter")...)
@@ -213,13 +213,13 @@ func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 				t.Fatal(err)
 			}
 			await(t, "a request to each member", func() error {
-				if log := n.stderr.String(); !strings.Contains(log, "via="+gone.haddr) || !strings.Contains(log, "via="+voter.haddr) {
-					return errors.Join(n.ended(), errors.New(log))
+				if log := n.Stderr.String(); !strings.Contains(log, "via="+gone.haddr) || !strings.Contains(log, "via="+voter.haddr) {
+					return errors.Join(n.Ended(), errors.New(log))
 				}
 				return nil
 			})
 			voter.start()
-			if err := n.awaitServing(); err != nil {
+			if err := n.awaitServing(n.c.t); err != nil {
 				t.Fatal(err)
 			}
 			voter.put("user2", "robin")
@@ -273,7 +273,7 @@ func relay(t *testing.T, addr, target string, limit int) {
 // certificate has expired.
 func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	leader, via := o.nodes[0], freeAddr(t)
 	relay(t, via, leader.haddr, 1)
 	n := o.node()
@@ -281,8 +281,8 @@ func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "a failed attempt to join", func() error {
-		if log := n.stderr.String(); !strings.Contains(log, "could not join yet") {
-			return errors.Join(n.ended(), errors.New(log))
+		if log := n.Stderr.String(); !strings.Contains(log, "could not join yet") {
+			return errors.Join(n.Ended(), errors.New(log))
 		}
 		return nil
 	})
@@ -295,7 +295,7 @@ func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 		return err
 	})
 	relay(t, via, leader.haddr, 1000)
-	if err := n.awaitServing(); err != nil {
+	if err := n.awaitServing(n.c.t); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the certificate of a member", func() error {
@@ -310,7 +310,7 @@ func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 // A single node records its new key. A node that joins later first replays the record of the old key.
 func TestLoneNodeReplacesItsKey(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	name, _ := n.nameAndKey()
 	forged := n.forge(nodeFrom(-time.Hour, time.Hour, name))
@@ -343,13 +343,13 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 // The leader admits a node that it cannot reach, and removes it again after ten seconds.
 func TestPendingJoinActsForNoUser(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	leader, n := o.nodes[0], o.node()
 	if err := n.launch("-raddr-adv", freeAddr(t), "-join", leader.haddr, "-join-token-file", o.join); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the admission", func() error {
-		if log := leader.stderr.String(); !strings.Contains(log, "admitted a node") {
+		if log := leader.Stderr.String(); !strings.Contains(log, "admitted a node") {
 			return errors.New(log)
 		}
 		return nil
@@ -378,7 +378,7 @@ func servePlainHTTP(t *testing.T, addr string) {
 // reach it.
 func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 3, steady...)
+	o := startOwn(t, 3)
 	for _, n := range o.nodes {
 		n.awaitAuthorityKey()
 	}

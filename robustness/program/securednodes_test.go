@@ -66,9 +66,9 @@ func expectKeptOut(t *testing.T, gone, at *node) {
 // An invalid token is explained in one line, and no secret is sent to another cluster.
 func TestRejectsInvalidJoinTokens(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
-	other := startOwn(t, 1, steady...)
-	plain := startCluster(t, "", 1, steady...)
+	o := startOwn(t, 1)
+	other := startOwn(t, 1)
+	plain := startCluster(t, "", 1)
 	n := o.nodes[0]
 	good := readFile(t, o.join)
 	o.admit(n, 1)
@@ -186,7 +186,7 @@ func TestSecuredOverGRPC(t *testing.T) {
 	first := o.node()
 	first.start("-secure")
 	await(t, "the login command", func() error { return printed(first.process, "log in as root") })
-	said := first.stdout.String()
+	said := first.Stdout.String()
 	_, file, _ := strings.Cut(said, "-token-file ")
 	file, _, _ = strings.Cut(file, " ")
 	var err error
@@ -330,7 +330,7 @@ func TestSecuredClusterIsRecovered(t *testing.T) {
 	if err := late.launch("-join", left.haddr); err != nil {
 		t.Fatal(err)
 	}
-	if code := late.code(t); code != 0 || !strings.Contains(late.stderr.String(), "this node was removed") {
-		t.Errorf("a member of the old cluster ended with %d: %s", code, late.tail())
+	if code := late.Code(t); code != 0 || !strings.Contains(late.Stderr.String(), "this node was removed") {
+		t.Errorf("a member of the old cluster ended with %d: %s", code, late.Tail())
 	}
 }

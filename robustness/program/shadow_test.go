@@ -114,7 +114,7 @@ func TestShadowDetectsWrongData(t *testing.T) {
 	kill9(c.leader())
 	w.awaitMore(t, 50)
 	for _, n := range c.nodes {
-		if !n.running() {
+		if !n.Running() {
 			n.start()
 			n.awaitReady()
 		}
@@ -130,8 +130,8 @@ func TestShadowDetectsWrongData(t *testing.T) {
 		if !s.On || s.Differences == 0 || len(s.Examples) == 0 || !strings.Contains(s.Examples[0], "term") {
 			t.Errorf("%s: got %+v", n.id, *s)
 		}
-		if !strings.Contains(n.stderr.String(), "the shadow log store differs") {
-			t.Errorf("%s logged nothing of it:\n%s", n.id, n.tail())
+		if !strings.Contains(n.Stderr.String(), "the shadow log store differs") {
+			t.Errorf("%s logged nothing of it:\n%s", n.id, n.Tail())
 		}
 	}
 }
@@ -158,7 +158,7 @@ func TestShadowOpenFailureDoesNotAffectNode(t *testing.T) {
 		return nil
 	})
 	if code := n.term(); code != 0 {
-		t.Errorf("it exited with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.Tail())
 	}
 }
 

@@ -53,8 +53,8 @@ func TestSnapshotsShareFiles(t *testing.T) {
 	if err := n.launch(); err != nil {
 		t.Fatal(err)
 	}
-	if code := n.code(t); code == 0 || !strings.Contains(n.stderr.String(), "written by a newer keyval: upgrade this one") {
-		t.Errorf("the first release ended with %d, and printed:\n%s", code, n.tail())
+	if code := n.Code(t); code == 0 || !strings.Contains(n.Stderr.String(), "written by a newer keyval: upgrade this one") {
+		t.Errorf("the first release ended with %d, and printed:\n%s", code, n.Tail())
 	}
 	if now, err := os.ReadFile(filepath.Join(n.dir, "keyval.json")); err != nil || string(now) != string(marker) {
 		t.Errorf("the first release made the marker %s, %v", now, err)

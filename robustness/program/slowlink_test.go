@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,9 +21,7 @@ func TestSnapshotOverSlowLink(t *testing.T) {
 	for _, transport := range []string{"tcp", "grpc"} {
 		t.Run(transport, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, "", slices.Concat(steady, []string{
-				"-transport=" + transport, "-snapshot-interval=1s", "-snapshot-threshold=20", "-trailing-logs=5",
-			})...)
+			c := newCluster(t, "", "-transport="+transport, "-snapshot-interval=1s", "-snapshot-threshold=20", "-trailing-logs=5")
 			leader, value := c.found(), make([]byte, 512<<10)
 			for i := range 16 {
 				_, _ = rand.Read(value) // never fails
@@ -32,11 +29,11 @@ func TestSnapshotOverSlowLink(t *testing.T) {
 			}
 			w := startWriting("key", leader)
 			awaitSnapshots := func(more int) {
-				taken := func() int { return strings.Count(leader.stderr.String(), "snapshot complete") }
+				taken := func() int { return strings.Count(leader.Stderr.String(), "snapshot complete") }
 				want := taken() + more
 				await(t, "snapshots of the leader", func() error {
 					if taken() < want {
-						return errors.New(leader.tail())
+						return errors.New(leader.Tail())
 					}
 					return nil
 				})
@@ -66,7 +63,7 @@ func TestSnapshotOverSlowLink(t *testing.T) {
 			link.Set(slowlink.Config{Delay: 20 * time.Millisecond})
 			far.awaitReady()
 			c.awaitKeys(w.stop(), far)
-			if got := strings.Count(far.stderr.String(), "Installed remote snapshot"); got != 1 {
+			if got := strings.Count(far.Stderr.String(), "Installed remote snapshot"); got != 1 {
 				t.Errorf("it needed %d snapshots, want 1", got)
 			}
 		})

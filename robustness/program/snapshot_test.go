@@ -45,8 +45,8 @@ func TestNewAndRestartedNodesCatchUpFromSnapshots(t *testing.T) {
 		kill9(c.nodes...)
 		c.startAll(c.nodes...)
 		for _, n := range c.nodes {
-			if !strings.Contains(n.stderr.String(), "restored from snapshot") {
-				t.Errorf("%s did not start from a snapshot:\n%s", n.id, n.tail())
+			if !strings.Contains(n.Stderr.String(), "restored from snapshot") {
+				t.Errorf("%s did not start from a snapshot:\n%s", n.id, n.Tail())
 			}
 		}
 		c.awaitKeys(acked, c.nodes...)
@@ -75,7 +75,7 @@ func awaitCut(t *testing.T, index uint64, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
 		await(t, "the log of "+n.id+" to be truncated", func() error {
-			for _, match := range logStart.FindAllStringSubmatch(n.stderr.String(), -1) {
+			for _, match := range logStart.FindAllStringSubmatch(n.Stderr.String(), -1) {
 				if first, err := strconv.ParseUint(match[1], 10, 64); err != nil || first > index {
 					return err
 				}
@@ -90,8 +90,8 @@ func awaitCut(t *testing.T, index uint64, nodes ...*node) {
 func (n *node) awaitInstalled() {
 	n.c.t.Helper()
 	await(n.c.t, n.id+" to be sent a snapshot", func() error {
-		if !strings.Contains(n.stderr.String(), "Installed remote snapshot") {
-			return errors.New(n.tail())
+		if !strings.Contains(n.Stderr.String(), "Installed remote snapshot") {
+			return errors.New(n.Tail())
 		}
 		return nil
 	})

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -55,7 +56,7 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 	write(t, trigger, "")
 	await(t, "the leader to say that its log store hangs", func() error {
 		a, err := hangs.do(http.MethodGet, "/readyz", "")
-		if !hangs.running() {
+		if !hangs.Running() {
 			return nil // on a busy machine it may exit before the request
 		}
 		if err != nil {
@@ -69,13 +70,13 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 	if a, err := hangs.do(http.MethodGet, "/healthz", ""); err == nil && a.status != http.StatusOK {
 		t.Errorf("GET /healthz: %v", a) // it may have exited meanwhile
 	}
-	if code := hangs.code(t); code != 1 {
+	if code := hangs.Code(t); code != 1 {
 		t.Errorf("it exited with %d, want 1", code)
 	}
-	lines := hangs.stderr.lines()
+	lines := hangs.Stderr.Lines()
 	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping: check its disk, and restart it"
 	if len(lines) == 0 || lines[len(lines)-1] != want {
-		t.Errorf("the last line of its output is not %q:\n%s", want, hangs.tail())
+		t.Errorf("the last line of its output is not %q:\n%s", want, hangs.Tail())
 	}
 	w.awaitMore(t, 20) // first the writes in flight when the leader exited, then new ones
 	if leader := c.leader(); leader == hangs {
@@ -205,15 +206,15 @@ func TestShutdownWithHungDisk(t *testing.T) {
 		_, err := os.Stat(trigger + "-hangs")
 		return err
 	})
-	n.terminate(t)
-	if code := n.code(t); code != 1 {
+	n.Signal(t, syscall.SIGTERM)
+	if code := n.Code(t); code != 1 {
 		t.Errorf("it exited with %d, want 1", code)
 	}
 	if err := <-put; err == nil {
 		t.Error("the write that hung was acknowledged")
 	}
-	if got := n.stderr.lines(); len(got) == 0 || !strings.HasPrefix(got[len(got)-1], "keyval: the log store hangs") {
-		t.Errorf("the last line of its output does not report the hang:\n%s", n.tail())
+	if got := n.Stderr.Lines(); len(got) == 0 || !strings.HasPrefix(got[len(got)-1], "keyval: the log store hangs") {
+		t.Errorf("the last line of its output does not report the hang:\n%s", n.Tail())
 	}
 }
 
@@ -225,11 +226,11 @@ func TestNodeExitsWhenDiskHangsAtStartup(t *testing.T) {
 	if err := n.launch(); err != nil {
 		t.Fatal(err)
 	}
-	if code := n.code(t); code != 1 {
+	if code := n.Code(t); code != 1 {
 		t.Errorf("it exited with %d, want 1", code)
 	}
-	lines := n.stderr.lines()
+	lines := n.Stderr.Lines()
 	if len(lines) == 0 || !strings.HasPrefix(lines[len(lines)-1], "keyval: the log store hangs: StoreLog did not return within 3s") {
-		t.Errorf("the last line of its output does not report the hang:\n%s", n.tail())
+		t.Errorf("the last line of its output does not report the hang:\n%s", n.Tail())
 	}
 }

@@ -71,14 +71,11 @@ func (c *cluster) secure(args ...string) {
 	}
 	home := filepath.Join(c.dir, "home-of-root")
 	args = append([]string{"secure", "-timeout=" + patience.String()}, args...)
-	p, err := launch(c.dir, []string{"HOME=" + home, "KEYVAL_ENDPOINTS=" + strings.Join(all, ",")}, args...)
-	if err != nil {
-		c.t.Fatal(err)
+	p := launch(c.t, c.dir, []string{"HOME=" + home, "KEYVAL_ENDPOINTS=" + strings.Join(all, ",")}, args...)
+	if code := p.Code(c.t); code != 0 {
+		c.t.Fatalf("keyval %q ended with %d and printed:\n%s", args, code, p.Tail())
 	}
-	if code := p.code(c.t); code != 0 {
-		c.t.Fatalf("keyval %q ended with %d and printed:\n%s", args, code, p.tail())
-	}
-	c.t.Logf("keyval %q printed:\n%s", args, p.tail())
+	c.t.Logf("keyval %q printed:\n%s", args, p.Tail())
 }
 
 // atStep waits until every node reports that all members have carried out a step.
@@ -167,7 +164,7 @@ func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
 // no change is missed. Clients switch while both plain text and TLS are accepted.
 func TestOpenClusterIsSecuredWithoutDowntime(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "", steady...)
+	c := newCluster(t, "")
 	c.program = buildFirstRelease(t)
 	c.found()
 	for range 2 {
@@ -287,7 +284,7 @@ func TestSecuringSurvivesLeaderKillInEachStep(t *testing.T) {
 // token.
 func TestNodesJoinBetweenSteps(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 1, steady...)
+	c := startCluster(t, "", 1)
 	way := newTurnable(c)
 	c.secure("-prepare")
 	c.join(c.nodes[0])

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -32,20 +33,13 @@ func TestNotifiesServiceManager(t *testing.T) {
 	dir := t.TempDir()
 	manager := listenAsManager(t, dir)
 	// The node counts as started even while it waits for a missing cluster.
-	p, err := launch(dir, []string{"HOME=" + dir, "NOTIFY_SOCKET=" + manager.LocalAddr().String()},
+	p := launch(t, dir, []string{"HOME=" + dir, "NOTIFY_SOCKET=" + manager.LocalAddr().String()},
 		"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", freeAddr(t), "./data")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
 	manager.told(t, "READY=1")
-	p.terminate(t)
+	p.Signal(t, syscall.SIGTERM)
 	manager.told(t, "STOPPING=1")
-	if code := p.code(t); code != 0 {
-		t.Error(errors.New(p.tail()), code)
+	if code := p.Code(t); code != 0 {
+		t.Error(errors.New(p.Tail()), code)
 	}
 }
 
@@ -86,15 +80,8 @@ func TestServiceManagerWaitsForALongStart(t *testing.T) {
 	dir := t.TempDir()
 	manager, opening := listenAsManager(t, dir), filepath.Join(dir, "opening")
 	write(t, opening, "")
-	p, err := launchProgram(faultyStores(t), dieWithParent(), dir, []string{"HOME=" + dir, "NOTIFY_SOCKET=" + manager.LocalAddr().String()},
-		"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-log-store=slow:"+opening, "./data")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.kill()
-		<-p.exited
-	})
+	startProcess(t, newCommand(faultyStores(t), dir, []string{"HOME=" + dir, "NOTIFY_SOCKET=" + manager.LocalAddr().String()},
+		"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-log-store=slow:"+opening, "./data"))
 	if before := manager.told(t, "EXTEND_TIMEOUT_USEC=60000000"); slices.Contains(before, "READY=1") {
 		t.Errorf("it said %q before", before)
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -17,11 +18,11 @@ import (
 // it.
 func TestTerminatedNodeFinishesRequests(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...)
+		c := startCluster(t, store, 3)
 		for _, n := range []*node{c.follower(), c.leader()} {
 			key := "slow-" + n.id
 			r := n.beginWrite(t, object(key, "written"))
-			n.terminate(t)
+			n.Signal(t, syscall.SIGTERM)
 			await(t, n.id+" to take no more requests", func() error {
 				conn, err := net.Dial("tcp", n.haddr)
 				if err == nil {
@@ -32,8 +33,8 @@ func TestTerminatedNodeFinishesRequests(t *testing.T) {
 			if status := r.finish(t); status != http.StatusOK {
 				t.Errorf("the request in flight at %s was answered %d", n.id, status)
 			}
-			if code := n.code(t); code != 0 {
-				t.Errorf("%s ended with %d:\n%s", n.id, code, n.tail())
+			if code := n.Code(t); code != 0 {
+				t.Errorf("%s ended with %d:\n%s", n.id, code, n.Tail())
 			}
 			c.awaitKey(key, "written", c.running()...)
 			n.start()
@@ -46,10 +47,10 @@ func TestTerminatedNodeFinishesRequests(t *testing.T) {
 // A slow client delays the leader's exit, but does not block other clients' writes.
 func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...)
+		c := startCluster(t, store, 3)
 		leader := c.leader()
 		r := leader.beginWrite(t, object("slow", "written"))
-		leader.terminate(t)
+		leader.Signal(t, syscall.SIGTERM)
 		rest := others(c.nodes, leader)
 		await(t, "another leader", func() error {
 			s, err := rest[0].status()
@@ -58,13 +59,13 @@ func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 			}
 			return err
 		})
-		if !leader.running() {
+		if !leader.Running() {
 			t.Error("it handed over only when it ended")
 		}
 		rest[0].put("meanwhile", "written")
 		status := r.finish(t)
-		if code := leader.code(t); code != 0 {
-			t.Errorf("%s ended with %d:\n%s", leader.id, code, leader.tail())
+		if code := leader.Code(t); code != 0 {
+			t.Errorf("%s ended with %d:\n%s", leader.id, code, leader.Tail())
 		}
 		c.awaitKey("meanwhile", "written", rest...)
 		switch status {
@@ -132,7 +133,7 @@ func TestClusterRestartsAfterShutdown(t *testing.T) {
 		c.awaitKey("user1", "batman", c.nodes...)
 		for _, n := range c.nodes {
 			if code := n.term(); code != 0 {
-				t.Errorf("%s ended with %d:\n%s", n.id, code, n.tail())
+				t.Errorf("%s ended with %d:\n%s", n.id, code, n.Tail())
 			}
 		}
 		c.startAll(c.nodes...)
@@ -165,7 +166,7 @@ func TestTerminatedWhileWaitingToJoin(t *testing.T) {
 		t.Error(err)
 	}
 	if code := n.term(); code != 0 {
-		t.Errorf("it exited with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.Tail())
 	}
 }
 
@@ -181,10 +182,10 @@ func TestTerminatedWithAnUnusedConnection(t *testing.T) {
 	t.Cleanup(func() { _ = conn.Close() })
 	n.put("user1", "batman") // by now the other connection has been accepted
 	if code := n.term(); code != 0 {
-		t.Errorf("it exited with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.Tail())
 	}
-	if strings.Contains(n.stderr.String(), "cut off") {
-		t.Errorf("it took the connection for a request:\n%s", n.tail())
+	if strings.Contains(n.Stderr.String(), "cut off") {
+		t.Errorf("it took the connection for a request:\n%s", n.Tail())
 	}
 	if got, err := conn.Read(make([]byte, 1)); err == nil || got != 0 {
 		t.Errorf("read %d bytes, %v, want the connection's end", got, err)

@@ -74,7 +74,7 @@ func (c *collector) below(parent []byte, indent string) string {
 func TestTraceOfWrite(t *testing.T) {
 	t.Parallel()
 	to := newCollector(t)
-	c := startCluster(t, "", 3, append([]string{"-trace-endpoint=" + to.URL, "-trace-ratio=0"}, steady...)...)
+	c := startCluster(t, "", 3, "-trace-endpoint="+to.URL, "-trace-ratio=0")
 	c.members(c.nodes...)
 	leader, follower := c.leader(), c.follower()
 

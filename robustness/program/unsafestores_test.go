@@ -27,12 +27,8 @@ func TestUnsafeStoresGetNoApproval(t *testing.T) {
 			says := regexp.MustCompile(tc.store + ":? (" + tc.says + ")").MatchString
 			keyval := func(args ...string) (code int, output string) {
 				t.Helper()
-				p, err := launchProgram(c.program, dieWithParent(), c.dir, []string{"HOME=" + c.dir}, args...)
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(p.kill)
-				return p.code(t), p.stdout.String() + p.stderr.String()
+				p := startProcess(t, newCommand(c.program, c.dir, []string{"HOME=" + c.dir}, args...))
+				return p.Code(t), p.Printed()
 			}
 
 			n := c.found()

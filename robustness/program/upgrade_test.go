@@ -195,8 +195,8 @@ func (n *node) expectTooNewFor(program string) {
 	if err := n.launch(); err != nil {
 		t.Fatal(err)
 	}
-	if code := n.code(t); code == 0 || !strings.Contains(n.stderr.String(), "newer version of keyval: upgrade this node") {
-		t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, n.tail())
+	if code := n.Code(t); code == 0 || !strings.Contains(n.Stderr.String(), "newer version of keyval: upgrade this node") {
+		t.Errorf("the old release ended with %d on newer data, and printed:\n%s", code, n.Tail())
 	}
 }
 

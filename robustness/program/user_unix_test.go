@@ -9,13 +9,15 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // unprivileged returns the attributes that run a process as a user who is subject to file permissions,
 // and gives that user access to dir. Unless the test runs as root, that is the test's own user.
 func unprivileged(t *testing.T, dir string) *syscall.SysProcAttr {
 	t.Helper()
-	attr := dieWithParent()
+	attr := harness.Command(binary).SysProcAttr
 	if os.Geteuid() != 0 {
 		return attr
 	}
@@ -26,9 +28,6 @@ func unprivileged(t *testing.T, dir string) *syscall.SysProcAttr {
 	})
 	if err != nil {
 		t.Fatal(err)
-	}
-	if attr == nil {
-		attr = &syscall.SysProcAttr{}
 	}
 	attr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
 	return attr

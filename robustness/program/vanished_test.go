@@ -25,10 +25,10 @@ func (n *node) vanish() {
 func (n *node) advisedBackup(file string) []string {
 	n.c.t.Helper()
 	n.awaitLogged("data directory has vanished (/")
-	_, advice, _ := strings.Cut(n.stderr.String(), "so run keyval ")
+	_, advice, _ := strings.Cut(n.Stderr.String(), "so run keyval ")
 	command, _, found := strings.Cut(advice, " FILE before this process stops")
 	if !found {
-		n.c.t.Fatalf("%s does not say how to take a backup:\n%s", n.id, n.tail())
+		n.c.t.Fatalf("%s does not say how to take a backup:\n%s", n.id, n.Tail())
 	}
 	return append(strings.Fields(command), file)
 }
@@ -66,13 +66,13 @@ func TestDirectoriesVanish(t *testing.T) {
 		}
 		for _, n := range []*node{first, rest[0]} {
 			if code := n.term(); code != 0 {
-				t.Errorf("%s: got the exit code %d, want 0:\n%s", n.id, code, n.tail())
+				t.Errorf("%s: got the exit code %d, want 0:\n%s", n.id, code, n.Tail())
 			}
 			if _, err := os.Stat(n.dir); err == nil {
 				t.Errorf("%s has created its directory again", n.id)
 			}
 		}
-		rebuilt := startCluster(t, store, 1, steady...)
+		rebuilt := startCluster(t, store, 1)
 		if got := run(t, "restore", "-endpoints", rebuilt.nodes[0].haddr, file); got.code != 0 {
 			t.Fatalf("restore: got %+v", got)
 		}
@@ -83,7 +83,7 @@ func TestDirectoriesVanish(t *testing.T) {
 // An idle node notices too. Its certificates are gone with the directory, and the backup still works.
 func TestSecuredDirectoryVanishes(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 1, steady...)
+	o := startOwn(t, 1)
 	n := o.nodes[0]
 	o.logIn(n)
 	n.put("k", "v")

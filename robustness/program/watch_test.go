@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -101,8 +102,7 @@ func TestWatchesSurviveLeaderKill(t *testing.T) {
 	follow(early)
 	w.awaitMore(t, early/4)
 	leader := c.leader()
-	leader.kill()
-	<-leader.exited
+	leader.Kill()
 	w.awaitMore(t, early)
 	watching.Wait()
 	leader.start()
@@ -130,7 +130,7 @@ func TestTerminatedNodeEndsWatches(t *testing.T) {
 	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() && lines.Text() != "event: put" {
 	}
-	n.terminate(t)
+	n.Signal(t, syscall.SIGTERM)
 	var rest []string
 	for lines.Scan() {
 		rest = append(rest, lines.Text())
@@ -138,7 +138,7 @@ func TestTerminatedNodeEndsWatches(t *testing.T) {
 	if text := strings.Join(rest, "\n"); !strings.Contains(text, "event: error\n") || !strings.Contains(text, "shutting_down") {
 		t.Errorf("the stream ended with %q, %v", text, errors.Join(lines.Err()))
 	}
-	if code := n.code(t); code != 0 {
-		t.Errorf("it exited with %d:\n%s", code, n.tail())
+	if code := n.Code(t); code != 0 {
+		t.Errorf("it exited with %d:\n%s", code, n.Tail())
 	}
 }
