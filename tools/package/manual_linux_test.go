@@ -2,13 +2,14 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
 )
 
 func TestManualIsShown(t *testing.T) {
-	if _, err := exec.LookPath("man"); err != nil {
+	if _, err := exec.LookPath("man"); err != nil && os.Getenv("CI") != "true" {
 		t.Skipf("it shows the manual (package man-db): %v", err)
 	}
 	page, err := exec.Command("bin/keyval", "__manual").Output()

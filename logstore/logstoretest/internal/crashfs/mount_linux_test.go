@@ -24,6 +24,9 @@ func mount(t *testing.T) (attach func(*crashfs.Disk) string) {
 	dir := t.TempDir()
 	m, err := crashfs.Mount(dir)
 	if err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal("without FUSE, all crash tests are skipped: ", err)
+		}
 		t.Skip(err)
 	}
 	t.Cleanup(func() {
