@@ -222,6 +222,7 @@ func (m *pastModel) step() {
 		m.restore()
 	}
 	m.checkListing()
+	m.checkChange()
 }
 
 // wait lets time pass, and notes an instant on the way.
@@ -409,6 +410,53 @@ func (m *pastModel) checkListing() {
 	}
 	if incomplete && m.mustKnow(at, in) {
 		m.failf("a listing of %q at %+v is incomplete", in, at)
+	}
+}
+
+// checkChange asks what a client asks to revert one revision: the difference that the revision made or,
+// beyond the recent history, the keys before and after it. Unless an answer admits a gap, they must tell
+// exactly the keys whose values it changed, and their earlier values.
+func (m *pastModel) checkChange() {
+	revision, in := recent(m, m.revisions), oneOf(m, pastRanges...)
+	if revision == 0 || !slices.Contains(m.revisions, revision-1) { // a restore cannot be reverted
+		return
+	}
+	known := true
+	ask := func(q DiffQuery) (then, now keyState, _ error) {
+		page, err := m.busy.Diff(q)
+		then, now, known = keyState{}, keyState{}, known && err == nil && !page.Incomplete
+		for _, d := range page.Items {
+			if known = known && !d.Unknown; d.Then != nil {
+				then[d.Key] = *d.Then
+			}
+			if d.Now != nil {
+				now[d.Key] = *d.Now
+			}
+		}
+		return then, now, err
+	}
+	before, after, err := ask(DiffQuery{Range: in, Then: revision - 1, Now: revision})
+	if errors.As(err, new(*CompactedError)) {
+		known = true
+		before, _, _ = ask(DiffQuery{Range: in, Then: revision - 1, Past: true})
+		after, _, _ = ask(DiffQuery{Range: in, Then: revision, Past: true})
+	}
+	if !known {
+		promised := slices.Contains(m.promised.revisions, revision-1) && slices.Contains(m.promised.revisions, revision)
+		if m.mustKnow(question{revision: revision - 1, promised: promised}, in) {
+			m.failf("the change of revision %d in %q is unknown", revision, in)
+		}
+		m.counts["unknown changes"]++
+		return
+	}
+	m.counts["changes"]++
+	differs := func(a, b KeyValue) bool { return a.Key != b.Key || !bytes.Equal(a.Value, b.Value) }
+	for _, key := range pastKeys {
+		was, is := m.states[revision-1][key], m.states[revision][key]
+		changed := in.Contains(key) && differs(was, is)
+		if changed != differs(before[key], after[key]) || changed && !(reflect.DeepEqual(before[key], was) && reflect.DeepEqual(after[key], is)) {
+			m.failf("revision %d seems to change %q from %+v to %+v, want from %+v to %+v", revision, key, before[key], after[key], was, is)
+		}
 	}
 }
 

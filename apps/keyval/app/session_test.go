@@ -25,7 +25,7 @@ import (
 // TestClientCommands replays sessions with a node. The files list each command, its output, and its
 // exit code if that is not 0.
 func TestClientCommands(t *testing.T) {
-	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt", "spellings.txt", "hints.txt", "import.txt"} {
+	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt", "spellings.txt", "hints.txt", "import.txt", "revertchange.txt"} {
 		t.Run(name, func(t *testing.T) { replaySession(t, filepath.Join("testdata", name)) })
 	}
 }

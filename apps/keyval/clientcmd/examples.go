@@ -88,6 +88,9 @@ var examples = map[string]string{
 	"revert": `
   keyval revert config/db/pool -to r120
 
+  # Revert revision 76 alone, and keep all later changes.
+  keyval revert -change r76 -m 'wrong database'
+
   # Preview a revert of config/ to its state of 15 minutes ago.
   keyval revert -prefix config/ -to 15m -dry-run
 

@@ -18,9 +18,8 @@ const exportAbout = `All keys are read at a single revision. keyval import reads
   json      an object of keys and values, which must be text
   csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text,
             or that a spreadsheet would execute as a formula
-  env       NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries
-  env:unquoted
-            NAME=VALUE, for docker run --env-file and kubectl --from-env-file; a value must fit on a line
+  env       NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries. For docker run --env-file
+            and kubectl --from-env-file, env:unquoted writes NAME=VALUE, and refuses a value of several lines
   consul    the input format of consul kv import
 
 -strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the

@@ -70,7 +70,7 @@ func (p *prefixImporter) run(ctx context.Context) error {
 		}
 		switch err := p.apply(ctx, limits.settings); {
 		case err == nil:
-			return cmp.Or(p.report(p.undo(ctx, fmt.Sprint("-expect ", p.written.last))), p.verify(ctx))
+			return cmp.Or(p.report(p.undoOfAll(ctx, limits.settings)), p.verify(ctx))
 		case p.stored > 0:
 			return p.interrupted(ctx, err)
 		case !isConflict(err):
@@ -238,8 +238,25 @@ func (p *prefixImporter) changedByOthers(ctx context.Context, since uint64, matc
 	return keys, nil
 }
 
-// undo returns the command that reverts what was written, if there is one, and warns if it does more or
-// less than that. The flag in guard keeps it from reverting later writes unnoticed.
+// undoOfAll returns the command that reverts a complete import, if there is one. That is a revert of its
+// only revision, unless the earlier values do not fit into a transaction.
+func (p *prefixImporter) undoOfAll(ctx context.Context, limits map[string]uint64) string {
+	var back []rewrite
+	for _, w := range p.writes {
+		back = append(back, rewrite{key: w.key, now: &api.KeyValue{ModRevision: p.written.last}, want: w.now})
+	}
+	if batches, _, _ := divide(back, limits); p.written.count != 1 || len(batches) != 1 || p.requireHistory(ctx) != nil {
+		return p.undo(ctx, fmt.Sprint("-expect ", p.written.last))
+	}
+	return p.revertCommand(fmt.Sprint("-change r", p.written.last))
+}
+
+func (p *prefixImporter) revertCommand(flags string) string {
+	return strings.Join(append([]string{"keyval revert -prefix", shellword.Quote(p.prefix), flags}, p.connectionFlags(p.cmd)...), " ")
+}
+
+// undo returns the command that reverts the prefix to before what was written, if there is one, and warns
+// if it does more or less than that. The flag in guard keeps it from reverting later writes unnoticed.
 func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 	if p.stored == 0 || p.requireHistory(ctx) != nil {
 		return ""
@@ -255,8 +272,7 @@ func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 	} else if len(others) > 0 {
 		p.note("warning: the undo also reverts %s, which another client changed during the import", firstKeyNames(others))
 	}
-	command := fmt.Sprintf("keyval revert -prefix %s -to r%d %s", shellword.Quote(p.prefix), before, guard)
-	return strings.Join(append([]string{command}, p.connectionFlags(p.cmd)...), " ")
+	return p.revertCommand(fmt.Sprintf("-to r%d %s", before, guard))
 }
 
 // interrupted says how far the import got before an error, and how to finish or undo it.

@@ -44,17 +44,22 @@ are recreated, and keys that were created since are deleted. Keys with a lease a
 -dry-run shows a diff, and prints a command that applies exactly that diff. If a key has changed
 in the meantime, that command changes nothing, lists the keys and exits with 3.
 
+With -change, it reverts one revision instead, like git revert: it puts back the keys of that revision,
+or those among them that KEY or -prefix selects, and leaves all other keys alone. If one of them has
+changed again, it changes nothing, names the later change and exits with 3.
+
 With -archive, the earlier values come from an archive, and -namespace selects a Kubernetes namespace.
 Such a revert is atomic up to max_operations keys and 4MiB, and warns if it is larger.
 
 ` + momentAbout
 
-var errNoRevertTarget = cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123")
+var errNoRevertTarget = cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123, or -change REV")
 
 // revertCommand is keyval revert.
 func revertCommand() *command {
 	var f targetFlags
 	var archived archiveReverter
+	var change uint64
 	to, o := &archived.from.at, &archived.RevertOptions
 	to.strict = true
 	cmd := &command{
@@ -62,7 +67,8 @@ func revertCommand() *command {
 		about:   revertAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: slices.Concat(f.settings(), []*cmdline.Setting{
-			to.setting("to", "the time or revision to revert to; required"),
+			to.setting("to", "the time or revision to revert to; required without -change"),
+			{Name: "change", Arg: "REV", NoEnv: true, Usage: "revert only this revision, such as r123", Parse: revisionNumber(&change)},
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
 			{
 				Name: "expect", Arg: "REV", NoEnv: true,
@@ -74,6 +80,9 @@ func revertCommand() *command {
 	}
 	archived.cmd = cmd
 	cmd.run = func(ctx context.Context, s *session) error {
+		if cmd.flag("-change").Given() {
+			return changeReverter{s, cmd, &f, change}.run(ctx, o.DryRun)
+		}
 		if archived.from.given() {
 			return archived.run(ctx, s, &f)
 		}
@@ -138,13 +147,7 @@ func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error 
 	if s.format == formatJSON {
 		return s.json(done)
 	}
-	counts := fmt.Sprintf("%d written, %d deleted", done.Written, done.Deleted)
-	if done.Skipped > 0 {
-		counts += fmt.Sprintf(", %d skipped", done.Skipped)
-	}
-	if done.Incomplete {
-		counts += ", deleted keys may be missing"
-	}
+	counts := revertCounts(done)
 	target := fmt.Sprintf("r%d", done.To)
 	if done.ToLast != 0 { // no single revision stands for the time
 		target = at.Format(time.RFC3339Nano)
@@ -160,6 +163,17 @@ func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error 
 	}
 }
 
+func revertCounts(done api.Reverted) string {
+	counts := fmt.Sprintf("%d written, %d deleted", done.Written, done.Deleted)
+	if done.Skipped > 0 {
+		counts += fmt.Sprintf(", %d skipped", done.Skipped)
+	}
+	if done.Incomplete {
+		counts += ", deleted keys may be missing"
+	}
+	return counts
+}
+
 // applyCommand returns the command line that carries out a dry run.
 func (s *session) applyCommand(cmd *command, target string, done api.Reverted) string {
 	except := []string{"to", "dry-run", "expect"}
@@ -168,13 +182,7 @@ func (s *session) applyCommand(cmd *command, target string, done api.Reverted) s
 	}
 	words := append([]string{"keyval", cmd.name}, cmd.givenFlags(except...)...)
 	words = append(words, fmt.Sprintf("-to %s -expect %d", target, done.Revision))
-	for _, key := range s.args {
-		if strings.HasPrefix(key, "-") {
-			words = append(words, "--")
-		}
-		words = append(words, shellword.Quote(key))
-	}
-	return strings.Join(words, " ")
+	return strings.Join(append(words, argumentWords(s.args)...), " ")
 }
 
 // givenFlags returns the flags that were given, apart from some, as words for a shell.

@@ -9,12 +9,16 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // drag drags the mouse along the time axis, whose ends are 0 and 1.
@@ -411,6 +415,51 @@ func TestRevertPrefix(t *testing.T) {
 		if got := value(t, node, key); got != want {
 			t.Errorf("%s: got %q, want %q", key, got, want)
 		}
+	}
+}
+
+// An import is undone, while a later change under its prefix stays.
+func TestRevertRevision(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	importFile := func(text string) {
+		t.Helper()
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "shop.yaml"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := command(dir, harness.Program(t), "import", "-endpoints", node, "-prefix", "shop/", "shop.yaml"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	importFile("db: {host: db1, port: 5432}")
+	importFile("db: {host: db2, port: 6432, tls: no}")
+	ask(t, "PUT", node+"/key/shop/checkout", "off")
+	p := open(t, page(c, 0, "timeline"))
+	p.sees("Revision 2 changed 3 keys at once")
+	p.picture("keys of a revision")
+	p.click("Revert together")
+	p.sees("This writes 2 keys and deletes 1 key.")
+	p.confirm()
+	p.sees("Reverted 3 keys of revision 2 in revision 4.")
+	if status, _ := askOnce(t, "GET", node+"/key/shop/db/tls", ""); status != http.StatusNotFound {
+		t.Errorf("the created key: got %d, want 404", status)
+	}
+	for key, want := range map[string]string{"shop/db/host": "db1", "shop/db/port": "5432", "shop/checkout": "off"} {
+		if got := value(t, node, key); got != want {
+			t.Errorf("%s: got %q, want %q", key, got, want)
+		}
+	}
+
+	// One of the revision's own keys changes after the preview.
+	p.sees("Revision 4 changed 3 keys at once")
+	p.click("Revert together")
+	p.sees("This writes 3 keys.")
+	ask(t, "PUT", node+"/key/shop/db/port", "7432")
+	p.confirm()
+	p.sees("shop/db/port in revision 5")
+	if got := value(t, node, "shop/db/host"); got != "db1" {
+		t.Errorf("after the conflict the host is %q, want db1", got)
 	}
 }
 

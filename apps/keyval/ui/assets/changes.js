@@ -9,6 +9,7 @@ import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, unrecor
 import { stamp } from './period.js'
 import { canReadAll, canWrite, canWriteAll, permissionList, readableIn } from './permissions.js'
 import { revertChange, revertPrefix } from './revert.js'
+import { revertRevision } from './revertrevision.js'
 import { count, time } from './text.js'
 
 /** @import {Bytes} from './bytes.js' */
@@ -96,6 +97,8 @@ export function changeList(panel, timeline, signal) {
   /** @type {{prefix: Bytes, span: Span, found?: Found}} */
   let state
   let pages = 1
+  /** @type {Map<number, Change[]>} the listed changes by revision */
+  let revisions = new Map()
   let result = '' // of the last revert
   /** @type {(Result & {covers: (key: Bytes) => boolean})[]} */
   const reverts = []
@@ -140,13 +143,37 @@ export function changeList(panel, timeline, signal) {
     type: 'button', 'aria-expanded': String(open), onclick: () => { expanded.set(id, !open); values.delete(id); draw() },
   }, label)
 
+  /**
+   * Offers to revert the revision of a change, if that has other keys too.
+   * @param {Change} change
+   */
+  const together = (change) => {
+    const all = revisions.get(change.revision) ?? []
+    const onclick = () => revertRevision(change.revision, state.prefix, (done, keys) => reverted((key) => keys.has(key))(done))
+    return all.length > 1 && all.every((c) => canWrite(c.key)) && !all.every(isReverted) && el('button.write', { type: 'button', onclick }, 'Revert together')
+  }
+
+  /**
+   * Lists groups, with a heading above those whose newest changes are one revision.
+   * @param {Group[]} groups the newest first
+   */
+  const revisionViews = (groups) => groups.flatMap((group, i) => {
+    const [change] = group.changes
+    const keys = revisions.get(change.revision)?.length ?? 0
+    const heads = keys > 1 && groups[i - 1]?.changes[0].revision !== change.revision
+    const view = groupView(group, i)
+    view.classList.toggle('together', keys > 1)
+    return heads ? [el('li.revision.row', { 'data-key': `revision ${change.revision}` },
+      el('strong.grow', null, `Revision ${change.revision} changed ${count(keys, 'key')} at once`), together(change)), view] : [view]
+  })
+
   /** @param {Change} change @param {boolean} byDefault whether its diff is shown @param {HTMLElement} [title] */
   const changeView = (change, byDefault, title) => {
     const id = `${change.revision} ${escape(change.key)}`
     const open = expanded.get(id) ?? byDefault
     const revertible = canWrite(change.key) && !change.approximate && !(change.before?.lease || change.after?.lease)
     return el('div.change', { 'data-key': title ? 'newest' : id },
-      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Diff'),
+      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Diff'), !title && together(change),
         revertible && (isReverted(change) ? el('span.badge.good', null, 'Reverted')
           : el('button.write', { type: 'button', onclick: () => revertChange(change, reverted((key) => key === change.key)) }, 'Revert'))),
       open && diff(id, change))
@@ -178,7 +205,7 @@ export function changeList(panel, timeline, signal) {
       !found && el('p.empty', null, 'Loading…'),
       [...found?.scan?.restores.values() ?? []].map(restoreView),
       found?.scan && found.groups.length + found.scan.restores.size === 0 && emptyView(prefix, state.span, found.scan, timeline.widen),
-      el('ul.groups', { 'data-key': 'quiet' }, quiet.slice(0, limit).map(groupView)),
+      el('ul.groups', { 'data-key': 'quiet' }, revisionViews(quiet.slice(0, limit))),
       busy.length > 0 && el('h3', null, 'Busy keys', el('span.muted', null, ' change often or have a lease')),
       el('ul.groups', { 'data-key': 'busy' }, busy.slice(0, limit).map(groupView)),
       Math.max(quiet.length, busy.length) > limit && el('p.more', { 'data-key': 'more' }, el('button', { type: 'button', onclick: () => { pages++; draw() } }, 'Show more')),
@@ -196,6 +223,7 @@ export function changeList(panel, timeline, signal) {
       }
       if (document.activeElement !== input) input.value = toText(prefix) ?? name(prefix)
       state = { prefix, span, found }
+      revisions = Map.groupBy([...found?.scan?.byKey.values() ?? []].flat(), (c) => c.revision)
       draw()
     },
   }

@@ -20,7 +20,7 @@ import { count, number, sentence, time } from './text.js'
  * @typedef {{text: string, after: number, before: number}} Result all changes between the revisions after and before were reverted
  */
 
-const shownKeys = 20
+export const shownKeys = 20
 
 /**
  * Reverts a key to its state before a change.
@@ -111,11 +111,13 @@ async function dryRun(keys, target, signal) {
   const exact = outcome.to_last && 'to' in target ? target : { to_revision: outcome.to }
   const since = 'to' in exact ? `since=${encodeURIComponent(exact.to)}` : `since_revision=${exact.to_revision}`
   const diff = await call(`/diff?${keys}&${since}&limit=${shownKeys}&consistency=linearizable`, { signal })
-  const differences = (diff.items ?? []).map((/** @type {any} */ d) => ({
-    key: fromWire(d.key, d.encoding), before: d.before && itemOf(d.before), after: d.after && itemOf(d.after), unknown: Boolean(d.unknown),
-  }))
-  return { ...outcome, target: exact, differences, incomplete }
+  return { ...outcome, target: exact, differences: (diff.items ?? []).map(differenceOf), incomplete }
 }
+
+/** @param {any} d @returns {Difference} */
+export const differenceOf = (d) => ({
+  key: fromWire(d.key, d.encoding), before: d.before && itemOf(d.before), after: d.after && itemOf(d.after), unknown: Boolean(d.unknown),
+})
 
 /** @param {Problem} problem */
 function keyList({ keys, keyCount }) {
@@ -123,8 +125,8 @@ function keyList({ keys, keyCount }) {
     keyCount > Math.min(keys.length, shownKeys) && el('li', null, `and ${number(keyCount - Math.min(keys.length, shownKeys))} more`))
 }
 
-/** @param {Plan} plan */
-function planView({ written, deleted, skipped, differences, incomplete }) {
+/** @param {Pick<Plan, 'written' | 'deleted' | 'skipped' | 'differences' | 'incomplete'>} plan */
+export function planView({ written, deleted, skipped, differences, incomplete }) {
   const effects = [written > 0 && `writes ${count(written, 'key')}`, deleted > 0 && `deletes ${count(deleted, 'key')}`].filter(Boolean)
   const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 || incomplete ? 'Nothing can be reverted.' : 'There is nothing to revert: the values are already the same.'
   const unlisted = written + deleted + skipped - differences.length
