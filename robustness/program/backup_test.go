@@ -19,7 +19,7 @@ import (
 // during the restore.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "wal", 3)
+	c := startCluster(t, "wal", 3, fast...)
 	kv := c.client()
 	value := make([]byte, 32<<10)
 	_, _ = rand.Read(value) // never fails

@@ -45,7 +45,7 @@ func calledEtcd(t *testing.T) string {
 // A command line that starts etcd starts a keyval node instead.
 func TestStartsWithEtcdFlags(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := etcdCluster(t, store, "http")
+		c := etcdCluster(t, store, "http", fastEtcd)
 		c.node()
 		c.node()
 		c.node().program = calledEtcd(t)

@@ -106,7 +106,7 @@ func startOwn(t *testing.T, n int, flags ...string) *ownCluster {
 // The founder's disk is lost as soon as the others are ready. They can still admit its replacement.
 func TestFounderIsLostAfterJoin(t *testing.T) {
 	t.Parallel()
-	o := startOwn(t, 3)
+	o := startOwn(t, 3, fast...)
 	kill9(o.nodes[0])
 	for _, n := range o.nodes[1:] {
 		if _, err := os.Stat(filepath.Join(n.security(), "ca.key")); err != nil {

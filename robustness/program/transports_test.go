@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // transportFlags are the flags that every node needs for a transport, in addition to its name.
@@ -59,7 +61,7 @@ func eachPlug(t *testing.T, test func(t *testing.T, store string, flags []string
 func TestEachTransportAndLogStore(t *testing.T) {
 	t.Parallel()
 	eachPlug(t, func(t *testing.T, store string, flags []string) {
-		c := startCluster(t, store, 3, append(flags, frequentSnapshots...)...)
+		c := startCluster(t, store, 3, slices.Concat(flags, frequentSnapshots, harness.Timeouts(time.Second))...)
 		w := startWriting("key", c.nodes...)
 		w.awaitMore(t, 50)
 		away := c.leader()
