@@ -2,5 +2,9 @@
 
 package harness
 
-// Race reports whether the tests have the race detector. With RaceFlag, [Build] does as they do.
-const Race, RaceFlag = true, "-race"
+const (
+	// Race reports whether the tests have the race detector.
+	Race = true
+	// RaceFlag gives a program of [Build] the race detector if the tests have it.
+	RaceFlag = "-race"
+)
