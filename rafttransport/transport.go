@@ -30,7 +30,10 @@ import (
 //     does not touch it after it has returned.
 //   - A request, response or snapshot that was damaged in transit is not delivered, even
 //     without TLS. The call fails, and a later one succeeds.
-//   - Requests and responses share no memory between sender and receiver.
+//   - Requests and responses share no memory between sender and receiver, and do not change
+//     when later ones arrive.
+//   - A response that arrives after its call has failed, or its pipeline was closed, is dropped.
+//   - A request may have an entry of 50 MiB.
 //   - Responding to a request never blocks, even if the caller is gone.
 //   - Close unblocks every call, releases the address and is safe to call twice.
 //   - RequestPreVote of [raft.WithPreVote] is implemented: without it hashicorp/raft

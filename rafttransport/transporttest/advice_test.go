@@ -3,6 +3,7 @@
 package transporttest
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,11 +24,39 @@ func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				bind, open := names(), all[advice.Name](new(memtransport.Network))
 				for _, r := range Rules() {
-					if !r.RequiredByRaft() || r.Name == "snapshot-large" || r.Name == "large-batch" { // they take long
+					if !r.RequiredByRaft() || strings.Contains(r.Name, "large") { // they take long
 						continue
 					}
 					if err := r.Check(bind, open); err != nil {
 						t.Errorf("%s: %s", r.Name, kit.FirstLine(err.Error()))
+					}
+				}
+				time.Sleep(2 * forever)
+			})
+		})
+	}
+}
+
+// Each of wrongLater fails only its rule, with an error that names the fault.
+func TestLaterFaultsBreakOneRule(t *testing.T) {
+	for rule, says := range map[string]string{
+		"entries-stable":          "copy them out of the receive buffer",
+		"request-stable":          "request-pre-vote: the unanswered request differs",
+		"snapshot-stable":         "has bytes that were not sent",
+		"pipeline-stable":         "future 1 has request 1 and response",
+		"messages-stable":         "a response has changed",
+		"after-deadline":          "RequestVoteRequest 100 got the response to request 1",
+		"pipeline-after-deadline": "AppendEntriesRequest 100 got the response to request 1",
+		"large-entry":             "did not arrive as it was sent",
+		"largest-entry":           "between 15 and 16 MiB: the message is too large",
+	} {
+		t.Run(rule, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				bind, open := names(), wrongLater[rule](new(memtransport.Network))
+				for _, r := range Rules() {
+					if err := r.Check(bind, open); (err != nil) != (r.Name == rule) || err != nil && !contains(err, says) {
+						t.Errorf("%s: got %v, want only %s to fail, with %q", r.Name, err, rule, says)
 					}
 				}
 				time.Sleep(2 * forever)

@@ -28,7 +28,8 @@ type lab struct {
 	ofRaft   bool          // the rule is Raft's, which ignores the errors of Close
 	lacks    atomic.Bool   // the transport lacks the feature; see [Rule.optional]
 	skipped  atomic.Pointer[uncheckedError]
-	panicked chan error // receives a panic from a request handler
+	mixedUp  atomic.Pointer[error] // the first errMixedUp; see [lab.note]
+	panicked chan error            // receives a panic from a request handler
 
 	mu    sync.Mutex
 	ended bool
@@ -216,15 +217,18 @@ func (s signal) give() {
 // recovering ends the check if handle panics, as it does on an unexpected request.
 func (l *lab) recovering(handle func(raft.RPC)) func(raft.RPC) {
 	return func(rpc raft.RPC) {
-		defer func() {
-			if p := recover(); p != nil {
-				select {
-				case l.panicked <- panicError(p):
-				default: // the first one says the most
-				}
-			}
-		}()
+		defer l.recoverPanic()
 		handle(rpc)
+	}
+}
+
+// recoverPanic ends the check if the goroutine that defers it panics.
+func (l *lab) recoverPanic() {
+	if p := recover(); p != nil {
+		select {
+		case l.panicked <- panicError(p):
+		default: // the first one says the most
+		}
 	}
 }
 
@@ -250,6 +254,13 @@ func (n *node) requests() []any {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]any(nil), n.taken...)
+}
+
+// forget releases the memory of the requests that were taken so far.
+func (n *node) forget() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.taken = nil
 }
 
 // stop closes the node, unless it is already stopped. No handler may still be blocked.

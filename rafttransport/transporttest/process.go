@@ -102,8 +102,18 @@ func (c *children) check(l kit.Launch, o order) error {
 	if !kit.CanUseChildren() {
 		return c.subject.check(o)
 	}
-	for range enoughAddresses { // a counter-based bind would repeat itself in each child
-		o.Addresses = append(o.Addresses, c.bind())
+	addresses := make(chan []string, 1)
+	go func() { // a counter-based bind would repeat itself in each child
+		all := make([]string, enoughAddresses)
+		for i := range all {
+			all[i] = c.bind()
+		}
+		addresses <- all
+	}()
+	select {
+	case o.Addresses = <-addresses:
+	case <-time.After(max(o.Limit, usualLimit)):
+		return fmt.Errorf("%w: the bind function does not return", errHangs)
 	}
 	p := c.idle.Take()
 	if p == nil {

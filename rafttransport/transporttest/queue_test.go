@@ -82,6 +82,7 @@ type queued struct {
 	req    *raft.AppendEntriesRequest
 	sent   raft.AppendEntriesRequest
 	resp   *raft.AppendEntriesResponse
+	read   func() *raft.AppendEntriesResponse // replaces resp for the consumer
 	err    error
 	over   chan struct{} // closed when it is answered
 	handed chan struct{} // closed when it is in done
@@ -91,6 +92,12 @@ func (f *queued) Error() error {
 	<-f.over
 	return f.err
 }
-func (f *queued) Start() time.Time                      { return f.start }
-func (f *queued) Request() *raft.AppendEntriesRequest   { return f.req }
-func (f *queued) Response() *raft.AppendEntriesResponse { return f.resp }
+func (f *queued) Start() time.Time                    { return f.start }
+func (f *queued) Request() *raft.AppendEntriesRequest { return f.req }
+
+func (f *queued) Response() *raft.AppendEntriesResponse {
+	if f.read != nil {
+		return f.read()
+	}
+	return f.resp
+}

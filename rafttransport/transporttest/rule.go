@@ -68,7 +68,8 @@ func (r Rule) broken(err error) string {
 func Rules() []Rule {
 	rules := slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(), untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
+		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(), stableRules(), lateRules(),
+		untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
 	for i, r := range rules {
 		rules[i].Says, rules[i].Relies = r.Description, r.Source
 	}
@@ -110,6 +111,8 @@ const (
 	errNoRelay         uncheckedError = "no request crossed the kit's relay: advertise Config.Advertise, and dial the address that Raft passes over TCP"
 	errOwnCertificates uncheckedError = "the Opener replaces the kit's certificates: pass Config.TLS on unchanged"
 	errNoPlainText     uncheckedError = "the kit cannot find its data in the traffic: turn off compression and encryption for this run"
+	errNoTimeout       uncheckedError = "an unanswered request did not time out, so its response could not be late: shorten the transport's timeout for this run"
+	errNotDelivered    uncheckedError = "the request that the kit wanted to answer late never arrived: lengthen the transport's timeout for this run"
 )
 
 // skip marks the rule as not checked, unless the check finds a violation.
@@ -141,6 +144,14 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 	defer limit.Stop()
 	select {
 	case err := <-checked:
+		if first := l.mixedUp.Load(); first != nil && !errors.Is(err, errMixedUp) {
+			err = errors.Join(*first, err)
+		}
+		select {
+		case p := <-l.panicked:
+			err = errors.Join(p, err)
+		default:
+		}
 		err = errors.Join(err, l.end())
 		if why := l.skipped.Load(); err == nil && why != nil {
 			return *why

@@ -281,6 +281,9 @@ func respondLate(closed bool) func(*lab) error {
 		}
 		go func() { _ = a.ask(b, beat(), new(raft.AppendEntriesResponse), nil) }()
 		l.poll(func() bool { return len(held) > len(reqs) })
+		if len(held) == 0 {
+			l.skip(errNotDelivered)
+		}
 		if err = a.stop(); closed {
 			err = errors.Join(err, b.stop())
 		}

@@ -3,7 +3,10 @@ package transporttest
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,6 +18,8 @@ func largeRules() []Rule {
 		{Name: "large-batch", Description: "a request with 64 entries of 128 KiB arrives intact", Source: "replication.go:setNewLogs", check: largeBatch},
 		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Source: promised, check: snapshotRefused},
 		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Source: takes, check: snapshot(64<<20, plain)},
+		{Name: "large-entry", Description: "an entry of 50 MiB arrives intact, or its request fails", Source: "raft.go:appendEntries", waits: true, check: largeEntry},
+		{Name: "largest-entry", Description: "an entry of 50 MiB, the most that a keyval node sends, is accepted", Source: promised, waits: true, check: largestEntry},
 	}
 }
 
@@ -34,6 +39,106 @@ func largeBatch(l *lab) error {
 	got := b.requests()[0].(*raft.AppendEntriesRequest)
 	if !slices.EqualFunc(got.Entries, req.Entries, func(a, b *raft.Log) bool { return a.Index == b.Index && bytes.Equal(a.Data, b.Data) }) {
 		return errors.New("the received entries differ from those sent")
+	}
+	return nil
+}
+
+// largestEntryMiB bounds the entries of a keyval node: a request body of 48 MiB, after 1 MiB of other
+// commands, and their encoding.
+const largestEntryMiB = 50
+
+// An entrySender sends one entry of some MiB, and returns an error unless it arrives intact.
+type entrySender struct {
+	how  string
+	send func(mib int) error
+}
+
+// entrySenders returns a sender for calls, and one for pipelines.
+func (l *lab) entrySenders() ([]entrySender, error) {
+	const term = 2
+	whole := stampedEntries(term, largestEntryMiB<<20)
+	var sent atomic.Pointer[raft.AppendEntriesRequest]
+	var intact atomic.Bool
+	a, b, err := l.pair(func(rpc raft.RPC) {
+		got := rpc.Command.(*raft.AppendEntriesRequest)
+		if want := sent.Load(); got.Term == want.Term { // otherwise it has timed out
+			intact.Store(slices.EqualFunc(got.Entries, want.Entries, sameEntry))
+		}
+		l.answerStamped(rpc)
+	})
+	sender := func(how string, send func(*raft.AppendEntriesRequest) error) entrySender {
+		return entrySender{how, func(mib int) error {
+			defer b.forget()
+			req := stampedEntries(term+uint64(mib), 0)
+			req.Entries[0].Data = whole.Entries[0].Data[:mib<<20]
+			sent.Store(req)
+			intact.Store(false)
+			err := send(req)
+			if err == nil && !intact.Load() && !l.lacks.Load() {
+				return fmt.Errorf("%s: %w", how, errEntryDamaged)
+			}
+			return err
+		}}
+	}
+	return []entrySender{
+		sender("a call", func(req *raft.AppendEntriesRequest) error {
+			_, err := a.askStamped(b, req)
+			return err
+		}),
+		sender("a pipeline", func(req *raft.AppendEntriesRequest) error {
+			return a.pipeStamped(b, []*raft.AppendEntriesRequest{req}, nil)
+		}),
+	}, err
+}
+
+var errEntryDamaged = errors.New("the request succeeded, but the entry did not arrive as it was sent")
+
+func largeEntry(l *lab) error {
+	senders, err := l.entrySenders()
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	for _, s := range senders {
+		err := s.send(largestEntryMiB)
+		if errors.Is(err, errEntryDamaged) {
+			return err
+		}
+		if err != nil && time.Since(began) > l.patience/3 { // a second timeout would look like a hang
+			break
+		}
+	}
+	return nil
+}
+
+// largestEntry searches for the transport's limit if it is lower. It stops early if each refusal
+// takes a timeout.
+func largestEntry(l *lab) error {
+	senders, err := l.entrySenders()
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	for _, s := range senders {
+		accepted, refused := 0, largestEntryMiB+1
+		var refusal error
+		for mib := largestEntryMiB; refused-accepted > 1; mib = (accepted + refused) / 2 {
+			err := s.send(mib)
+			if err != nil && time.Since(began) < l.patience/4 { // a busy machine, or a connection that the last refusal broke
+				err = s.send(mib)
+			}
+			if err == nil || errors.Is(err, errEntryDamaged) { // the rule large-entry is about that
+				accepted = mib
+			} else {
+				refused, refusal = mib, err
+			}
+			if time.Since(began) > l.patience/2 {
+				break
+			}
+		}
+		if refusal != nil {
+			return fmt.Errorf("the limit for an entry in %s is between %d and %d MiB: %w", s.how, accepted, refused, refusal)
+		}
 	}
 	return nil
 }

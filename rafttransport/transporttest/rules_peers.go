@@ -277,11 +277,18 @@ func (l *lab) cannotReach(addr string) {
 
 // reachable reports whether arbitrary clients can connect to n.
 func (n *node) reachable() bool {
-	yes := network(string(n.LocalAddr())) != ""
-	if !yes {
-		n.lab.cannotReach(string(n.LocalAddr()))
+	addr := string(n.LocalAddr())
+	if network(addr) == "" {
+		n.lab.cannotReach(addr)
+		return false
 	}
-	return yes
+	c, err := net.Dial(network(addr), addr)
+	if err != nil { // HOST:PORT may be for UDP, or only a name
+		n.lab.skip(errCannotDial)
+		return false
+	}
+	c.Close()
+	return true
 }
 
 // disturb connects to b as many times, sends something on each connection and

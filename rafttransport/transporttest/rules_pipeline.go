@@ -17,7 +17,7 @@ func pipelineRules() []Rule {
 		{Name: "pipeline-fields", Description: "a pipelined request and its response arrive with every field that Raft reads", Source: sends, optional: true, check: pipelineFields(sameForRaft)},
 		{Name: "pipeline-unused-fields", Description: "the fields that Raft does not act on arrive through a pipeline too", Source: promised, optional: true, check: pipelineFields(same)},
 		{Name: "pipeline-order", Description: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Source: promised, optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Source: decodes, optional: true, check: pipelineAnswers},
+		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Source: decodes, optional: true, check: pipelineAnswers(0)},
 		{Name: "pipeline-error", Description: "a pipelined request's future returns a remote error, and an error if the peer stops", Source: promised, optional: true, check: pipelineError},
 		{Name: "pipeline-bounded", Description: "a pipeline blocks the sender before 4096 requests are unanswered", Source: promised, optional: true, check: pipelineBounded},
 		{Name: "pipeline-deserted", Description: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Source: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
@@ -182,23 +182,30 @@ func pipelineOrder(l *lab) error {
 	return nil
 }
 
-func pipelineAnswers(l *lab) error {
-	a, b, err := l.pair(answerNumber)
-	if err != nil {
-		return err
-	}
-	seen := make(map[uint64]bool)
-	return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
-		if err := f.Error(); err != nil {
+// pipelineAnswers pauses before it reads each of the first responses.
+func pipelineAnswers(pause time.Duration) func(*lab) error {
+	const paused = 5
+	return func(l *lab) error {
+		a, b, err := l.pair(answerNumber)
+		if err != nil {
 			return err
 		}
-		req, resp := f.Request().PrevLogEntry, f.Response().LastLog
-		if req != resp || seen[req] {
-			return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
-		}
-		seen[req] = true
-		return nil
-	})
+		seen := make(map[uint64]bool)
+		return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
+			if err := f.Error(); err != nil {
+				return err
+			}
+			if i <= paused {
+				time.Sleep(pause)
+			}
+			req, resp := f.Request().PrevLogEntry, f.Response().LastLog
+			if req != resp || seen[req] {
+				return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
+			}
+			seen[req] = true
+			return nil
+		})
+	}
 }
 
 func pipelineError(l *lab) error {

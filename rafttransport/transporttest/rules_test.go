@@ -25,7 +25,7 @@ import (
 func wrongTransports(t *testing.T) map[string]wrong {
 	t.Helper()
 	all := make(map[string]wrong)
-	for _, some := range []map[string]wrong{wrongCalls, wrongStreams, wrongMemory, wrongCloses, wrongWatchers} {
+	for _, some := range []map[string]wrong{wrongCalls, wrongStreams, wrongMemory, wrongCloses, wrongWatchers, wrongLater} {
 		for rule := range some {
 			if all[rule] != nil {
 				t.Errorf("%s has two wrong transports", rule)

@@ -72,6 +72,9 @@ func FreeAddr(t *testing.T) string {
 // waits while others run.
 func CheckRule(t *testing.T, name string, open rafttransport.Opener, check func(bind func() string, open rafttransport.Opener) error) error {
 	t.Helper()
+	if !long && strings.HasSuffix(name, "-entry") {
+		t.Skip("an entry of 50 MiB takes long: run with -tags long")
+	}
 	checked := make(chan error, 1)
 	run := func() { checked <- check(func() string { return FreeAddr(t) }, open) }
 	timesOut := strings.HasSuffix(name, "deadline") || strings.HasSuffix(name, "silent")
