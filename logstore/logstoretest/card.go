@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -88,7 +89,14 @@ type CrashResult struct {
 	Failures int      `json:"failures"`
 	Seeds    []uint64 `json:"seeds,omitempty"`  // the seeds that failed
 	First    string   `json:"first,omitempty"`  // the first failure, with its cause if known
-	Causes   []Cause  `json:"causes,omitempty"` // of all failures; none for flipped bits
+	Causes   []Cause  `json:"causes,omitempty"` // of all failures; none for advice
+	Advice   bool     `json:"advice,omitempty"` // Raft does not rely on the part
+
+	// NotChecked says why the kit could not observe the store in this part, if so.
+	NotChecked string `json:"not_checked,omitempty"`
+
+	// Note is a remark on the part, as a predicate: "began no new file within 140 MiB".
+	Note string `json:"note,omitempty"`
 }
 
 // Passed returns the number of checks that passed.
@@ -96,7 +104,7 @@ func (c CrashResult) Passed() int { return c.Checks - c.Failures }
 
 // MeetsContract reports whether the store provides everything that hashicorp/raft relies on: it
 // passes Raft's rules, and retains acknowledged data through power cuts, torn writes,
-// disk errors and full disks. Advice and file corruption are not included. It is false
+// disk errors, full disks and restarts. Advice and file corruption are not included. It is false
 // if any of that was not checked.
 func (v Verdict) MeetsContract() bool {
 	return v.Stopped == "" && len(v.loses()) == 0 && v.count(true, Broken) == 0 && len(v.omissions()) == 0
@@ -123,6 +131,7 @@ func (v Verdict) omissions() (all []omission) {
 		return []omission{{"the remaining rules and faults", "fix what stopped the run"}}
 	}
 	var rules, faults []string
+	var why string
 	for _, r := range Rules() {
 		applies := r.RequiredByRaft() && !(r.Durable && v.Volatile)
 		ran := func(found RuleResult) bool {
@@ -136,8 +145,8 @@ func (v Verdict) omissions() (all []omission) {
 		all = append(all, omission{fmt.Sprintf("%d of Raft's rules", len(rules)), "make sure that Lacks matches none of " + strings.Join(rules, ", ")})
 	}
 	for _, name := range crashNames() {
-		if name != damagePart && v.crash(name).Checks == 0 {
-			faults = append(faults, name)
+		if c := v.crash(name); !isAdvice(name) && (c.Checks == 0 || c.NotChecked != "") {
+			faults, why = append(faults, name), cmp.Or(why, c.NotChecked)
 		}
 	}
 	switch {
@@ -145,7 +154,7 @@ func (v Verdict) omissions() (all []omission) {
 	case len(v.Crashes) == 0:
 		all = append(all, omission{"power cuts and disk faults", crashNeeds})
 	case len(faults) > 0:
-		all = append(all, omission{strings.Join(faults, ", "), "the store must write and sync files in the directory that Open gets"})
+		all = append(all, omission{strings.Join(faults, ", "), cmp.Or(why, "the store must write and sync files in the directory that Open gets")})
 	}
 	return all
 }
@@ -176,7 +185,7 @@ func (v Verdict) Causes() (all []Cause) {
 // loses returns the kinds of fault after which data was lost or the store did not open.
 func (v Verdict) loses() (parts []string) {
 	for _, c := range v.Crashes {
-		if c.Failures > 0 && c.Part != damagePart {
+		if c.Failures > 0 && !isAdvice(c.Part) {
 			parts = append(parts, c.Part)
 		}
 	}
@@ -209,11 +218,26 @@ func (v Verdict) firstBroken() Rule {
 }
 
 // Summary returns the verdict in one line, worst finding first. It names the most frequent
-// causes of failures after crashes, and leaves out advice.
+// causes of failures after crashes, and leaves out advice, except for a limit on the size of entries.
 func (v Verdict) Summary() string {
 	if v.Stopped != "" {
 		return "could not be checked: " + v.Stopped
 	}
+	said := v.summary()
+	for _, c := range v.Crashes {
+		if c.Note != "" {
+			said += "; " + c.Note
+		}
+	}
+	for _, r := range v.Rules {
+		if limit, _, _ := strings.Cut(r.Why, ":"); r.Rule == limitRule && strings.HasPrefix(limit, limitPrefix) {
+			said += "; " + strings.TrimPrefix(limit, "the store ")
+		}
+	}
+	return said
+}
+
+func (v Verdict) summary() string {
 	var said []string
 	switch outcome := v.outcome(); {
 	case outcome == Passed && v.Volatile:
@@ -262,8 +286,12 @@ func (v Verdict) Advice() []Finding { return v.findings(false) }
 
 func (v Verdict) findings(ofRaft bool) (all []Finding) {
 	for _, c := range v.Crashes {
-		if c.Failures > 0 && (c.Part != damagePart) == ofRaft {
-			all = append(all, Finding{c.Part, fmt.Sprintf("%d of %d checks failed, with %d of the seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)})
+		if c.Failures > 0 && isAdvice(c.Part) != ofRaft {
+			text := fmt.Sprintf("%d of %d checks failed, with %d of the seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)
+			if guard := withGuard(c.Part); guard != "" {
+				text += " (" + guard + ")"
+			}
+			all = append(all, Finding{c.Part, text})
 		}
 	}
 	for _, r := range Rules() {
@@ -322,6 +350,7 @@ func (c *Card) Text(w io.Writer) error {
 	if c.NoCrashes != "" {
 		fmt.Fprintf(&b, "\nPower cuts could not be simulated: %s\n", c.NoCrashes)
 	}
+	list("Promises, of which only "+restartPart+" is part of the verdict", promiseLegend())
 	for _, v := range c.Stores {
 		var omitted, causes []Finding
 		for _, o := range v.omissions() {
@@ -348,17 +377,29 @@ func (v Verdict) kept(ofRaft bool) string {
 	return fmt.Sprintf("%d of %d", v.count(ofRaft, Passed), v.count(ofRaft, Passed, Broken, Unchecked))
 }
 
-const damagePart = "flipped bits"
+const (
+	batchesPart  = "large batches"
+	filesPart    = "file changes"
+	restartPart  = "SafeRestart"
+	failStopPart = "FailStop"
+	votePart     = "AtomicVote"
+	damagePart   = "flipped bits"
+)
 
 func crashNames() []string {
-	return []string{"cuts", "torn writes", "disk errors", "full disk", damagePart}
+	return []string{"cuts", "torn writes", "disk errors", "full disk", batchesPart, filesPart, restartPart, failStopPart, votePart, damagePart}
+}
+
+// isAdvice reports whether one of crashNames is left out of the verdict.
+func isAdvice(part string) bool {
+	return part == failStopPart || part == votePart || part == damagePart
 }
 
 // survived returns a table cell for each of crashNames.
 func (v Verdict) survived() (cells []string) {
 	for _, name := range crashNames() {
 		cell := "not checked"
-		if c := v.crash(name); c.Checks > 0 {
+		if c := v.crash(name); c.Failures > 0 || c.Checks > 0 && c.NotChecked == "" {
 			cell = fmt.Sprintf("%d of %d", c.Passed(), c.Checks)
 		} else if v.Volatile {
 			cell = "–"

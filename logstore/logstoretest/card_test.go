@@ -19,6 +19,13 @@ func TestVerdict(t *testing.T) {
 		{"suspicious timing", func(v *Verdict) { v.Sync = &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync} }, Passed, "seems not to sync"},
 		{"no FUSE", func(v *Verdict) { v.Crashes = nil }, Unchecked, crashNeeds},
 		{"no torn write", func(v *Verdict) { v.Crashes[1].Checks = 0 }, Unchecked, "not checked: torn writes"},
+		{"out of sight", func(v *Verdict) { v.Crashes[5].NotChecked = "it needs links" }, Unchecked, "file changes: it needs links"},
+		{"one file", func(v *Verdict) { v.Crashes[5].Note = "began no new file" }, Passed, "relies on; began no new file"},
+		{"no SafeRestart", func(v *Verdict) { v.Crashes[6].Failures = 1 }, Broken, "but not after a failed sync)"},
+		{"no FailStop or AtomicVote", func(v *Verdict) { v.Crashes[7].Failures, v.Crashes[8].Failures = 1, 1 }, Passed, "(keyval's guard makes up for this)"},
+		{"lower limit", func(v *Verdict) {
+			v.Rules = append(v.Rules, RuleResult{Rule: limitRule, Outcome: Broken, Why: acceptsLargest(&lab{open: limitedTo(16 << 20)(newShelf()), dir: t.TempDir()}).Error()})
+		}, Passed, "relies on; accepts entries of only about 16 MiB"},
 		{"rule left out", func(v *Verdict) { v.Rules[0].Outcome = Unsupported }, Unchecked, "not checked: 1 of Raft's rules"},
 		{"rule missing", func(v *Verdict) { v.Rules = v.Rules[1:] }, Unchecked, "not checked: 1 of Raft's rules"},
 		{"broken rule and no FUSE", func(v *Verdict) { v.Rules[0].Outcome, v.Crashes = Broken, nil }, Broken, "not checked: power cuts"},
@@ -42,7 +49,7 @@ func TestVerdict(t *testing.T) {
 			if got := v.outcome(); got != c.want || !strings.Contains(b.String(), c.says) {
 				t.Errorf("got %s, want %s and %q in:\n%s", got, c.want, c.says, &b)
 			}
-			if passes := c.want == Passed; v.MeetsContract() != passes || strings.Contains(v.Summary(), "passes") != passes {
+			if passes := c.want == Passed; v.MeetsContract() != passes || strings.HasPrefix(v.Summary(), "passes") != passes {
 				t.Errorf("got MeetsContract %t and %q for a store that is %s", v.MeetsContract(), v.Summary(), c.want)
 			}
 		})

@@ -26,6 +26,15 @@ type crashOrder struct {
 	Seed     uint64
 	Promises CrashPromise
 
+	// Plan replaces the random operations of the script.
+	Plan crashPlan
+
+	// From is the operation with which a run begins, on a disk that has the earlier ones.
+	From int
+
+	// Exit ends the process after a run, without closing the store.
+	Exit bool
+
 	// Rule names the rule to check.
 	Rule     string
 	Volatile bool
@@ -125,6 +134,7 @@ func crashChild(open logstore.Opener) {
 			report.Err, report.Locked = err.Error(), errors.Is(err, errKeepsLock)
 		}
 		p.sendReport(report)
+		p.watch.end() // the next order may take long to come
 	}
 }
 
@@ -151,7 +161,7 @@ func (*parentConn) broken(err error) {
 // crashRun works through the script until it is told to stop or an operation
 // fails.
 func crashRun(open logstore.Opener, o crashOrder, p *parentConn) {
-	script := newCrashScript(o.Seed)
+	script := newCrashScript(o)
 	var s logstore.Store
 	defer func() {
 		if s != nil {
@@ -160,10 +170,21 @@ func crashRun(open logstore.Opener, o crashOrder, p *parentConn) {
 	}()
 	for i := range o.Ops {
 		op := script.next()
+		if i < o.From {
+			continue
+		}
+		var err error
+		if i > 0 && i == o.From {
+			if s, err = crashReopen(open, o.Dir, nil); err != nil {
+				s = nil
+				p.sendReport(crashReport{Event: crashFails, Op: i, Err: fmt.Sprintf("%s before that: %v", failedToOpen, err)})
+				return
+			}
+			p.sendReport(crashReport{Event: crashOpened})
+		}
 		if !p.sendReport(crashReport{Event: crashBegins, Op: i}) {
 			return
 		}
-		var err error
 		if op.do != nil {
 			err = op.do(s)
 		} else {
@@ -181,6 +202,9 @@ func crashRun(open logstore.Opener, o crashOrder, p *parentConn) {
 		if !p.sendReport(crashReport{Event: crashAcks, Op: i}) {
 			return
 		}
+	}
+	if o.Exit {
+		os.Exit(1) //nolint:revive // the store must not be closed
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -38,7 +39,8 @@ const (
 // Environment variables that configure Crash.
 const (
 	// CrashCutsEnv sets the number of power cuts per call to Crash; the default is 100.
-	// The numbers of torn writes, disk errors and full disks scale with it.
+	// The numbers of the other faults scale with it, and so does the size to which a store
+	// is filled, up to the default.
 	CrashCutsEnv = "KEYVAL_CRASH_CUTS"
 
 	// CrashSeedEnv sets the seed, which every failure prints. It reproduces the
@@ -76,6 +78,11 @@ const (
 //     have written is lost, though it can still be read and the next sync succeeds.
 //     Syncs of directories are rare, so they are counted separately.
 //   - full disk: no more than n bytes fit.
+//   - large batches: cuts in batches of 1,024 entries and of 8 MiB, and in deletions of
+//     thousands of entries.
+//   - file changes: the store is filled until it has begun a few new files, with at most
+//     140 MiB. There are cuts and disk errors where it changes files, and in deletions
+//     across files. If the store begins no new file, the test's log says so.
 //
 // After each fault the store is reopened and must have everything that was acknowledged:
 // each entry's index, term, type, data and extensions, CurrentTerm and the vote. An
@@ -86,11 +93,12 @@ const (
 // With [SafeRestart], the store is also reopened before the power fails.
 //
 // Crash needs Linux, /dev/fuse, and root or fusermount. If any is missing, it skips the
-// test and says why.
+// test and says why. It does the same for a store that keeps data outside its directory,
+// such as on a server, or needs something that the simulated disk lacks, such as symbolic links.
 func Crash(t *testing.T, open logstore.Opener, promises ...CrashPromise) {
 	t.Helper()
 	if k := startCrash(t, open, promises...); k != nil {
-		k.runParts(t, k.crashParts())
+		k.runParts(t, append(k.crashParts(), k.largeParts()...))
 	}
 }
 
@@ -109,11 +117,26 @@ func (k *crashKit) crashParts() []crashPart {
 	}
 }
 
+// largeParts write megabytes, so a scorecard runs them with one seed only.
+func (k *crashKit) largeParts() []crashPart {
+	return []crashPart{{batchesPart, k.largeBatches}, {filesPart, k.fileChanges}}
+}
+
 func (k *crashKit) runParts(t *testing.T, parts []crashPart) {
 	t.Helper()
-	for _, part := range parts {
-		k.run(t, part.name, part.run)
+	if why := k.outOfSight(); why != "" {
+		t.Skip("not checked: " + why)
 	}
+	for _, part := range parts {
+		k.run(t, part)
+	}
+}
+
+// check runs one part.
+func (k *crashKit) check(part crashPart) CrashPart {
+	k.made, k.hangs, k.note = 0, 0, ""
+	failures := part.run()
+	return k.withoutUnsupported(CrashPart{Name: part.name, Checks: k.made, Failures: failures, Note: k.note})
 }
 
 // crashKit holds the state of one call to Crash. Its parts return their failures, so that
@@ -129,6 +152,11 @@ type crashKit struct {
 	limit    time.Duration // time limit for one call to the store
 	made     int           // checks
 	hangs    int
+	note     string // what the current part has to say besides failures
+	refused  string // a feature that the store asked for, and the simulated disk lacks
+
+	// restarts, if not nil, receives the checks of SafeRestart from all parts.
+	restarts *CrashPart
 }
 
 // startCrash does not return in its own child process, and returns nil in a child of
@@ -176,25 +204,33 @@ func crashNumber(t *testing.T, name string, otherwise uint64) uint64 {
 // shownFailures is how many failures of one part are printed. The rest are similar.
 const shownFailures = 5
 
-func (k *crashKit) run(t *testing.T, name string, part func() []error) {
+func (k *crashKit) run(t *testing.T, part crashPart) {
 	t.Helper()
+	name := part.name
 	t.Run(name, func(t *testing.T) {
 		t.Helper()
 		if t.Name() != k.child.ID+"/"+strings.ReplaceAll(name, " ", "_") {
 			t.Fatal("Crash was already called in this test: give each call its own test or subtest")
 		}
-		k.logf, k.label, k.made = t.Logf, t.Name(), 0
-		failures := part()
+		k.logf, k.label = t.Logf, t.Name()
+		found := k.check(part)
+		failures := found.Failures
+		if found.Note != "" {
+			t.Log("the store " + found.Note)
+		}
 		for i, err := range failures {
 			if i == shownFailures {
 				break
 			}
 			t.Error(err)
 		}
-		if k.made == 0 && len(failures) == 0 {
+		if found.NotChecked != "" && len(failures) == 0 {
+			t.Skip("not checked: " + found.NotChecked)
+		}
+		if found.Checks == 0 && len(failures) == 0 {
 			t.Skip("not checked: the store wrote and synced nothing that this fault applies to")
 		}
-		t.Logf("%d of %d failed", len(failures), k.made)
+		t.Logf("%d of %d failed", len(failures), found.Checks)
 		if name != damagePart {
 			for _, c := range causesOf(failures) {
 				t.Logf("in %d of them, the store %s", c.Failures, c)
@@ -208,6 +244,9 @@ type CrashPart struct {
 	Name     string // as in the names of Crash's subtests
 	Checks   int
 	Failures []error
+
+	// NotChecked and Note are as in [CrashResult].
+	NotChecked, Note string
 }
 
 // CrashSurvey runs everything that [Crash] and [CrashDamage] do, and returns the results
@@ -219,14 +258,17 @@ func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) [
 	if k == nil {
 		return nil
 	}
-	return k.survey()
+	return k.survey(slices.Concat(k.crashParts(), k.largeParts(), k.damageParts()))
 }
 
-func (k *crashKit) survey() (found []CrashPart) {
-	for _, part := range append(k.crashParts(), k.damageParts()...) {
-		k.made, k.hangs = 0, 0
-		failures := part.run()
-		found = append(found, CrashPart{Name: part.name, Checks: k.made, Failures: failures})
+func (k *crashKit) survey(parts []crashPart) (found []CrashPart) {
+	why := k.outOfSight()
+	for _, part := range parts {
+		if why != "" {
+			found = append(found, CrashPart{Name: part.name, NotChecked: why})
+		} else {
+			found = append(found, k.check(part))
+		}
 	}
 	return found
 }

@@ -14,12 +14,14 @@ import (
 const (
 	failedToOpen   = "failed to open"
 	failedToAppend = "failed to append after the crash"
+	wrongVote      = "vote: got term"
+	onHealthyDisk  = "on a healthy disk"
 )
 
 // crashCheck opens and checks the store that a crash left. It reports when the store has opened,
 // and each state that must survive another power cut.
 func crashCheck(open logstore.Opener, o crashOrder, report func(crashReport)) error {
-	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
+	before, after, _ := crashStates(o)
 	s, err := open(o.Dir, logstore.Options{})
 	if err != nil {
 		return fmt.Errorf("%s: %w", failedToOpen, err)
@@ -76,7 +78,7 @@ func readCrashState(s logstore.Store) (*crashState, error) {
 	if got.last, err = s.LastIndex(); err != nil {
 		return nil, fmt.Errorf("LastIndex: %w", err)
 	}
-	if (got.first == 0) != (got.last == 0) || got.first > got.last || got.last-got.first > 10_000 {
+	if (got.first == 0) != (got.last == 0) || got.first > got.last || got.last-got.first > 100_000 {
 		return nil, fmt.Errorf("%w: the log spans %d to %d", errCrashBounds, got.first, got.last)
 	}
 	for i := got.first; i <= got.last && i > 0; i++ {
@@ -142,7 +144,7 @@ func (s *crashState) legalVote(before, after *crashState, atomic bool) error {
 	newPair := s.voteTerm == after.voteTerm && s.voteCand == after.voteCand
 	torn := s.voteTerm == after.voteTerm && s.voteCand == before.voteCand
 	if !oldPair && !newPair && (atomic || !torn) {
-		return fmt.Errorf("vote: got term %d and candidate %q, want %d and %q or %d and %q",
+		return fmt.Errorf(wrongVote+" %d and candidate %q, want %d and %q or %d and %q",
 			s.voteTerm, s.voteCand, before.voteTerm, before.voteCand, after.voteTerm, after.voteCand)
 	}
 	return nil

@@ -22,6 +22,7 @@ const (
 	beforeSync  momentKind = "cut before a sync"
 	afterAck    momentKind = "cut after an acknowledgement"
 	beforeWrite momentKind = "cut before a write"
+	beforeName  momentKind = "cut before a directory change"
 )
 
 // crashRecorder records the moments of a run. It reads the run's progress while the disk
@@ -88,18 +89,7 @@ func (k *crashKit) record(seed uint64, want int, only momentKind) ([]crashMoment
 	r := &crashRecorder{disk: disk, rng: rand.New(rand.NewPCG(seed, 3)), want: want, only: only}
 	disk.Watch(r.watch)
 	err := k.session(func(s *crashSession) error {
-		var failed error
-		_, err := s.order(disk, crashOrder{Seed: seed, Ops: 20 * want, Promises: k.promises}, func(n crashReport) bool {
-			if n.Event == crashFails {
-				_, _, doing := crashStates(seed, n.Op, n.Op+1)
-				failed = fmt.Errorf("on a healthy disk, %s (operation %d of script %d): %s", doing, n.Op+1, seed, n.Err)
-			}
-			return r.receive(n)
-		})
-		if err != nil {
-			return fmt.Errorf("on a healthy disk (script %d): %w", seed, err)
-		}
-		return failed
+		return s.healthy(disk, crashOrder{Seed: seed, Ops: 20 * want, Promises: k.promises}, r.receive)
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -34,6 +34,8 @@ type crashCount struct {
 	most int64 // bytes taken
 }
 
+func newCrashCount() *crashCount { return &crashCount{ops: make(map[crashfs.Op]int)} }
+
 func (c *crashCount) add(op crashfs.Op) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,17 +49,29 @@ func (c *crashCount) get(op crashfs.Op) int {
 	return c.ops[op]
 }
 
+// faults returns up to n errors, spread over the counted operations of one kind.
+func (c *crashCount) faults(op crashfs.Op, n int) (all []crashFault) {
+	name := []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync", crashfs.OpSyncDir: "directory sync"}[op]
+	for _, nth := range spread(n, c.get(op)) {
+		all = append(all, crashFault{label: fmt.Sprintf("EIO at %s %d of %d", name, nth, c.get(op)), errno: syscall.EIO, op: op, nth: nth})
+	}
+	return all
+}
+
+// randomRun returns a run of random operations, from a seed that far from the kit's.
+func (k *crashKit) randomRun(offset uint64) crashJob {
+	return crashJob{crashOrder: crashOrder{Seed: k.seed + offset, Ops: faultOps}}
+}
+
 // diskErrors fails the n-th sync or write, once.
 func (k *crashKit) diskErrors() []error {
-	seed := k.seed + 2_000
-	count, err := k.count(seed)
+	run := k.randomRun(2_000)
+	count, err := k.count(run)
 	if err != nil {
 		return []error{err}
 	}
 	var faults []crashFault
-	names := []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync", crashfs.OpSyncDir: "directory sync"}
-	for op, name := range names {
-		op := crashfs.Op(op)
+	for op := range crashfs.OpSyncDir + 1 {
 		tries := max(4, k.cutCount/12)
 		switch op {
 		case crashfs.OpName:
@@ -66,20 +80,15 @@ func (k *crashKit) diskErrors() []error {
 			tries = max(tries, k.cutCount/4) // each tends to be in different code
 		default:
 		}
-		for _, nth := range spread(tries, count.ops[op]) {
-			faults = append(faults, crashFault{
-				label: fmt.Sprintf("EIO at %s %d of %d", name, nth, count.ops[op]),
-				errno: syscall.EIO, op: op, nth: nth,
-			})
-		}
+		faults = append(faults, count.faults(op, tries)...)
 	}
-	return k.withFaults(seed, faults)
+	return k.withFaults(run, faults)
 }
 
 // fullDisk lets only so many bytes fit.
 func (k *crashKit) fullDisk() []error {
-	seed := k.seed + 3_000
-	count, err := k.count(seed)
+	run := k.randomRun(3_000)
+	count, err := k.count(run)
 	if err != nil {
 		return []error{err}
 	}
@@ -90,7 +99,7 @@ func (k *crashKit) fullDisk() []error {
 			limit: int64(blocks) * 4096,
 		})
 	}
-	return k.withFaults(seed, faults)
+	return k.withFaults(run, faults)
 }
 
 // spread returns up to n numbers between 1 and most, evenly.
@@ -103,39 +112,36 @@ func spread(n, most int) (all []int) {
 }
 
 // count runs the script on a healthy disk.
-func (k *crashKit) count(seed uint64) (*crashCount, error) {
-	c := &crashCount{ops: make(map[crashfs.Op]int)}
-	disk := crashfs.NewDisk()
-	disk.Watch(func(op crashfs.Op) syscall.Errno {
-		c.add(op)
-		return 0
-	})
-	var failed error
+func (k *crashKit) count(run crashJob) (*crashCount, error) {
+	disk, c := run.disk(), newCrashCount()
+	if run.From == 0 {
+		crashFault{}.arm(disk, c)
+	}
 	err := k.session(func(s *crashSession) error {
-		_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps}, func(n crashReport) bool {
-			if n.Event == crashFails {
-				failed = errors.New(n.Err)
+		return s.healthy(disk, run.crashOrder, func(n crashReport) bool {
+			if n.Event == crashOpened {
+				crashFault{}.arm(disk, c)
+			}
+			if n.Event == crashAcks && n.Op == run.Ops-1 && run.From > 0 {
+				disk.Watch(nil) // few operations, so those of Close would get many of the faults
 			}
 			c.most = max(c.most, disk.Used())
 			return false
 		})
-		return err
 	})
-	if err = errors.Join(failed, err); err != nil {
-		return nil, fmt.Errorf("on a healthy disk: %w", err)
+	if err != nil {
+		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	return c, nil
 }
 
 // withFaults runs the script on a disk with each fault, and checks the result on a
 // healthy one.
-func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []error) {
+func (k *crashKit) withFaults(run crashJob, faults []crashFault) (failures []error) {
 	var trials []crashTrial
 	err := k.session(func(s *crashSession) error {
 		for _, f := range faults {
-			more, err := k.withFault(s, seed, f)
+			more, err := k.withFault(s, run, f)
 			if err != nil {
 				k.made++
 				failures = append(failures, fmt.Errorf("%s: %w", f.label, err))
@@ -160,10 +166,13 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 
 // withFault returns a power cut at the end of the script. If the store tolerates a failed directory
 // sync, it also returns one before the next, which would hide the failure.
-func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]crashTrial, error) {
-	disk := crashfs.NewDisk()
-	count := f.arm(disk)
-	r := &crashRecorder{disk: disk}
+func (k *crashKit) withFault(s *crashSession, run crashJob, f crashFault) ([]crashTrial, error) {
+	disk, count := run.disk(), newCrashCount()
+	if run.From == 0 {
+		f.arm(disk, count)
+	}
+	run.Promises = k.promises
+	r := &crashRecorder{disk: disk, acked: run.From, begun: run.From}
 	var image *crashfs.Image
 	var accepted []string
 	var early []crashTrial
@@ -171,13 +180,15 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]cras
 	cut := func() crashTrial {
 		return crashTrial{
 			image: image,
-			order: crashOrder{Seed: seed, Acked: r.acked, Begun: r.begun},
+			order: run.at(r.acked, r.begun),
 			label: fmt.Sprintf("%s (%s)", f.label, ended),
 		}
 	}
-	_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps, Promises: k.promises}, func(n crashReport) bool {
+	_, err := s.order(disk, run.crashOrder, func(n crashReport) bool {
 		r.note(n)
 		switch n.Event {
+		case crashOpened:
+			f.arm(disk, count)
 		case crashAccepted:
 			accepted = append(accepted, n.Err)
 		case crashFails:
@@ -202,7 +213,7 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]cras
 	case err != nil:
 		return nil, err
 	case len(accepted) > 0:
-		return nil, fmt.Errorf("%s, but later accepted: %v", ended, accepted)
+		return nil, fmt.Errorf("%s, but %w: %v", ended, errAccepted, accepted)
 	}
 	if count.get(f.op) == f.nth {
 		early = nil // there was no next
@@ -217,17 +228,18 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) ([]cras
 	return trials, nil
 }
 
-// arm makes disk fail, and returns the count of its operations.
-func (f crashFault) arm(disk *crashfs.Disk) *crashCount {
+// errAccepted marks a breach of FailStop.
+var errAccepted = errors.New("later accepted")
+
+// arm makes disk fail, and counts its operations in c.
+func (f crashFault) arm(disk *crashfs.Disk, c *crashCount) {
 	disk.Limit(f.limit)
-	c := &crashCount{ops: make(map[crashfs.Op]int)}
 	disk.Watch(func(op crashfs.Op) syscall.Errno {
 		if n := c.add(op); op == f.op && n == f.nth {
 			return f.errno
 		}
 		return 0
 	})
-	return c
 }
 
 // CrashDamage flips a random bit in the files of a store that lost power, and reopens it.
@@ -327,7 +339,7 @@ func (*crashKit) damaged(s *crashSession, flipped func() *crashfs.Disk, o crashO
 // crashInspect opens a possibly damaged store. It returns whether the store reported the
 // damage, or else what is wrong with its contents.
 func crashInspect(open logstore.Opener, o crashOrder) (said bool, wrong error) {
-	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
+	before, after, _ := crashStates(o)
 	s, err := open(o.Dir, logstore.Options{})
 	if err != nil {
 		return true, nil
@@ -347,7 +359,7 @@ func crashInspect(open logstore.Opener, o crashOrder) (said bool, wrong error) {
 // crashEverStored returns each entry that the run stored, by index.
 func crashEverStored(o crashOrder) map[uint64][]*raft.Log {
 	ever := make(map[uint64][]*raft.Log)
-	script := newCrashScript(o.Seed)
+	script := newCrashScript(o)
 	for range o.Begun {
 		script.next()
 		for i, l := range script.state.logs {

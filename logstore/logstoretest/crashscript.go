@@ -2,8 +2,8 @@ package logstoretest
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math/rand/v2"
 	"time"
@@ -59,15 +59,15 @@ func (s *crashState) remove(low, high uint64) {
 
 // String describes the whole state, with the entries as a checksum.
 func (s *crashState) String() string {
-	var all []byte
+	sum := crc32.NewIEEE()
 	for i := s.first; i <= s.last; i++ {
 		if l := s.logs[i]; l != nil {
-			all = fmt.Appendf(all, "%d %d %d %x %x\n", l.Index, l.Term, l.Type, l.Data, l.Extensions)
+			_, _ = fmt.Fprintf(sum, "%d %d %d %d %x\n", l.Index, l.Term, l.Type, len(l.Data), l.Extensions) // a hash never fails
+			_, _ = sum.Write(l.Data)
 		}
 	}
-	sum := sha256.Sum256(all)
 	return fmt.Sprintf("a log from %d to %d (sum %x), term %d, vote for %q in %d",
-		s.first, s.last, sum[:4], s.term, s.voteCand, s.voteTerm)
+		s.first, s.last, sum.Sum32(), s.term, s.voteCand, s.voteTerm)
 }
 
 // crashOp is one operation of a script.
@@ -78,8 +78,9 @@ type crashOp struct {
 }
 
 // crashScript is an endless sequence of operations, the same for the same seed
-// in every process. The first opens the store.
+// in every process. The first opens the store. With a plan, it has the operations of that.
 type crashScript struct {
+	plan  crashPlan
 	rng   *rand.Rand
 	state *crashState // after all that next has returned
 	count int
@@ -87,27 +88,28 @@ type crashScript struct {
 	term  uint64 // of new entries
 }
 
-func newCrashScript(seed uint64) *crashScript {
+func newCrashScript(o crashOrder) *crashScript {
 	return &crashScript{
-		rng:   rand.New(rand.NewPCG(seed, 1)),
+		plan:  o.Plan,
+		rng:   rand.New(rand.NewPCG(o.Seed, 1)),
 		state: &crashState{logs: make(map[uint64]*raft.Log)},
 		next1: 1,
 		term:  1,
 	}
 }
 
-// crashStates returns the expected states after acked and after begun operations, and a
+// crashStates returns the expected states after o.Acked and after o.Begun operations, and a
 // description of the operation in flight.
-func crashStates(seed uint64, acked, begun int) (before, after *crashState, inFlight string) {
-	script := newCrashScript(seed)
+func crashStates(o crashOrder) (before, after *crashState, inFlight string) {
+	script := newCrashScript(o)
 	before = script.state.clone()
-	for i := range begun {
+	for i := range o.Begun {
 		inFlight = script.next().what
-		if i+1 == acked {
+		if i+1 == o.Acked {
 			before = script.state.clone()
 		}
 	}
-	if begun == acked {
+	if o.Begun == o.Acked {
 		inFlight = "nothing"
 	}
 	return before, script.state, inFlight
@@ -126,6 +128,9 @@ func (c *crashScript) choose() crashOp {
 	if c.count == 0 {
 		return crashOp{what: "creating the store"}
 	}
+	if c.plan != nil {
+		return c.planned(c.plan[c.count])
+	}
 	s := c.state
 	length := len(s.logs)
 	switch dice := c.rng.IntN(100); {
@@ -142,18 +147,18 @@ func (c *crashScript) choose() crashOp {
 		c.next1 = s.last + 1 + uint64(c.rng.IntN(50))
 		return c.remove("all", s.first, s.last)
 	default:
-		return c.append()
+		return c.append(1+c.rng.IntN(2)*c.rng.IntN(8), c.entry)
 	}
 }
 
-func (c *crashScript) append() crashOp {
+func (c *crashScript) append(count int, entry func(index uint64) *raft.Log) crashOp {
 	index := c.next1
 	if c.state.last > 0 {
 		index = c.state.last + 1
 	}
-	logs := make([]*raft.Log, 1+c.rng.IntN(2)*c.rng.IntN(8))
+	logs := make([]*raft.Log, count)
 	for i := range logs {
-		logs[i] = c.entry(index + uint64(i))
+		logs[i] = entry(index + uint64(i))
 	}
 	return crashOp{
 		what: fmt.Sprintf("storing entries %d to %d of term %d", index, logs[len(logs)-1].Index, c.term),
@@ -211,15 +216,23 @@ func (c *crashScript) remove(which string, low, high uint64) crashOp {
 }
 
 func (c *crashScript) vote() crashOp {
-	term := c.state.term + 1
 	if c.rng.IntN(3) == 0 {
-		return crashOp{
-			what: fmt.Sprintf("setting the term to %d", term),
-			do:   func(s logstore.Store) error { return s.SetUint64(crashCurrentTerm, term) },
-			then: func(s *crashState) { s.term = term },
-		}
+		return c.raiseTerm()
 	}
-	term = max(term, c.state.voteTerm+1)
+	return c.castVote()
+}
+
+func (c *crashScript) raiseTerm() crashOp {
+	term := c.state.term + 1
+	return crashOp{
+		what: fmt.Sprintf("setting the term to %d", term),
+		do:   func(s logstore.Store) error { return s.SetUint64(crashCurrentTerm, term) },
+		then: func(s *crashState) { s.term = term },
+	}
+}
+
+func (c *crashScript) castVote() crashOp {
+	term := max(c.state.term, c.state.voteTerm) + 1
 	cand := fmt.Sprintf("10.0.0.%d:12000", c.rng.IntN(256))
 	return crashOp{
 		what: fmt.Sprintf("voting for %s in term %d", cand, term),

@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -32,6 +33,7 @@ type crashSession struct {
 	dir   string
 	mount *crashfs.Mounted
 	disks int
+	disk  *crashfs.Disk // the last one
 	on    *crashProcess
 }
 
@@ -50,18 +52,22 @@ func (k *crashKit) session(do func(*crashSession) error) error {
 	if s.on != nil {
 		err = errors.Join(err, s.on.end())
 	}
+	k.refused = cmp.Or(k.refused, m.Refused())
 	return errors.Join(err, m.Unmount(), os.Remove(dir))
 }
 
 // order makes the child execute o on disk, and calls receive for each report until the child
 // is done. receive returns whether to stop the run. order returns the last report, and an
-// error if the child ended.
+// error if the child ended. Consecutive orders for one disk use the same directory.
 func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(crashReport) bool) (last crashReport, err error) {
-	s.disks++
+	if disk != s.disk {
+		s.disk = disk
+		s.disks++
+	}
 	name := fmt.Sprintf("disk%d", s.disks)
 	s.mount.Attach(name, disk)
 	o.Dir = filepath.Join(s.dir, name)
-	o.Limit = s.limit
+	o.Limit = s.limit * time.Duration(1+disk.Used()/bytesPerLimit)
 	if s.on == nil {
 		if s.on, err = startCrashProcess(s.child); err != nil {
 			return last, err
@@ -70,7 +76,7 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(cras
 	var send any = o
 	for {
 		_ = s.on.Send(send) // fails if the child has died; receive reports the cause
-		report, err := s.on.receive(s.limit)
+		report, err := s.on.receive(o.Limit)
 		if err != nil {
 			s.on = nil
 			return last, err
@@ -82,6 +88,30 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(cras
 			return last, s.on.Send(send)
 		}
 	}
+}
+
+// bytesPerLimit is the size of a disk for which a store gets its time limit once more.
+const bytesPerLimit = 32 << 20
+
+// healthy is order for a run on a disk without faults, where no operation may fail.
+func (s *crashSession) healthy(disk *crashfs.Disk, o crashOrder, receive func(crashReport) bool) error {
+	var failed error
+	_, err := s.order(disk, o, func(n crashReport) bool {
+		if n.Event == crashFails {
+			_, _, doing := crashStates(o.at(n.Op, n.Op+1))
+			failed = fmt.Errorf("%s, %s (operation %d of script %d): %s", onHealthyDisk, doing, n.Op+1, o.Seed, n.Err)
+		}
+		return receive(n)
+	})
+	if err != nil {
+		return fmt.Errorf("%s (script %d): %w", onHealthyDisk, o.Seed, err)
+	}
+	return failed
+}
+
+// at returns the order to check what a run of o left at that point.
+func (o crashOrder) at(acked, begun int) crashOrder {
+	return crashOrder{Seed: o.Seed, Plan: o.Plan, Acked: acked, Begun: begun}
 }
 
 // crashTrial is a disk as a crash left it, and what should be on it.
@@ -106,11 +136,15 @@ func (k *crashKit) try(trials []crashTrial) (failures []error) {
 		before := len(failures)
 		err := k.session(func(s *crashSession) error {
 			for _, trial := range batch {
-				k.made++
+				made, found := &k.made, &failures
+				if trial.order.Restart && k.restarts != nil {
+					made, found = &k.restarts.Checks, &k.restarts.Failures
+				}
+				*made++
 				trial.order.Check, trial.order.Promises = true, k.promises
 				failed, err := trial.run(s, crashfs.Keep{})
 				if err != nil {
-					failures = append(failures, k.explain(trial, trial.diagnose(s, failed, err)))
+					*found = append(*found, k.explain(trial, trial.diagnose(s, failed, err)))
 				}
 				if err := k.hung(err); err != nil {
 					return err
@@ -146,7 +180,7 @@ func (k *crashKit) hung(err error) error {
 // also keep what spare selects. If a check fails, run returns the image that it checked.
 func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Image, err error) {
 	keep := c.keep
-	keep.Names, keep.SyncedNames = spare.Names, spare.SyncedNames
+	keep.Names, keep.SyncedNames = keep.Names || spare.Names, spare.SyncedNames
 	keep.Data = spare.Data && keep.Torn == 0 // no sync prevents a torn write
 	if c.scatter != 0 {
 		keep.Random = rand.New(rand.NewPCG(c.scatter, 5))
@@ -199,7 +233,7 @@ func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*cr
 }
 
 func (k *crashKit) explain(c crashTrial, err error) error {
-	_, _, inFlight := crashStates(c.order.Seed, c.order.Acked, c.order.Begun)
+	_, _, inFlight := crashStates(c.order)
 	return fmt.Errorf("%s, after %d operations, in flight: %s: %w\n(%s=%d, script %d)",
 		c.label, c.order.Acked, inFlight, err, CrashSeedEnv, k.seed, c.order.Seed)
 }

@@ -3,6 +3,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,7 @@ import (
 
 // TestCrash is the control: the kit reports nothing for a correct store.
 func TestCrash(t *testing.T) {
+	t.Setenv(CrashCutsEnv, cmp.Or(os.Getenv(CrashCutsEnv), "30")) // a large diary opens slowly
 	Crash(t, openDiary(honest), AtomicVote, FailStop, SafeRestart)
 }
 
@@ -51,6 +53,8 @@ func TestCrashCatches(t *testing.T) {
 		{onlySyncsCache, (*crashKit).diskErrors, "fix: in Open"},
 		{goesOn, (*crashKit).diskErrors, "later accepted"},
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
+		{syncsFirstPiece, (*crashKit).largeBatches, "is lost"},
+		{splitsDeletions, (*crashKit).largeBatches, "not found"},
 		// A correct diary mistakes damage for the end of the file.
 		{honest, (*crashKit).flippedBits, "is lost"},
 	} {
@@ -72,6 +76,30 @@ func TestCrashCatches(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// In a scorecard, a store that breaks one promise fails only the part of that name.
+func TestScorecardSeparatesPromises(t *testing.T) {
+	for mistake, want := range map[crashMistake]string{honest: "", onlySyncsCache: restartPart, goesOn: failStopPart, tearsVotes: votePart} {
+		t.Run(string(mistake), func(t *testing.T) {
+			t.Parallel()
+			k := startCrash(t, openDiary(mistake))
+			k.cutCount, k.seed = 10, 1
+			for _, p := range k.surveyWithRestarts(append(k.crashParts(), k.promiseParts()...)) {
+				if p.Checks == 0 || len(p.Failures) > 0 != (p.Name == want) {
+					t.Errorf("%s: got %v in %d checks, want failures only in %q", p.Name, p.Failures, p.Checks, want)
+				}
+			}
+		})
+	}
+}
+
+func TestCrashSaysThatNoFileChanged(t *testing.T) {
+	k := startCrash(t, openDiary(honest))
+	k.cutCount = 2
+	if got := k.check(crashPart{filesPart, k.fileChanges}); len(got.Failures) > 0 || !strings.Contains(got.Note, "no new file within 2 MiB") {
+		t.Errorf("got %+v, want a note and no failure", got)
 	}
 }
 
@@ -125,6 +153,8 @@ const (
 	goesOn            crashMistake = "writes on after an error"
 	recoversLoosely   crashMistake = "does not sync any more once it has found a torn record"
 	tearsVotes        crashMistake = "writes a vote in two records"
+	syncsFirstPiece   crashMistake = "writes a batch in pieces of 256 entries, and syncs only the first"
+	splitsDeletions   crashMistake = "deletes from the lower end, 1,000 entries at a time"
 	exitsClean        crashMistake = "ends the process as if all was well when a write fails"
 )
 
@@ -321,15 +351,26 @@ func (d *diary) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-func (d *diary) StoreLog(l *raft.Log) error     { return d.StoreLogs([]*raft.Log{l}) }
-func (d *diary) StoreLogs(ls []*raft.Log) error { return d.add(diaryRecord{Logs: ls}) }
+func (d *diary) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
+
+func (d *diary) StoreLogs(ls []*raft.Log) error {
+	const piece = 256
+	if d.mistake != syncsFirstPiece || len(ls) <= piece {
+		return d.add(diaryRecord{Logs: ls})
+	}
+	err := d.add(diaryRecord{Logs: ls[:piece]})
+	d.loose = true
+	defer func() { d.loose = false }()
+	return errors.Join(err, d.add(diaryRecord{Logs: ls[piece:]}))
+}
 
 func (d *diary) DeleteRange(low, high uint64) error {
-	if d.mistake != deletesInPieces {
+	piece := map[crashMistake]uint64{deletesInPieces: 1, splitsDeletions: 1000}[d.mistake]
+	if piece == 0 {
 		return d.add(diaryRecord{Low: low, High: high})
 	}
-	for i := low; i <= high; i++ {
-		if err := d.add(diaryRecord{Low: i, High: i}); err != nil {
+	for i := low; i <= high; i += piece {
+		if err := d.add(diaryRecord{Low: i, High: min(i+piece-1, high)}); err != nil {
 			return err
 		}
 	}

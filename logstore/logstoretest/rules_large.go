@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
+	"sort"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,8 +19,72 @@ func largeRules() []Rule {
 	return []Rule{
 		{Name: "many", Description: "a log of 100,000 entries can be read back", Source: "replication.go:setNewLogs", Large: true, check: many(0)},
 		{Name: "many-cut", Description: "a log of 100,000 entries can be compacted to its last entries", Source: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
+		{Name: "entry-largest", Description: "an entry of up to 48 MiB can be read back, unless StoreLog refuses it", Source: "api.go:ApplyLog", Large: true, check: keepsLargest},
+		{Name: limitRule, Description: "an entry of 48 MiB, the largest that a keyval node writes, is accepted", Source: promised, Large: true, check: acceptsLargest},
 		{Name: "space", Description: "the disk space of deleted entries is freed or reused", Source: promised, Large: true, check: spaceGivenBack},
 	}
+}
+
+// largestEntry is the largest request body that a node accepts, with room for what the node adds.
+const largestEntry = 48<<20 + 64<<10
+
+const (
+	limitRule   = "entry-limit"
+	limitPrefix = "the store accepts entries of only about "
+)
+
+func entryOfSize(size int) *raft.Log {
+	data := make([]byte, 0, size)
+	for len(data) < size {
+		data = append(data, noise()[:min(size-len(data), noiseSize-1)]...) // no block is a copy of another
+	}
+	return &raft.Log{Index: 1, Term: 1, Data: data}
+}
+
+// keepsLargest halves the entry until the store accepts it. A store may have a limit, but
+// must not acknowledge what it cannot read.
+func keepsLargest(l *lab) error {
+	for size := largestEntry; size > 1<<20; size /= 2 {
+		fresh, err := l.another()
+		if err != nil {
+			return err
+		}
+		e := entryOfSize(size)
+		var refused error
+		err = fresh.lasting(func(s logstore.Store) error {
+			refused = storing(e)(s)
+			return refused
+		}, having(e))
+		if refused == nil {
+			return err
+		}
+	}
+	return nil // other rules cover smaller entries
+}
+
+// acceptsLargest finds the store's limit, to the nearest MiB, if it is too low.
+func acceptsLargest(l *lab) error {
+	try := func(size int) error {
+		fresh, err := l.another() // a store may accept nothing after an error
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(fresh.dir) //nolint:errcheck // it only saves space
+		return fresh.with(logstore.Options{}, func(s logstore.Store) error { return s.StoreLog(entryOfSize(size)) })
+	}
+	err := try(largestEntry)
+	if err == nil {
+		return nil
+	}
+	const overhead = 4 << 10 // a store's limit usually includes its own header
+	limit := sort.Search(largestEntry>>20, func(mib int) bool { return try((mib+1)<<20-overhead) != nil })
+	return fmt.Errorf("%s%d MiB: %w", limitPrefix, limit, err)
+}
+
+// another returns a lab with a new, empty directory.
+func (l *lab) another() (*lab, error) {
+	dir, err := os.MkdirTemp(l.dir, "store")
+	return &lab{open: l.open, dir: dir, volatile: l.volatile, patience: l.patience}, err
 }
 
 // many stores 100,000 entries, cuts the beginning up to cut, and looks at both

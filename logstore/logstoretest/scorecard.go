@@ -27,7 +27,8 @@ type ScorecardOptions struct {
 	// First is the first seed; 0 means 1.
 	First uint64
 
-	// Cuts is the number of power cuts per run; 0 means 100.
+	// Cuts is the number of power cuts per run; 0 means 100. Large batches and file changes
+	// are checked in one more run, as with at least 100.
 	Cuts int
 
 	// Limit is the time limit for one rule, or for one call after a crash; 0 means 30
@@ -217,6 +218,7 @@ type judgement struct {
 	began   time.Time // zero until the first part begins
 	left    int       // parts
 	seeds   [][]CrashPart
+	once    []CrashPart // the parts that run with the first seed only
 	verdict Verdict
 	err     error // a failure of the kit, not of the store
 }
@@ -229,6 +231,7 @@ func (o ScorecardOptions) begin(s Contestant) *judgement {
 func (j *judgement) parts(crashes bool) (all []func()) {
 	if crashes && !j.store.Volatile {
 		j.seeds = make([][]CrashPart, j.Seeds)
+		all = append(all, j.crashOnce)
 		for i := range j.seeds {
 			all = append(all, func() { j.crash(i) })
 		}
@@ -312,8 +315,14 @@ func (j *judgement) done() {
 	}
 	_ = j.children.close() // the exit status doesn't matter once all rules have passed
 	for i, found := range j.seeds {
+		if i == 0 {
+			found = append(found, j.once...)
+		}
 		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
 	}
+	slices.SortStableFunc(j.verdict.Crashes, func(a, b CrashResult) int {
+		return slices.Index(crashNames(), a.Part) - slices.Index(crashNames(), b.Part)
+	})
 	j.verdict.Seconds = int(time.Since(j.began).Seconds())
 	j.verdict.Headline, j.verdict.Passes = j.verdict.Summary(), j.verdict.MeetsContract()
 	j.verdict.Outcome = j.verdict.outcome()
@@ -324,11 +333,20 @@ func (j *judgement) done() {
 }
 
 func (j *judgement) crash(i int) {
-	k := &crashKit{
+	k := j.newKit(j.First+uint64(i), j.Cuts) //nolint:gosec // it is an index
+	j.seeds[i] = k.surveyWithRestarts(append(k.crashParts(), k.damageParts()...))
+}
+
+func (j *judgement) crashOnce() {
+	k := j.newKit(j.First, max(j.Cuts, fullCuts))
+	j.once = k.surveyWithRestarts(append(k.largeParts(), k.promiseParts()...))
+}
+
+func (j *judgement) newKit(seed uint64, cuts int) *crashKit {
+	return &crashKit{
 		child: launchAgain(scorecardChild(j.store)), logf: func(string, ...any) {}, label: j.store.Name + "/scorecard", tmp: j.tmp,
-		cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit, //nolint:gosec // it is an index
+		cutCount: cuts, seed: seed, limit: j.Limit,
 	}
-	j.seeds[i] = k.survey()
 }
 
 func (j *judgement) rule(i int, r Rule) {
@@ -371,11 +389,14 @@ func (v *Verdict) add(seed uint64, parts []CrashPart) {
 		c := &v.Crashes[i]
 		c.Checks += max(p.Checks, len(p.Failures))
 		c.Failures += len(p.Failures)
+		c.NotChecked, c.Note, c.Advice = cmp.Or(c.NotChecked, p.NotChecked), cmp.Or(c.Note, p.Note), isAdvice(p.Name)
 		if len(p.Failures) == 0 {
 			continue
 		}
-		c.Seeds = append(c.Seeds, seed)
-		if p.Name != damagePart {
+		if !slices.Contains(c.Seeds, seed) {
+			c.Seeds = append(c.Seeds, seed)
+		}
+		if !c.Advice {
 			c.Causes = mergeCauses(c.Causes, causesOf(p.Failures)...)
 		}
 		if c.First == "" {

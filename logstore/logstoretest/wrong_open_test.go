@@ -187,6 +187,8 @@ var wrongOpens = map[string]wrong{
 			return t.session.GetLog(i, l)
 		}
 	}),
+	"entry-largest": readsBack(func(l *raft.Log) { l.Data = l.Data[:len(l.Data)&(1<<24-1)] }), // lengths of 24 bits
+	"entry-limit":   limitedTo(16 << 20),
 	"space": twist(func(t *twisted) {
 		t.storeLogs = func(logs []*raft.Log) error {
 			if err := t.session.StoreLogs(logs); err != nil {
@@ -199,6 +201,18 @@ var wrongOpens = map[string]wrong{
 			return extend(t.dir, "log", size)
 		}
 	}),
+}
+
+// limitedTo is a store that refuses entries above a size.
+func limitedTo(size int) wrong {
+	return twist(func(t *twisted) {
+		t.storeLogs = func(logs []*raft.Log) error {
+			if len(logs) > 0 && len(logs[0].Data) > size {
+				return errWrong
+			}
+			return t.session.StoreLogs(logs)
+		}
+	})
 }
 
 // extend grows a file by the given size.

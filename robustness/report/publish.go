@@ -53,11 +53,13 @@ func Publish(dir, docs string) error {
 
 // displayNames maps the names that package logstoretest uses to descriptions for readers.
 var displayNames = map[string]string{
-	"cuts":         "power cuts of a log store",
-	"torn writes":  "power cuts that tear its last write",
-	"disk errors":  "failed writes and syncs",
-	"full disk":    "disks that fill up",
-	"flipped bits": "bits flipped in a log store",
+	"cuts":          "power cuts of a log store",
+	"torn writes":   "power cuts that tear its last write",
+	"disk errors":   "failed writes and syncs",
+	"full disk":     "disks that fill up",
+	"large batches": "power cuts in large batches",
+	"file changes":  "power cuts and errors while a log store changes files",
+	"flipped bits":  "bits flipped in a log store",
 }
 
 // table returns a Markdown table with one row per kind of test.

@@ -69,6 +69,7 @@ func Start(idEnv string, l Launch, env ...string) (*Child, error) {
 		"GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	c.cmd.ExtraFiles = []*os.File{childIn, childOut}
 	c.cmd.Stdout, c.cmd.Stderr = &c.output, &c.output
+	c.cmd.WaitDelay = time.Second // a process that the child started may keep its output open
 	if err := errors.Join(c.cmd.Start(), childIn.Close(), childOut.Close()); err != nil {
 		return nil, errors.Join(err, to.Close(), from.Close())
 	}
@@ -96,8 +97,19 @@ func (c *Child) Receive(v any, limit time.Duration) error {
 	return c.dec.Decode(v)
 }
 
-// Wait tells the child that no more messages follow, and waits for it to exit.
-func (c *Child) Wait() error { return errors.Join(c.to.Close(), c.cmd.Wait(), c.from.Close()) }
+// exitLimit is the time that a child gets to exit.
+const exitLimit = time.Minute
+
+// Wait tells the child that no more messages follow, and waits for it to exit. It kills a
+// child that takes too long.
+func (c *Child) Wait() error {
+	defer time.AfterFunc(exitLimit, func() { _ = c.cmd.Process.Kill() }).Stop()
+	closed, exited := c.to.Close(), c.cmd.Wait()
+	if errors.Is(exited, exec.ErrWaitDelay) {
+		exited = nil
+	}
+	return errors.Join(closed, exited, c.from.Close())
+}
 
 // Kill kills the child and returns the result of Wait.
 func (c *Child) Kill() error {

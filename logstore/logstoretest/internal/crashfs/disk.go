@@ -28,6 +28,7 @@ type Disk struct {
 	seq   uint64
 	watch func(Op) syscall.Errno
 	limit int64
+	wrote int64
 }
 
 // NewDisk returns an empty disk.
@@ -60,6 +61,13 @@ func (d *Disk) Used() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.used()
+}
+
+// Wrote returns the number of bytes in all writes to the disk.
+func (d *Disk) Wrote() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.wrote
 }
 
 // Image returns a snapshot of the disk.
@@ -133,6 +141,7 @@ func (d *Disk) write(n *node, data []byte, off int64) syscall.Errno {
 	if !d.fits(n, off, off+int64(len(data))) {
 		return syscall.ENOSPC
 	}
+	d.wrote += int64(len(data))
 	d.change(n, write{off: off, data: append([]byte(nil), data...)})
 	return 0
 }

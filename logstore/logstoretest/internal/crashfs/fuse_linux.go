@@ -24,6 +24,8 @@ type tree struct {
 	ids   map[*node]uint64
 	lists map[uint64][]fuse.DirEntry
 	next  uint64
+
+	refused string // the last operation that the file system lacks
 }
 
 // known is a node that the kernel has looked up, with its lookup count.
@@ -259,6 +261,21 @@ func (t *tree) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.E
 	return fuse.Status(errno)
 }
 
+func (t *tree) Symlink(<-chan struct{}, *fuse.InHeader, string, string, *fuse.EntryOut) fuse.Status {
+	return t.refuse("symbolic links", fuse.ENOTSUP)
+}
+
+func (t *tree) Mknod(<-chan struct{}, *fuse.MknodIn, string, *fuse.EntryOut) fuse.Status {
+	return t.refuse("sockets and other special files", fuse.ENOTSUP)
+}
+
+func (t *tree) refuse(what string, status fuse.Status) fuse.Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refused = what
+	return status
+}
+
 func (t *tree) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	return t.remove(in.NodeId, name, false)
 }
@@ -284,7 +301,7 @@ func (t *tree) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName str
 		return fuse.EPERM
 	}
 	if in.Flags&^noReplace != 0 {
-		return fuse.EINVAL
+		return t.refuse("the exchange of two names", fuse.EINVAL)
 	}
 	return fuse.Status(from.disk.rename(from, oldName, to, newName, in.Flags&noReplace != 0))
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"slices"
+	"time"
 )
 
 // sectorSize is what a disk writes whole.
@@ -59,6 +60,25 @@ func (i *Image) Pending() []Pending {
 	})
 	slices.SortFunc(all, func(a, b Pending) int { return cmp.Compare(a.Seq, b.Seq) })
 	return all
+}
+
+// Used returns how many bytes the files take, in whole blocks.
+func (i *Image) Used() int64 { return (&Disk{root: i.root}).used() }
+
+// File describes a file of an image.
+type File struct {
+	Used     int64
+	Modified time.Time
+}
+
+// Files returns the files that a running process would see, by path.
+func (i *Image) Files() map[string]File {
+	found, _ := (&Disk{root: i.root}).files()
+	files := make(map[string]File, len(found))
+	for _, f := range found {
+		files[f.path] = File{int64(len(f.node.now.blocks)) * blockSize, f.node.modified}
+	}
+	return files
 }
 
 // Running returns the disk as the next process would find it if the power stayed on.

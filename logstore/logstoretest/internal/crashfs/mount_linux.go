@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -18,9 +19,10 @@ import (
 // Mounted serves disks, each in the directory of its name below the mount point. Disks
 // can be added but not removed, except by unmounting.
 type Mounted struct {
-	dir    string
-	server *fuse.Server
-	tree   *tree
+	dir     string
+	tree    *tree
+	served  chan struct{} // closed when the server has stopped
+	dismiss func()        // ends the process that unmounts after this one has died
 }
 
 const fsName = "crashfs"
@@ -30,8 +32,8 @@ func Mount(dir string) (*Mounted, error) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		return nil, fmt.Errorf("FUSE is unavailable: %w", err)
 	}
-	t := newTree()
-	server, err := fuse.NewServer(t, dir, &fuse.MountOptions{
+	m := &Mounted{dir: dir, tree: newTree(), served: make(chan struct{}), dismiss: unmountOnExit(dir)}
+	server, err := fuse.NewServer(m.tree, dir, &fuse.MountOptions{
 		DirectMount:              true,
 		FsName:                   fsName,
 		Name:                     "crashfs",
@@ -42,14 +44,33 @@ func Mount(dir string) (*Mounted, error) {
 		ExplicitDataCacheControl: true,                                      // all changes come through the kernel, which knows what it has
 	})
 	if err != nil {
+		m.dismiss()
 		return nil, fmt.Errorf("mount FUSE: %w", err)
 	}
 	keepFromChildren()
-	go server.Serve() // until Unmount, which waits for it
+	go func() {
+		defer close(m.served)
+		server.Serve()
+	}()
 	if err := server.WaitMount(); err != nil {
-		return nil, errors.Join(fmt.Errorf("mount FUSE: %w", err), server.Unmount())
+		return nil, errors.Join(fmt.Errorf("mount FUSE: %w", err), m.Unmount())
 	}
-	return &Mounted{dir: dir, server: server, tree: t}, nil
+	return m, nil
+}
+
+// unmountOnExit starts a shell that unmounts and removes dir when this process ends, even by
+// SIGKILL or a test's timeout. The shell has its own session, so Ctrl-C does not reach it.
+func unmountOnExit(dir string) (dismiss func()) {
+	const script = `read -r _; umount -l -c "$1" || fusermount3 -uz "$1" || fusermount -uz "$1"; rmdir "$1"`
+	cmd := exec.Command("/bin/sh", "-c", script, "sh", dir) //nolint:gosec // a directory of ours
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if _, err := cmd.StdinPipe(); err != nil || cmd.Start() != nil {
+		return func() {} // mounts work without a shell too
+	}
+	return func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // it reports the kill, and closes the pipe
+	}
 }
 
 // keepFromChildren marks the FUSE descriptor close-on-exec, which go-fuse does not. The
@@ -70,8 +91,16 @@ func keepFromChildren() {
 	}
 }
 
-// Attach serves d in the directory name, which must be new.
+// Attach serves d in the directory name, which must not have served another disk.
 func (m *Mounted) Attach(name string, d *Disk) { m.tree.attach(name, d) }
+
+// Refused names a feature that a process asked for and that the file system lacks, or
+// returns "".
+func (m *Mounted) Refused() string {
+	m.tree.mu.Lock()
+	defer m.tree.mu.Unlock()
+	return m.tree.refused
+}
 
 // unmountPatience is for another process that has a file open, such as a search of all files.
 const unmountPatience = 10 * time.Second
@@ -79,11 +108,18 @@ const unmountPatience = 10 * time.Second
 // Unmount unmounts the file system, or detaches it if a file stays open.
 func (m *Mounted) Unmount() error { return m.unmount(unmountPatience) }
 
+// unmount does not use the server's method, which waits for as long as another mount
+// namespace has a copy of the mount. Removing the mount point ends such copies.
 func (m *Mounted) unmount(patience time.Duration) error {
-	for begun := time.Now(); m.server.Unmount() != nil; { // tries for a moment
+	defer m.dismiss()
+	for begun := time.Now(); syscall.Unmount(m.dir, 0) != nil && fusermount("-u", m.dir) != nil; time.Sleep(10 * time.Millisecond) {
 		if time.Since(begun) > patience {
 			return detach(m.dir)
 		}
+	}
+	select {
+	case <-m.served:
+	case <-time.After(time.Second):
 	}
 	return nil
 }
@@ -109,5 +145,15 @@ func detach(dir string) error {
 	if syscall.Unmount(dir, syscall.MNT_DETACH) == nil { // requires root
 		return nil
 	}
-	return exec.Command("fusermount", "-u", "-z", dir).Run() //nolint:gosec // a directory of ours
+	return fusermount("-u", "-z", dir)
+}
+
+func fusermount(args ...string) error {
+	program := "fusermount3"
+	if _, err := exec.LookPath(program); err != nil {
+		program = "fusermount"
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), unmountPatience)
+	defer cancel()
+	return exec.CommandContext(ctx, program, args...).Run() //nolint:gosec // a directory of ours
 }

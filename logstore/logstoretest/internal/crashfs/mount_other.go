@@ -17,6 +17,9 @@ func Mount(string) (*Mounted, error) {
 // Attach is never called, because nothing is mounted.
 func (*Mounted) Attach(string, *Disk) {}
 
+// Refused is never called, because nothing is mounted.
+func (*Mounted) Refused() string { return "" }
+
 // Unmount is never called, because nothing is mounted.
 func (*Mounted) Unmount() error { return nil }
 

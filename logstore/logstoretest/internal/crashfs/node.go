@@ -165,6 +165,7 @@ func (c *content) read(p []byte, off int64) int {
 	return n
 }
 
+// write retains p, which must not change afterwards.
 func (c *content) write(p []byte, off int64) {
 	if c.blocks == nil {
 		c.blocks = make(map[int64][]byte)
@@ -172,9 +173,13 @@ func (c *content) write(p []byte, off int64) {
 	c.size = max(c.size, off+int64(len(p)))
 	for len(p) > 0 {
 		start := off % blockSize
-		block := make([]byte, blockSize)
-		copy(block, c.blocks[off/blockSize])
-		n := copy(block[start:], p)
+		n := min(len(p), blockSize-int(start))
+		block := p[:n:n]
+		if n < blockSize {
+			block = make([]byte, blockSize)
+			copy(block, c.blocks[off/blockSize])
+			copy(block[start:], p)
+		}
 		c.blocks[off/blockSize] = block
 		off += int64(n)
 		p = p[n:]

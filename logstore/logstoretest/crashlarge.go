@@ -1,0 +1,185 @@
+package logstoretest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
+)
+
+const (
+	// fullCuts is the number of cuts from which a store is filled to fullSize.
+	fullCuts = 100
+
+	// fullSize is enough for two segments of 64 MiB, as raft-wal and etcd have.
+	fullSize = 140 << 20
+
+	// minFile is the size from which a file is taken to hold entries, and not only metadata.
+	minFile = 16 << 10
+
+	// The time of a check grows with the size of the store, so each cut buys bytesPerCut, and
+	// a check costs the size of its disk plus checkOverhead.
+	bytesPerCut   = 16 << 20
+	checkOverhead = 4 << 20
+
+	// sessionBytes bounds the cost of the checks whose disks one mount holds in memory.
+	sessionBytes = 128 << 20
+)
+
+// largeBatches cuts the power in appends and deletions that a store may have to split.
+func (k *crashKit) largeBatches() []error {
+	const most = 1024 // Raft's limit for MaxAppendEntries
+	r, err := k.follow(k.plannedJob(
+		openingPlan(),
+		crashPlan{appending(3, 100)},
+		withCuts(appending(most, 60)),
+		slices.Repeat(crashPlan{appending(most, 60)}, 4),
+		withCuts(deletion(2600, 3+5*most), appending(1, 100), deletion(1, 2590)),
+		withCuts(appending(1, 1<<20), appending(64, 104<<10)), // 8 MiB on average
+	), nil)
+	if err != nil {
+		return []error{err}
+	}
+	return k.trySome(k.cutCount*bytesPerCut/2, 0, r)
+}
+
+// fileTracker tells when a store begins to put its entries into another file.
+type fileTracker struct {
+	last    map[string]crashfs.File
+	filled  map[string]bool // the files that appends have written to
+	started bool            // whether there was an append
+}
+
+// changed takes the files after an operation. It reports whether that was an append that
+// wrote to a file which earlier ones did not, or that replaced or emptied one which they did.
+func (t *fileTracker) changed(files map[string]crashfs.File, appended bool) (changed bool) {
+	filled := make(map[string]bool)
+	for path, f := range files {
+		was := t.last[path]
+		filled[path] = t.filled[path] && f.Used >= was.Used/2
+		if appended && !filled[path] && f.Used >= minFile && f != was {
+			filled[path], changed = true, t.started
+		}
+	}
+	t.last, t.filled, t.started = files, filled, t.started || appended
+	return changed
+}
+
+// fill appends batches until the store has changed files a few times, or has reached the
+// size that the number of cuts allows.
+func (k *crashKit) fill() (*planRecorder, error) {
+	// Some stores limit the entries in a file instead of its size, so most entries are tiny.
+	batch := crashStep{Kind: stepAppend, Count: 80, Size: minFile, Every: 5}
+	const batchSize = 320 << 10
+	size := fullSize / fullCuts * min(k.cutCount, fullCuts)
+	start := append(openingPlan(), appending(2, minFile), appending(2, minFile))
+	filled := 0
+	r, err := k.follow(k.plannedJob(start, slices.Repeat(crashPlan{batch}, size/batchSize+1)), func(r *planRecorder) bool {
+		filled = (r.end.order.Acked - len(start)) * batchSize
+		wanted := 3
+		if filled > size/8 {
+			wanted = 2 // a deletion can then remove two files, in the wrong order
+		}
+		rewritesItself := r.disk.Wrote() > 4*int64(size)
+		return len(r.changes) >= wanted || rewritesItself
+	})
+	if err == nil && len(r.changes) == 0 {
+		k.note = fmt.Sprintf("began no new file within %d MiB of entries, so no such change was checked", filled>>20)
+	}
+	return r, err
+}
+
+// fileChanges cuts the power and injects errors where the store begins a new file, and
+// where it deletes across files.
+func (k *crashKit) fileChanges() []error {
+	filled, err := k.fill()
+	if err != nil {
+		return []error{err}
+	}
+	full, log := filled.end, filled.end.state()
+	one := appending(1, minFile)
+	jobs := []crashJob{ // a store with one file may rewrite it in these
+		full.then(withCuts(deletion(log.first, log.last-1), one)...),
+		full.then(withCuts(deletion(log.first, log.last), one)...),
+	}
+	runs, risky, least := []*planRecorder{filled}, jobs[:1:1], 0
+	if len(filled.changes) > 0 {
+		// Go back to just before the first change, and pass it again with single entries.
+		change := filled.changes[0]
+		back := withCuts(deletion(max(change.before.state().last, log.first)+1, log.last), one)
+		again, err := k.follow(full.then(append(back, slices.Repeat(crashPlan{one}, 48)...)...), func(r *planRecorder) bool { return len(r.changes) > 0 })
+		if err != nil {
+			return []error{err}
+		}
+		if edge := again.end.state().last; len(again.changes) > 0 { // the first entry of a file
+			jobs = append(jobs, again.end.then(withCuts(one, deletion(edge, edge+1), one, deletion(log.first, edge-1), one)...))
+		}
+		runs = append(runs, again)
+		risky = append(risky, full.then(back...), change.before.then(filled.job.Plan[change.op-1:change.op+1]...))
+	}
+	if len(filled.changes) > 1 {
+		least = min(k.cutCount, fullCuts) / 3
+	}
+	for _, job := range jobs {
+		r, err := k.follow(job, nil)
+		if err != nil {
+			return []error{err}
+		}
+		runs = append(runs, r)
+	}
+	failures := k.trySome(k.cutCount*bytesPerCut, least, runs...)
+	for _, job := range slices.Backward(risky) {
+		if len(failures) > 0 {
+			break
+		}
+		failures = k.someFaults(job, k.cutCount*bytesPerCut/4, least/6)
+	}
+	return failures
+}
+
+func checkCost(i *crashfs.Image) int { return int(i.Used()) + checkOverhead }
+
+// trySome checks as many trials of the runs as budget pays for, and no fewer than least. It
+// stops after a few failures, because finding their causes takes long.
+func (k *crashKit) trySome(budget, least int, runs ...*planRecorder) (failures []error) {
+	var trials, others []crashTrial
+	for _, r := range runs {
+		first, more := r.trials(k.promises&SafeRestart != 0)
+		trials, others = append(trials, first...), append(others, more...)
+	}
+	rand.New(rand.NewPCG(k.seed, 9)).Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	trials = append(trials, others...)
+	for len(trials) > 0 && (budget > 0 || least > 0) && len(failures) < shownFailures && k.hangs < maxHangs {
+		n := 0
+		for cost := 0; n < len(trials) && cost < sessionBytes && (cost < budget || n < least); n++ {
+			cost += checkCost(trials[n].image)
+		}
+		for _, t := range trials[:n] {
+			budget -= checkCost(t.image)
+		}
+		failures = append(failures, k.try(trials[:n])...)
+		trials, least = trials[n:], least-n
+	}
+	return failures
+}
+
+// someFaults runs job with as many disk errors as budget pays for, and no fewer than least.
+func (k *crashKit) someFaults(job crashJob, budget, least int) (failures []error) {
+	cost := 2 * checkCost(job.start) // the run and its check
+	n := max(least, budget/cost)
+	if n == 0 {
+		return nil
+	}
+	count, err := k.count(job)
+	if err != nil {
+		return []error{err}
+	}
+	faults := slices.Concat(count.faults(crashfs.OpSyncDir, 3), count.faults(crashfs.OpSync, 6), count.faults(crashfs.OpName, 3), count.faults(crashfs.OpWrite, 3))
+	for some := range slices.Chunk(faults[:min(n, len(faults))], max(1, sessionBytes/cost)) {
+		if failures = k.withFaults(job, some); len(failures) > 0 {
+			break
+		}
+	}
+	return failures
+}

@@ -1,0 +1,318 @@
+//go:build long
+
+package logstoretest
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/logstore"
+)
+
+// TestCrashWithSegments is the control for a store with several files.
+func TestCrashWithSegments(t *testing.T) { Crash(t, openSegments(honest), FailStop, SafeRestart) }
+
+// Each of these stores passes the power cuts of the random script, and fails where it changes files.
+func TestCrashCatchesInFileChanges(t *testing.T) {
+	for mistake, says := range map[crashMistake]string{
+		leavesOldUnsynced:  "depends on unsynced writes",
+		leavesNewUnnamed:   "misses a directory sync",
+		refusesEmptyFile:   failedToOpen,
+		removesTailUpwards: "(tail)",
+		removesHeadFirst:   "(head)",
+		removesLoosely:     failedToOpen,
+		ignoresOldError:    "EIO at sync",
+		trustsNewName:      "fix: in Open",
+	} {
+		t.Run(string(mistake), func(t *testing.T) {
+			t.Parallel()
+			k := startCrash(t, openSegments(mistake), SafeRestart)
+			k.cutCount, k.seed = 10, 1
+			if failures := k.cuts(); len(failures) > 0 {
+				t.Errorf("in a single file: %v", failures[0])
+			}
+			k.cutCount = fullCuts
+			failures := k.fileChanges()
+			if !slices.ContainsFunc(failures, func(err error) bool { return strings.Contains(err.Error(), says) }) {
+				t.Errorf("got %v in %d checks, want a failure that says %q", failures, k.made, says)
+			}
+		})
+	}
+}
+
+const (
+	leavesOldUnsynced  crashMistake = "does not sync the old file if a batch spans two"
+	leavesNewUnnamed   crashMistake = "syncs the directory only for its first file"
+	refusesEmptyFile   crashMistake = "does not open if a later file is empty"
+	removesTailUpwards crashMistake = "removes the files of the tail beginning with the oldest"
+	removesHeadFirst   crashMistake = "removes the files of the head before it notes the new first index"
+	removesLoosely     crashMistake = "does not sync the directory after it removed files of the tail"
+	ignoresOldError    crashMistake = "ignores that the sync of the old file failed"
+	trustsNewName      crashMistake = "does not sync the directory when it opens with several files"
+)
+
+const segmentSize = 1 << 20
+
+// segments is a log store with a file for each megabyte of entries, named after its first index.
+// It is not safe for concurrent use.
+type segments struct {
+	mistake crashMistake
+	dir     string
+	meta    struct {
+		First uint64 // lower entries are deleted
+		Keys  map[string][]byte
+	}
+	files []*segment
+	err   error
+}
+
+type segment struct {
+	path string
+	base uint64
+	logs []*raft.Log
+	ends []int // of their records
+}
+
+func (g *segment) size() int {
+	if len(g.ends) == 0 {
+		return 0
+	}
+	return g.ends[len(g.ends)-1]
+}
+
+func (g *segment) next() uint64 { return g.base + uint64(len(g.logs)) }
+
+var big = binary.BigEndian
+
+func appendEntry(b []byte, l *raft.Log) []byte {
+	body := slices.Concat(big.AppendUint64(nil, l.Term), []byte{byte(l.Type), byte(len(l.Extensions))}, l.Extensions, l.Data)
+	return append(big.AppendUint32(big.AppendUint32(b, uint32(len(body))), crc32.ChecksumIEEE(body)), body...)
+}
+
+// parse adds the valid records at the start of b.
+func (g *segment) parse(b []byte) {
+	for len(b) > 8 {
+		n := int(big.Uint32(b))
+		if n == 0 || n > len(b)-8 || crc32.ChecksumIEEE(b[8:8+n]) != big.Uint32(b[4:]) {
+			return
+		}
+		body := b[8 : 8+n]
+		g.logs = append(g.logs, &raft.Log{Index: g.next(), Term: big.Uint64(body), Type: raft.LogType(body[8]), Extensions: body[10 : 10+body[9]], Data: body[10+body[9]:]})
+		g.ends, b = append(g.ends, g.size()+8+n), b[8+n:]
+	}
+}
+
+// writeAt replaces what a file has from off on.
+func writeAt(path string, off int, b []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(b, int64(off)); err == nil {
+		err = f.Truncate(int64(off + len(b)))
+	}
+	return errors.Join(err, f.Close())
+}
+
+func openSegments(m crashMistake) logstore.Opener {
+	return func(dir string, _ logstore.Options) (logstore.Store, error) {
+		s := &segments{mistake: m, dir: dir}
+		s.meta.Keys = make(map[string][]byte)
+		if b, err := os.ReadFile(filepath.Join(dir, "meta")); err == nil {
+			if err := json.Unmarshal(b, &s.meta); err != nil {
+				return nil, err
+			}
+		}
+		paths, _ := filepath.Glob(filepath.Join(dir, "0*"))
+		if m != trustsNewName || len(paths) < 2 {
+			if err := syncPath(dir); err != nil {
+				return nil, err
+			}
+		}
+		for i, path := range paths {
+			if err := s.load(path, i == len(paths)-1); err != nil {
+				return nil, err
+			}
+		}
+		if len(s.files) > 0 && s.files[0].base > s.meta.First {
+			return nil, errors.New("the first file is missing")
+		}
+		return s, nil
+	}
+}
+
+func (s *segments) load(path string, last bool) error {
+	g := &segment{path: path}
+	if _, err := fmt.Sscanf(filepath.Base(path), "%d", &g.base); err != nil {
+		return err
+	}
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	g.parse(b)
+	if n := len(s.files); n > 0 && s.files[n-1].next() != g.base || n > 0 && len(b) == 0 && s.mistake == refusesEmptyFile {
+		return fmt.Errorf("%s does not continue the log", path)
+	}
+	if s.files = append(s.files, g); !last {
+		return nil
+	}
+	return errors.Join(writeAt(path, 0, b[:g.size()]), syncPath(path))
+}
+
+// do runs the steps of a write until one fails, and none after an earlier failure.
+func (s *segments) do(steps ...func() error) error {
+	for _, step := range steps {
+		if s.err == nil {
+			s.err = step()
+		}
+	}
+	return s.err
+}
+
+func (s *segments) syncDir() error { return syncPath(s.dir) }
+
+func (s *segments) saveMeta() error {
+	b, _ := json.Marshal(s.meta)
+	path := filepath.Join(s.dir, "meta")
+	return s.do(
+		func() error { return writeAt(path+".new", 0, b) },
+		func() error { return syncPath(path + ".new") },
+		func() error { return os.Rename(path+".new", path) },
+		s.syncDir)
+}
+
+func (s *segments) remove(g *segment) error {
+	s.files = slices.DeleteFunc(s.files, func(other *segment) bool { return other == g })
+	return s.do(func() error { return os.Remove(g.path) })
+}
+
+// removeHead removes the files that have only entries below index.
+func (s *segments) removeHead(index uint64) error {
+	for s.err == nil && len(s.files) > 0 && s.files[0].next() <= index {
+		_ = s.do(func() error { return s.remove(s.files[0]) }, s.syncDir)
+	}
+	return s.err
+}
+
+func (s *segments) begin(base uint64) error {
+	g := &segment{path: filepath.Join(s.dir, fmt.Sprintf("%020d", base)), base: base}
+	s.files = append(s.files, g)
+	if err := writeAt(g.path, 0, nil); err != nil || s.mistake == leavesNewUnnamed && len(s.files) > 1 {
+		return err
+	}
+	return s.syncDir()
+}
+
+func (s *segments) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+func (s *segments) StoreLogs(logs []*raft.Log) error {
+	if last, _ := s.LastIndex(); last == 0 {
+		_ = s.removeHead(1 << 62)
+		s.meta.First = logs[0].Index
+		_ = s.do(s.saveMeta, func() error { return s.begin(logs[0].Index) })
+	}
+	for len(logs) > 0 && s.err == nil {
+		g := s.files[len(s.files)-1]
+		if g.size() >= segmentSize {
+			s.err = s.begin(logs[0].Index)
+			continue
+		}
+		var b []byte
+		for ; len(logs) > 0 && g.size()+len(b) < segmentSize; logs = logs[1:] {
+			b = appendEntry(b, logs[0])
+		}
+		s.err = writeAt(g.path, g.size(), b)
+		switch g.parse(b); {
+		case len(logs) > 0 && s.mistake == leavesOldUnsynced:
+		case len(logs) > 0 && s.mistake == ignoresOldError:
+			_ = syncPath(g.path)
+		default:
+			_ = s.do(func() error { return syncPath(g.path) })
+		}
+	}
+	return s.err
+}
+
+func (s *segments) DeleteRange(low, high uint64) error {
+	if s.err != nil {
+		return s.err
+	}
+	if low <= s.meta.First {
+		if s.mistake == removesHeadFirst && high+1 < s.files[len(s.files)-1].next() {
+			_ = s.removeHead(high + 1)
+		}
+		s.meta.First = high + 1
+		return s.do(s.saveMeta, func() error { return s.removeHead(high + 1) })
+	}
+	doomed := slices.DeleteFunc(slices.Clone(s.files), func(g *segment) bool { return g.base < low })
+	if s.mistake != removesTailUpwards {
+		slices.Reverse(doomed)
+	}
+	for _, g := range doomed {
+		if s.remove(g) == nil && s.mistake != removesLoosely {
+			s.err = s.syncDir()
+		}
+	}
+	g := s.files[len(s.files)-1]
+	g.logs, g.ends = g.logs[:low-g.base], g.ends[:low-g.base]
+	return s.do(func() error { return writeAt(g.path, g.size(), nil) }, func() error { return syncPath(g.path) })
+}
+
+func (s *segments) FirstIndex() (uint64, error) {
+	if last, _ := s.LastIndex(); last == 0 {
+		return 0, nil
+	}
+	return s.meta.First, nil
+}
+
+func (s *segments) LastIndex() (uint64, error) {
+	if n := len(s.files); n > 0 && s.files[n-1].next() > s.meta.First {
+		return s.files[n-1].next() - 1, nil
+	}
+	return 0, nil
+}
+
+func (s *segments) GetLog(index uint64, l *raft.Log) error {
+	for _, g := range s.files {
+		if max(g.base, s.meta.First) <= index && index < g.next() {
+			*l = *g.logs[index-g.base]
+			return nil
+		}
+	}
+	return raft.ErrLogNotFound
+}
+
+func (s *segments) Set(key, value []byte) error {
+	s.meta.Keys[string(key)] = value
+	return s.saveMeta()
+}
+
+func (s *segments) Get(key []byte) ([]byte, error) {
+	if value, ok := s.meta.Keys[string(key)]; ok {
+		return value, nil
+	}
+	return nil, errors.New("not found")
+}
+
+func (s *segments) SetUint64(key []byte, n uint64) error { return s.Set(key, big.AppendUint64(nil, n)) }
+
+func (s *segments) GetUint64(key []byte) (uint64, error) {
+	value, err := s.Get(key)
+	if err != nil {
+		return 0, err
+	}
+	return big.Uint64(value), nil
+}
+
+func (*segments) Close() error { return nil }
