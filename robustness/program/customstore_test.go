@@ -3,6 +3,7 @@
 package program_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/forkbikash/keyval/robustness/internal/harness"
@@ -43,4 +44,23 @@ func TestClusterMixesCustomLogStore(t *testing.T) {
 	c.awaitKeys(w.stop(), c.nodes...)
 	c.members(c.nodes...)
 	c.awaitSameState()
+}
+
+func TestStoreThatDropsExtensionsIsToldSo(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, "").node("-log-store=forgetful")
+	n.program = faultyStores(t)
+	for range 2 {
+		if n.tryStart() == nil {
+			t.Fatal("the node has started")
+		}
+		if code, said := n.code(t), n.stderr.String(); code == 0 || !strings.Contains(said, "does not keep the Extensions") || strings.Contains(said, "damaged") {
+			t.Fatalf("got exit code %d, want a failure that names the Extensions:\n%s", code, said)
+		}
+	}
+	for range 2 {
+		n.start("-log-guard=off")
+		n.awaitReady()
+		kill9(n)
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -36,6 +38,9 @@ func (s *server) openGuarded(dir *datadir.Dir) (logstore.Store, error) {
 		s.log.Info("changing the log store's guard mode", "from", was, "to", mode)
 	}
 	if mode != guard.Off {
+		if err := s.checkExtensions(dir); err != nil {
+			return nil, err
+		}
 		if err := dir.SetGuard(string(mode)); err != nil {
 			return nil, err
 		}
@@ -60,6 +65,23 @@ func (s *server) openGuarded(dir *datadir.Dir) (logstore.Store, error) {
 		return nil, errors.Join(err, store.Close())
 	}
 	return store, nil
+}
+
+// checkExtensions refuses to begin guarding a custom log store that would lose the guard's checksums. It
+// would seem to work until its entries are read again, and then look damaged.
+func (s *server) checkExtensions(dir *datadir.Dir) error {
+	name, arg := dir.Marker().LogStore, ""
+	open, ok := s.plugs.LogStores[name]
+	if _, err := os.Stat(filepath.Join(dir.LogDir(), guard.FileName)); err == nil || !ok || s.plugs.IsBuiltin(name) {
+		return nil
+	}
+	if name == s.cfg.LogStore.Name {
+		arg = s.cfg.LogStore.Arg
+	}
+	if storecheck.DropsExtensions(dir.Path(), open, arg) {
+		return fmt.Errorf("log store %q does not keep the Extensions of entries, where the guard stores their checksums: make the store save every field of raft.Log, or start with -log-guard=off", name)
+	}
+	return nil
 }
 
 // wrappedBy returns a function that adds the wrappers to an opener and saves their monitors.

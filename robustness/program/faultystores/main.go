@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,7 @@ import (
 func main() {
 	p := app.Builtin()
 	p.LogStores["dying"] = openDying
+	p.LogStores["forgetful"] = openForgetful
 	p.LogStores["hanging"] = openHanging
 	p.LogStores["lying"] = openLying
 	p.LogStores["pausing"] = openPausing
@@ -40,6 +43,17 @@ func openLying(string, logstore.Options) (logstore.Store, error) {
 	var script faulty.Script
 	script.Inject(faulty.Fault{On: faulty.GetLog, Alter: func(l *raft.Log) { l.Term++ }})
 	return faulty.Wrap(memstore.New(), &script), nil
+}
+
+// openForgetful opens a bolt store that does not keep Extensions.
+func openForgetful(dir string, o logstore.Options) (logstore.Store, error) {
+	store, err := boltstore.Open(dir, o)
+	if err != nil {
+		return nil, err
+	}
+	var script faulty.Script
+	script.Inject(faulty.Fault{On: faulty.GetLog, Alter: func(l *raft.Log) { l.Extensions = nil }})
+	return faulty.Wrap(store, &script), nil
 }
 
 // openSlow opens a bolt store once there is no file of the name that its argument is.
@@ -120,6 +134,9 @@ func openDying(dir string, o logstore.Options) (logstore.Store, error) {
 	fatal, err := strconv.ParseInt(o.Arg, 10, 64)
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(filepath.Base(dir), ".keyval-scratch-") {
+		fatal = 0 // the node tries a new store before it opens its own
 	}
 	o.Arg = ""
 	store, err := boltstore.Open(dir, o)
