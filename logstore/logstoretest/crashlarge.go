@@ -41,7 +41,7 @@ func (k *crashKit) largeBatches() []error {
 	if err != nil {
 		return []error{err}
 	}
-	return k.trySome(k.cutCount*bytesPerCut/2, 0, r)
+	return k.trySome(k.budget()/2, 0, r)
 }
 
 // fileTracker tells when a store begins to put its entries into another file.
@@ -128,15 +128,19 @@ func (k *crashKit) fileChanges() []error {
 		}
 		runs = append(runs, r)
 	}
-	failures := k.trySome(k.cutCount*bytesPerCut, least, runs...)
+	failures := k.trySome(k.budget(), least, runs...)
 	for _, job := range slices.Backward(risky) {
 		if len(failures) > 0 {
 			break
 		}
-		failures = k.someFaults(job, k.cutCount*bytesPerCut/4, least/6)
+		failures = k.someFaults(job, k.budget()/4, least/6)
 	}
 	return failures
 }
+
+// budget returns the cost of the checks of one part. A quick run gets less per cut, because
+// filling the store takes time too.
+func (k *crashKit) budget() int { return max(k.cutCount-5, k.cutCount/2, 1) * bytesPerCut }
 
 func checkCost(i *crashfs.Image) int { return int(i.Used()) + checkOverhead }
 

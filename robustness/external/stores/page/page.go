@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,6 +35,17 @@ func verdicts(b *strings.Builder, c logstoretest.Card) {
 		}
 	}
 	fmt.Fprintf(b, "These pass: %s.\n", strings.Join(passing, ", "))
+	noted := make(map[string][]string)
+	for _, s := range c.Stores {
+		for _, part := range s.Crashes {
+			if part.Note != "" {
+				noted[part.Note] = append(noted[part.Note], title(s))
+			}
+		}
+	}
+	for _, note := range slices.Sorted(maps.Keys(noted)) {
+		fmt.Fprintf(b, "\n%s %s.\n", strings.Join(noted[note], ", "), note)
+	}
 }
 
 // faults writes a row for each answer to a fault.
@@ -65,14 +77,14 @@ const intro = `# Log store scorecard
 
 Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. The [full results](../../robustness/external/stores/page/results.json) have every rule and example failures.
 
-A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. The simulated disk keeps only what POSIX promises. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares their speed.
+A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk, also in large batches and where it changes files. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares their speed.
 
 `
 
 const faultsIntro = `
 ## Faults and fixes
 
-Lesser findings, which Raft tolerates, are [listed with their fixes](../../robustness/external/stores/page/answers.go). One applies to keyval's stores: the default guard can miss [damage to the newest entries](../log-stores.md#the-guard).
+Lesser findings, which Raft tolerates, are [listed with their fixes](../../robustness/external/stores/page/answers.go). They include two promises that the [guard](../log-stores.md#the-guard) adds to any store: no write after a failed one, and no half-written vote. One finding applies to keyval's stores: the default guard can miss [damage to the newest entries](../log-stores.md#the-guard).
 
 | store | fault | in keyval |
 |---|---|---|
