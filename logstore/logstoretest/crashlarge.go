@@ -85,6 +85,7 @@ func (k *crashKit) fill() (*planRecorder, error) {
 		return len(r.changes) >= wanted || rewritesItself
 	})
 	if err == nil && len(r.changes) == 0 {
+		r.moments = r.last // growing a file is a change too
 		k.note = fmt.Sprintf("began no new file within %d MiB of entries, so no such change was checked", filled>>20)
 	}
 	return r, err
@@ -103,12 +104,14 @@ func (k *crashKit) fileChanges() []error {
 		full.then(withCuts(deletion(log.first, log.last-1), one)...),
 		full.then(withCuts(deletion(log.first, log.last), one)...),
 	}
-	runs, risky, least := []*planRecorder{filled}, jobs[:1:1], 0
+	runs, risky, least := []*planRecorder{filled}, []crashJob{jobs[0]}, 0
 	if len(filled.changes) > 0 {
+		jobs[0] = jobs[0].replayed()
 		// Go back to just before the first change, and pass it again with single entries.
 		change := filled.changes[0]
 		back := withCuts(deletion(max(change.before.state().last, log.first)+1, log.last), one)
-		again, err := k.follow(full.then(append(back, slices.Repeat(crashPlan{one}, 48)...)...), func(r *planRecorder) bool { return len(r.changes) > 0 })
+		tail := full.then(slices.Concat(back, slices.Repeat(crashPlan{one}, 48))...)
+		again, err := k.follow(tail.replayed(), func(r *planRecorder) bool { return len(r.changes) > 0 })
 		if err != nil {
 			return []error{err}
 		}

@@ -101,6 +101,7 @@ var noise = sync.OnceValue(func() []byte {
 type crashJob struct {
 	crashOrder
 	start *crashfs.Image // nil for an empty disk
+	known int            // the number of operations that an earlier run has recorded
 }
 
 func (j crashJob) disk() *crashfs.Disk {
@@ -126,7 +127,14 @@ type checkpoint struct {
 func (c checkpoint) then(steps ...crashStep) crashJob {
 	done := c.order.Acked
 	plan := slices.Concat(c.order.Plan[:done], steps)
-	return crashJob{crashOrder{Seed: c.order.Seed, Plan: plan, From: done, Ops: len(plan)}, c.image}
+	return crashJob{crashOrder{Seed: c.order.Seed, Plan: plan, From: done, Ops: len(plan)}, c.image, done}
+}
+
+// replayed returns the same run from its first operation. The store then has the state in
+// memory that the earlier operations left, and whatever they did not sync.
+func (j crashJob) replayed() crashJob {
+	j.From, j.start = 0, nil
+	return j
 }
 
 func (c checkpoint) state() *crashState {
@@ -165,11 +173,11 @@ type fileChange struct {
 const stepMoments = 12
 
 func (r *planRecorder) watch(op crashfs.Op) syscall.Errno {
-	if op == crashfs.OpWrite {
-		return 0
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if op == crashfs.OpWrite || r.begun <= r.job.known {
+		return 0
+	}
 	at := len(r.current)
 	if r.offered++; at < stepMoments {
 		r.current = append(r.current, crashMoment{})
@@ -206,6 +214,9 @@ func (r *planRecorder) receive(n crashReport) {
 
 	step := r.job.Plan[n.Op]
 	changed := r.files.changed(image.Files(), step.Kind == stepAppend)
+	if n.Op < r.job.known {
+		return
+	}
 	if changed {
 		r.changes = append(r.changes, fileChange{n.Op, r.earlier})
 		if slices.ContainsFunc(r.last, func(m crashMoment) bool { return m.why == beforeName }) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
@@ -75,12 +76,17 @@ func (k *crashKit) failStop() (failures []error) {
 }
 
 // atomicVotes returns the power cuts that left half a vote.
-func (k *crashKit) atomicVotes() []error {
+func (k *crashKit) atomicVotes() (failures []error) {
 	defer k.promising(AtomicVote)()
 	r, err := k.follow(k.plannedJob(openingPlan(), withCuts(crashStep{Kind: stepVote}, crashStep{Kind: stepVote})), nil)
 	if err != nil {
 		return nil // the part "cuts" reports it, as it does all other failures here
 	}
 	first, others := r.trials(false)
-	return slices.DeleteFunc(k.try(append(first, others...)), func(err error) bool { return !strings.Contains(err.Error(), wrongVote) })
+	for _, err := range k.try(append(first, others...)) {
+		if strings.Contains(err.Error(), wrongVote) {
+			failures = append(failures, errors.New(kit.FirstLine(err.Error()))) // without a cause: no sync would help
+		}
+	}
+	return failures
 }

@@ -33,6 +33,7 @@ func TestCrashCatchesInFileChanges(t *testing.T) {
 		removesLoosely:     failedToOpen,
 		ignoresOldError:    "EIO at sync",
 		trustsNewName:      "fix: in Open",
+		misordersOwnFiles:  "(tail)",
 	} {
 		t.Run(string(mistake), func(t *testing.T) {
 			t.Parallel()
@@ -58,6 +59,7 @@ const (
 	removesHeadFirst   crashMistake = "removes the files of the head before it notes the new first index"
 	removesLoosely     crashMistake = "does not sync the directory after it removed files of the tail"
 	ignoresOldError    crashMistake = "ignores that the sync of the old file failed"
+	misordersOwnFiles  crashMistake = "removes files of the tail in the wrong order, unless it was reopened"
 	trustsNewName      crashMistake = "does not sync the directory when it opens with several files"
 )
 
@@ -74,6 +76,8 @@ type segments struct {
 	}
 	files []*segment
 	err   error
+
+	reopened bool
 }
 
 type segment struct {
@@ -134,6 +138,7 @@ func openSegments(m crashMistake) logstore.Opener {
 			}
 		}
 		paths, _ := filepath.Glob(filepath.Join(dir, "0*"))
+		s.reopened = len(paths) > 0
 		if m != trustsNewName || len(paths) < 2 {
 			if err := syncPath(dir); err != nil {
 				return nil, err
@@ -256,7 +261,7 @@ func (s *segments) DeleteRange(low, high uint64) error {
 		return s.do(s.saveMeta, func() error { return s.removeHead(high + 1) })
 	}
 	doomed := slices.DeleteFunc(slices.Clone(s.files), func(g *segment) bool { return g.base < low })
-	if s.mistake != removesTailUpwards {
+	if s.mistake != removesTailUpwards && (s.mistake != misordersOwnFiles || s.reopened) {
 		slices.Reverse(doomed)
 	}
 	for _, g := range doomed {

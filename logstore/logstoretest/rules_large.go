@@ -19,14 +19,14 @@ func largeRules() []Rule {
 	return []Rule{
 		{Name: "many", Description: "a log of 100,000 entries can be read back", Source: "replication.go:setNewLogs", Large: true, check: many(0)},
 		{Name: "many-cut", Description: "a log of 100,000 entries can be compacted to its last entries", Source: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
-		{Name: "entry-largest", Description: "an entry of up to 48 MiB can be read back, unless StoreLog refuses it", Source: "api.go:ApplyLog", Large: true, check: keepsLargest},
-		{Name: limitRule, Description: "an entry of 48 MiB, the largest that a keyval node writes, is accepted", Source: promised, Large: true, check: acceptsLargest},
+		{Name: "entry-largest", Description: "an entry of up to 50 MiB can be read back, unless StoreLog refuses it", Source: "api.go:ApplyLog", Large: true, check: keepsLargest},
+		{Name: limitRule, Description: "an entry of 50 MiB, the largest that a keyval node writes, is accepted", Source: promised, Large: true, check: acceptsLargest},
 		{Name: "space", Description: "the disk space of deleted entries is freed or reused", Source: promised, Large: true, check: spaceGivenBack},
 	}
 }
 
-// largestEntry is the largest request body that a node accepts, with room for what the node adds.
-const largestEntry = 48<<20 + 64<<10
+// largestEntry is the largest request body that a node accepts, 48 MiB, with room for what the node adds.
+const largestEntry = 50 << 20
 
 const (
 	limitRule   = "entry-limit"
@@ -52,7 +52,7 @@ func keepsLargest(l *lab) error {
 		e := entryOfSize(size)
 		var refused error
 		err = fresh.lasting(func(s logstore.Store) error {
-			refused = storing(e)(s)
+			refused = s.StoreLog(e)
 			return refused
 		}, having(e))
 		if refused == nil {

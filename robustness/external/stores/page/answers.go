@@ -9,6 +9,24 @@ type answer struct {
 }
 
 func answers() []answer {
+	all := storeAnswers()
+	for _, store := range []string{"raft-boltdb", "raft-wal", "badger", "pebblestore", "sqlitestore"} {
+		all = append(all, answer{
+			store,
+			[]string{"FailStop"},
+			"it accepts writes after one has failed",
+			"the [guard](../log-stores.md#the-guard) refuses them",
+		}, answer{
+			store,
+			[]string{"AtomicVote"},
+			"Raft saves a vote in two calls, and a crash between them leaves the new term with the old candidate",
+			"the [guard](../log-stores.md#the-guard) saves both in one write",
+		})
+	}
+	return all
+}
+
+func storeAnswers() []answer {
 	return []answer{
 		{
 			"raft-boltdb",
@@ -17,9 +35,14 @@ func answers() []answer {
 			"`boltstore` decodes each entry into new buffers",
 		}, {
 			"raft-boltdb",
-			[]string{"cuts", "disk errors", "full disk"},
+			[]string{"cuts", "disk errors", "full disk", "large batches", "file changes"},
 			"the name of a new file is never synced: a power failure may lose the whole log. POSIX leaves that to the program; ext4 happens to do it",
 			"`boltstore` creates the file under a temporary name, syncs it, renames it and syncs the directory",
+		}, {
+			"raft-boltdb",
+			[]string{"SafeRestart"},
+			"it does not sync what it finds when it opens: after a kill, Raft acknowledges entries that a power failure then loses",
+			"`boltstore` makes its file durable when it opens",
 		}, {
 			"raft-boltdb",
 			[]string{"flipped bits"},
@@ -42,6 +65,11 @@ func answers() []answer {
 			"`walstore` syncs the directory whenever it opens the log",
 		}, {
 			"raft-wal",
+			[]string{"SafeRestart"},
+			"it does not sync what it finds when it opens: after a kill, Raft acknowledges entries that a power failure then loses",
+			"`walstore` makes the end of the log durable when it opens",
+		}, {
+			"raft-wal",
 			[]string{"prefix-unreadable"},
 			"an entry truncated from the head stays readable until its whole segment is removed",
 			"`walstore` returns only entries within the log's bounds",
@@ -62,7 +90,7 @@ func answers() []answer {
 			"`walstore` locks the directory, and fails immediately",
 		}, {
 			"raft-wal",
-			[]string{"cuts", "torn writes"},
+			[]string{"cuts", "torn writes", "large batches", "file changes"},
 			"a power failure while a segment is sealed leaves a log that opens and refuses every append",
 			"`walstore` finishes or undoes the sealing when it opens",
 		}, {
@@ -72,9 +100,14 @@ func answers() []answer {
 			"the [guard](../log-stores.md#the-guard) gives each entry a checksum, and verifies it",
 		}, {
 			"badger",
-			[]string{"cuts", "torn writes", "disk errors"},
+			[]string{"cuts", "torn writes", "disk errors", "large batches", "file changes"},
 			"the name of a new file is never synced, nor is its size: after a power failure badger does not open, because a table is missing or a file is empty. POSIX leaves that to the program; ext4 happens to do it",
 			"no store is built on badger",
+		}, {
+			"badger",
+			[]string{"SafeRestart"},
+			"after a kill or a failed sync, it opens with data that a power failure then loses, or does not open",
+			"as above",
 		}, {
 			"badger",
 			[]string{"full disk"},
