@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"time"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -54,7 +55,7 @@ type Leader struct {
 
 // Observe yields the current leader of an election, and again whenever the leader or its value
 // changes, until ctx ends. Once started, it keeps reconnecting while no node is reachable. An
-// error ends the sequence.
+// error ends the sequence; [FollowLeader] goes on.
 func Observe(ctx context.Context, c *client.Client, name string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		o := observer{client: c, keys: client.Prefix(electionPrefix(name)), yield: yield}
@@ -70,6 +71,21 @@ func Observe(ctx context.Context, c *client.Client, name string) iter.Seq2[Leade
 			if errors.Is(err, client.ErrReplaced) {
 				o.last = nil // a different leader may have the same revisions
 			}
+		}
+	}
+}
+
+// FollowLeader is like [Observe], but an error does not end the sequence: unless the caller leaves the
+// loop, FollowLeader tries again a second later, and yields the leader anew.
+func FollowLeader(ctx context.Context, c *client.Client, name string) iter.Seq2[Leader, error] {
+	return func(yield func(Leader, error) bool) {
+		for ctx.Err() == nil {
+			for leader, err := range Observe(ctx, c, name) {
+				if ctx.Err() != nil || !yield(leader, err) {
+					return
+				}
+			}
+			sleep(ctx, time.Second)
 		}
 	}
 }
