@@ -19,6 +19,9 @@ import (
 // errCleartext means that a request was not sent because it would have exposed a secret.
 var errCleartext = errors.New("keyval: passwords and tokens require HTTPS, unless the node is on this machine")
 
+// errPinned is errCleartext for a token that is sent only to the nodes of its own cluster.
+var errPinned = errors.New("keyval: a token that pins its cluster's certificate authority requires HTTPS")
+
 func cleartextError(e *endpoint) error {
 	return fmt.Errorf("%w: put https:// before the address of %s", errCleartext, e.url)
 }
@@ -65,6 +68,9 @@ func isLoopback(host string) bool {
 
 // checkCleartext returns an error if sending the client's credentials to e would expose them.
 func (c *Client) checkCleartext(e *endpoint) error {
+	if c.pinned && !strings.HasPrefix(e.url, "https://") {
+		return fmt.Errorf("%w: use https:// in place of http:// in %s", errPinned, e.url)
+	}
 	if c.authorization != "" && e.cleartext {
 		return cleartextError(e)
 	}

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // Options configures a [Client]. The zero value is valid.
@@ -34,7 +36,8 @@ type Options struct {
 
 	// Token authenticates the client; keyval token add prints one. It is sent only over HTTPS
 	// or to a node on this machine. A token that pins the cluster's own certificate authority
-	// is sent only to that cluster's nodes, and the TLS field can be left nil.
+	// is sent only to that cluster's nodes, and the TLS field can be left nil. With such a token,
+	// an endpoint without a scheme means HTTPS, and one with http:// is refused.
 	Token string
 	// Username and Password are an alternative to Token. Username must not contain a colon.
 	Username, Password string
@@ -72,6 +75,7 @@ type Client struct {
 	created      time.Time
 	// authorization is the Authorization header, or empty for an anonymous client.
 	authorization string
+	pinned        bool // the token names the cluster's certificate authority
 
 	turn        atomic.Uint64 // round-robin counter for reads
 	logTurn     atomic.Uint64 // selects the endpoint that serves Log
@@ -99,8 +103,11 @@ func New(endpoints []string, o Options) (*Client, error) {
 	if known != nil {
 		o.TLS = known
 	}
+	if t, err := pinned.Parse(o.Token); err == nil {
+		c.pinned = t.Authority != ""
+	}
 	for _, text := range endpoints {
-		e, err := parseEndpoint(text)
+		e, err := c.parseEndpoint(text)
 		if err == nil {
 			err = c.checkCleartext(e)
 		}
@@ -151,10 +158,12 @@ func newTransport(secure *tls.Config) *http.Transport {
 	}
 }
 
-func parseEndpoint(text string) (*endpoint, error) {
+func (c *Client) parseEndpoint(text string) (*endpoint, error) {
 	full := text
 	if !strings.Contains(text, "://") {
-		full = "http://" + text
+		if full = "http://" + text; c.pinned {
+			full = "https://" + text
+		}
 	}
 	u, err := url.Parse(full)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

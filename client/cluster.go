@@ -16,7 +16,7 @@ import (
 // Status returns the status of one node, without failing over to another. The endpoint has the
 // form that [New] accepts, but need not be one of the client's endpoints.
 func (c *Client) Status(ctx context.Context, endpoint string) (api.Status, error) {
-	e, err := parseEndpoint(endpoint)
+	e, err := c.parseEndpoint(endpoint)
 	if err != nil {
 		return api.Status{}, err
 	}

@@ -124,7 +124,7 @@ func kindOf(err error) failureKind {
 	var answered *Error
 	var network *net.OpError
 	switch {
-	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters), errors.Is(err, errCleartext):
+	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters), errors.Is(err, errCleartext), errors.Is(err, errPinned):
 		return permanent
 	case errors.As(err, &answered):
 		return answered.kind()

@@ -65,7 +65,18 @@ func TestReadLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer bare.Close()
-	for _, c := range []*client.Client{own, bare} {
+	// Such a token makes HTTPS the default, and is not sent without it, even to this machine.
+	token, address := authority+".kv_1_geheim", strings.TrimPrefix(l.Endpoints[0], "https://")
+	plain, err := client.New([]string{address}, client.Options{Token: token, Timeout: 10 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer plain.Close()
+	_, refused := client.New([]string{"http://" + address}, client.Options{Token: token})
+	if _, err := plain.Status(t.Context(), "http://"+address); !strings.Contains(fmt.Sprint(refused), "requires HTTPS") || !strings.Contains(fmt.Sprint(err), "requires HTTPS") {
+		t.Errorf("with http://, New returned %v, and Status %v", refused, err)
+	}
+	for _, c := range []*client.Client{own, bare, plain} {
 		asked = ""
 		if _, err := c.Put(t.Context(), "k", nil); err != nil || asked != "Bearer kv_1_geheim" {
 			t.Errorf("by its fingerprint: got %v, and the node was shown %q", err, asked)
