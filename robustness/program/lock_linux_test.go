@@ -53,10 +53,16 @@ func TestLockCommand(t *testing.T) {
 
 	// A signal is forwarded to the command, and the next client waits until the command exits.
 	first, _ := c.lock("job", "/bin/sh", "-c", `trap 'echo asked; exit 7' TERM; echo $$; while :; do sleep 0.05; done`)
-	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].haddr, "-wait=0", "job", "/bin/true"); r.code != 3 {
-		t.Errorf("another client held the lock: %+v", r)
+	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].haddr, "-wait=0", "job", "/bin/true"); r.code != 3 || !strings.Contains(r.stderr, ", process ") {
+		t.Errorf("another client held the lock, and is to be named: %+v", r)
 	}
 	next := c.command("lock", "job", "/bin/sh", "-c", "echo $KEYVAL_FENCING_TOKEN")
+	await(t, "the waiter to name the holder", func() error {
+		if said := next.Stderr.String(); !strings.Contains(said, "waiting, because another client holds the lock: ") {
+			return fmt.Errorf("it said %q", said)
+		}
+		return nil
+	})
 	first.Signal(t, syscall.SIGTERM)
 	if code := first.Code(t); code != 7 || !strings.HasSuffix(first.Stdout.String(), "asked\n") {
 		t.Errorf("it exited with %d: %s", code, first.Tail())

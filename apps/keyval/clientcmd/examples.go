@@ -126,8 +126,11 @@ var examples = map[string]string{
   # Run a migration on only one machine at a time.
   keyval lock db-migration ./migrate.sh
 
-  # Skip the job if another machine is running it.
-  keyval lock -wait 0 nightly-report ./report.sh
+  # Skip the job if another machine is running it now.
+  keyval lock -wait 0 sync-mirror ./sync.sh
+
+  # To run a daily job only once, claim the day. A lock does not ensure that.
+  keyval put -if-absent -ttl 2d report/$(date +%F) $(hostname) && ./report.sh
 `,
 	"elect": `
   # Run the scheduler on whichever machine is elected.

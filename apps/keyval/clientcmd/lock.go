@@ -4,21 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/signal"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/childprocess"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/recipes"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const lockAbout = `Waits for the lock NAME, in order of arrival, runs COMMAND, and releases the lock when COMMAND exits.
-Signals are forwarded to COMMAND, and keyval exits with its exit code.
+If it has to wait, it names the holder on standard error. Signals are forwarded to COMMAND, and keyval exits with its exit code.
 
 If the lock may be lost because no node is reachable for most of -ttl, COMMAND and all processes it
 started get SIGTERM, and then SIGKILL before another client can acquire the lock. Processes that are
@@ -49,6 +53,8 @@ func lockCommand() *command {
 			}
 			o := recipes.Options{TTL: ttl, Value: []byte(s.thisProcess())}
 			var lock *recipes.Lock
+			holder := rival{s, "_locks/" + url.PathEscape(s.args[0]) + "/", "another client holds the lock"}
+			waited := holder.announce(ctx)
 			if wait.none() {
 				lock, err = recipes.TryAcquire(ctx, s.Client, s.args[0], o)
 			} else {
@@ -56,8 +62,8 @@ func lockCommand() *command {
 				defer cancel()
 				lock, err = recipes.Acquire(waiting, s.Client, s.args[0], o)
 			}
-			if err != nil {
-				return wait.failure(ctx, err, "another client holds the lock")
+			if waited(); err != nil {
+				return wait.failure(ctx, err, holder)
 			}
 			defer lock.Release() //nolint:errcheck // on failure the lease expires
 			return s.runHolding(ctx, lock, command)
@@ -98,13 +104,62 @@ func (w *waitFlag) bound(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, w.longest)
 }
 
-// failure reports a lock that is still held, or a wait that timed out, with the message held. It
-// returns other errors unchanged.
-func (w *waitFlag) failure(ctx context.Context, err error, held string) error {
+// failure reports a lock that is still held, or a wait that timed out. It returns other errors unchanged.
+func (w *waitFlag) failure(ctx context.Context, err error, r rival) error {
 	if errors.Is(err, recipes.ErrHeld) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil {
-		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(held)}
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(r.held + r.name(ctx))}
 	}
 	return err
+}
+
+// A rival is the client that holds a lock, or leads an election, for which this one waits.
+type rival struct {
+	*session
+	queue string // the prefix of the contenders' keys
+	held  string
+}
+
+// name returns a colon and what the rival has published, or "" if that cannot be read in time.
+func (r rival) name(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	var first api.KeyValue
+	for page, err := range r.List(ctx, client.Prefix(r.queue)) {
+		if err != nil {
+			return ""
+		}
+		for _, kv := range page.Items {
+			if first.Key == "" || kv.CreateRevision < first.CreateRevision {
+				first = kv
+			}
+		}
+	}
+	switch value := string(first.Value); {
+	case first.Key == "" || value == r.thisProcess():
+		return ""
+	case value == "":
+		return ": lease " + first.Lease
+	default:
+		return ": " + cell(value, cmdline.MaxShown)
+	}
+}
+
+// announce names the rival on standard error after a second, unless stop is called before.
+func (r rival) announce(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var announcing sync.WaitGroup
+	announcing.Go(func() {
+		for tick.Wait(ctx, time.Second) {
+			if name := r.name(ctx); name != "" {
+				r.note("waiting, because %s%s", r.held, name)
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		announcing.Wait()
+	}
 }
 
 // thisProcess returns the description of this holder that other clients see.
@@ -176,7 +231,7 @@ func electCommand() *command {
 			defer cancel()
 			l, err := recipes.Campaign(waiting, s.Client, s.args[0], recipes.Options{TTL: ttl, Value: []byte(value)})
 			if err != nil {
-				return wait.failure(ctx, err, "another candidate is the leader")
+				return wait.failure(ctx, err, rival{s, "_elections/" + url.PathEscape(s.args[0]) + "/", "another candidate is the leader"})
 			}
 			defer l.Resign() //nolint:errcheck // on failure the lease expires
 			if command != nil {
