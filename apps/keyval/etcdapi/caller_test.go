@@ -88,9 +88,9 @@ func TestJSONAuthentication(t *testing.T) {
 		want       string
 	}{
 		{login.Token, "anna1", http.StatusOK, `{}`},
-		{login.Token, "ben1", http.StatusForbidden, `{"code":7,"message":"etcdserver: permission denied"}`},
-		{"", "anna1", http.StatusBadRequest, `{"code":3,"message":"etcdserver: user name is empty"}`},
-		{"wrong.1", "anna1", http.StatusUnauthorized, `{"code":16,"message":"etcdserver: invalid auth token"}`},
+		{login.Token, "ben1", http.StatusForbidden, `{"code":7,"message":"etcdserver: permission denied","error":"etcdserver: permission denied"}`},
+		{"", "anna1", http.StatusBadRequest, `{"code":3,"message":"etcdserver: user name is empty","error":"etcdserver: user name is empty"}`},
+		{"wrong.1", "anna1", http.StatusUnauthorized, `{"code":16,"message":"etcdserver: invalid auth token","error":"etcdserver: invalid auth token"}`},
 	} {
 		var headers []string
 		if c.token != "" {

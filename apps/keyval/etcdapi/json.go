@@ -178,10 +178,12 @@ func answerError(w http.ResponseWriter, err error) { answerErrorWith(w, httpStat
 
 func answerErrorWith(w http.ResponseWriter, code int, err error) {
 	why := status.Convert(err)
-	text, err := encodeJSON(why.Proto())
-	if err != nil { // the message is not valid UTF-8
-		text = []byte(`{"code":13,"message":"cannot encode the error"}`)
-	}
+	// Clients that were written for etcd 3.5, such as Patroni 3.0, read the field error.
+	text, _ := json.Marshal(struct { // numbers and strings always marshal
+		Code    uint32 `json:"code"`
+		Message string `json:"message"`
+		Error   string `json:"error"`
+	}{uint32(why.Code()), why.Message(), why.Message()})
 	w.Header()["Content-Type"] = typeJSON
 	if why.Code() == codes.Unauthenticated {
 		w.Header().Set("WWW-Authenticate", why.Message())

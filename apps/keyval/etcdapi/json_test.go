@@ -60,12 +60,12 @@ func TestJSONResponsesMatchEtcd(t *testing.T) {
 		want       string
 	}{
 		{"/v3/kv/range", `{"key":"Zm9v"}`, 200, `{}`},
-		{"/v3/kv/put", `{"key":"Zm9v","value":"YmFy","lease":"5"}`, 404, `{"code":5,"message":"etcdserver: requested lease not found"}`},
+		{"/v3/kv/put", `{"key":"Zm9v","value":"YmFy","lease":"5"}`, 404, `{"code":5,"message":"etcdserver: requested lease not found","error":"etcdserver: requested lease not found"}`},
 		{"/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`, 200, `{}`},
 		{"/v3/kv/range", `{"key":"Zm9v", "unknown": 3}`, 200, `{"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}`},
 		{"/v3/kv/range", `{"key":"Zm9v","sort_order":"DESCEND","keysOnly":true,"limit":1} more`, 200, `{"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1"}],"count":"1"}`},
-		{"/v3/kv/range", ``, 400, `{"code":3,"message":"etcdserver: key is not provided"}`},
-		{"/v3/kv/range", `{"key":`, 400, `{"code":3,"message":"unexpected EOF"}`},
+		{"/v3/kv/range", ``, 400, `{"code":3,"message":"etcdserver: key is not provided","error":"etcdserver: key is not provided"}`},
+		{"/v3/kv/range", `{"key":`, 400, `{"code":3,"message":"unexpected EOF","error":"unexpected EOF"}`},
 		{
 			"/v3/kv/txn", `{"compare":[{"target":"CREATE","key":"Zm9v","create_revision":"2"}],"success":[{"request_txn":{"compare":[],"success":[{"request_put":{"key":"Zm9v","value":"Yg==","prev_kv":true}}]}}],"failure":[]}`, 200,
 			`{"succeeded":true,"responses":[{"response_txn":{"succeeded":true,"responses":[{"response_put":{"prev_kv":{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}}}]}}]}`,
@@ -75,14 +75,14 @@ func TestJSONResponsesMatchEtcd(t *testing.T) {
 		{"/v3/lease/keepalive", ``, 200, ``},
 		{"/v3/kv/lease/timetolive", `{"ID":78}`, 200, `{"ID":"78","TTL":"-1"}`},
 		{"/v3/lease/leases", `{}`, 200, `{"leases":[{"ID":"77"}]}`},
-		{"/v3/lock/lock", `{"name":"bA==","lease":"5"}`, 500, `{"code":2,"message":"etcdserver: requested lease not found"}`},
+		{"/v3/lock/lock", `{"name":"bA==","lease":"5"}`, 500, `{"code":2,"message":"etcdserver: requested lease not found","error":"etcdserver: requested lease not found"}`},
 		{"/v3/lock/lock", `{"name":"bA==","lease":"77"}`, 200, `{"key":"` + b64("l/4d") + `"}`},
-		{"/v3/lock/unlock", `{}`, 500, `{"code":2,"message":"etcdserver: key is not provided"}`},
-		{"/v3/election/leader", `{"name":"ZQ=="}`, 500, `{"code":2,"message":"election: no leader"}`},
-		{"/v3/election/resign", `{}`, 500, `{"code":2,"message":"\"leader\" field must be provided"}`},
+		{"/v3/lock/unlock", `{}`, 500, `{"code":2,"message":"etcdserver: key is not provided","error":"etcdserver: key is not provided"}`},
+		{"/v3/election/leader", `{"name":"ZQ=="}`, 500, `{"code":2,"message":"election: no leader","error":"election: no leader"}`},
+		{"/v3/election/resign", `{}`, 500, `{"code":2,"message":"\"leader\" field must be provided","error":"\"leader\" field must be provided"}`},
 		{"/v3/lease/revoke", `{"ID":77}`, 200, `{}`},
-		{"/v3/", `{}`, 404, `{"code":5,"message":"Not Found"}`},
-		{"/v3/kv/range/", `{}`, 404, `{"code":5,"message":"Not Found"}`},
+		{"/v3/", `{}`, 404, `{"code":5,"message":"Not Found","error":"Not Found"}`},
+		{"/v3/kv/range/", `{}`, 404, `{"code":5,"message":"Not Found","error":"Not Found"}`},
 	} {
 		if status, got := doHTTP(t, nodes[1], "POST", c.path, c.body); status != c.status || got != c.want {
 			t.Errorf("%s %s:\n got %d %s\nwant %d %s", c.path, c.body, status, got, c.status, c.want)
@@ -111,8 +111,8 @@ func TestJSONPaths(t *testing.T) {
 		{"GET", "/health", 200, `{"health":"true","reason":""}`},
 		{"GET", "/health?serializable=true", 200, `{"health":"true","reason":""}`},
 		{"POST", "/health", 405, "Method Not Allowed\n"},
-		{"GET", "/v3beta/kv/range", 501, `{"code":12,"message":"Method Not Allowed"}`},
-		{"GET", "/v3/kv/range", 501, `{"code":12,"message":"Method Not Allowed"}`},
+		{"GET", "/v3beta/kv/range", 501, `{"code":12,"message":"Method Not Allowed","error":"Method Not Allowed"}`},
+		{"GET", "/v3/kv/range", 501, `{"code":12,"message":"Method Not Allowed","error":"Method Not Allowed"}`},
 	} {
 		if status, got := doHTTP(t, n, c.method, c.path, ""); status != c.status || got != c.want {
 			t.Errorf("%s %s: got %d %s, want %d %s", c.method, c.path, status, got, c.status, c.want)
@@ -134,7 +134,7 @@ func TestJSONEnforcesLimitsAndOrigin(t *testing.T) {
 	if status, got := put(1 << 20); status != http.StatusOK {
 		t.Errorf("a value of 1 MiB: got %d %s", status, got)
 	}
-	if status, got := put(5 << 20); status != http.StatusBadRequest || got != `{"code":3,"message":"etcdserver: request is too large"}` {
+	if status, got := put(5 << 20); status != http.StatusBadRequest || got != `{"code":3,"message":"etcdserver: request is too large","error":"etcdserver: request is too large"}` {
 		t.Errorf("a value of 5 MiB: got %d %s", status, got)
 	}
 	if status, got := put(1, "Sec-Fetch-Site", "cross-site"); status != http.StatusForbidden {

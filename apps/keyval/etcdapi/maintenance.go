@@ -142,14 +142,14 @@ func (s *Server) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmRespon
 			return nil, err
 		}
 	}
+	if r.Action == pb.AlarmRequest_ACTIVATE {
+		return nil, status.Error(codes.Unimplemented, "alarms cannot be raised by hand: to refuse writes that add data, lower quota_bytes with keyval settings")
+	}
 	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	now := s.node.Status()
 	answer := &pb.AlarmResponse{Header: s.header(now.Revision)}
-	if r.Action == pb.AlarmRequest_ACTIVATE {
-		return answer, nil // alarms cannot be raised by hand
-	}
 	answer.Alarms = slices.DeleteFunc(s.alarms(now), func(a *pb.AlarmMember) bool {
 		return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm || r.MemberID != 0 && a.MemberID != r.MemberID
 	})

@@ -95,6 +95,9 @@ func TestQuotaRaisesAlarm(t *testing.T) {
 		}
 		return err
 	}
+	if _, err := n.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}); status.Code(err) != codes.Unimplemented {
+		t.Errorf("raising an alarm: got %v, want Unimplemented", err)
+	}
 	list, deactivate := &pb.AlarmRequest{}, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: idOf("n0"), Alarm: pb.AlarmType_NOSPACE}
 	got := alarms(list)
 	wantError(t, "a write over the quota", fill("k"), rpctypes.ErrGRPCNoSpace)
