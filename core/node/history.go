@@ -83,6 +83,7 @@ type holdKeeper struct {
 	raft    proposer
 	log     *slog.Logger
 	memory  uint64    // see [Config.MemoryBytes]
+	always  bool      // see [Config.HoldHistory]
 	renewed uint64    // see [fsm.HistoryLimits]
 	since   time.Time // when that renewal was first seen; zero without a hold
 }
@@ -96,10 +97,10 @@ func (k *holdKeeper) check(ctx context.Context) {
 	l := state.HistoryLimits()
 	k.observe(l)
 	switch maxBytes := historyCap(l, k.memory, state.Size()+state.JournalSize()); {
-	case announcesCompactor(state, l.Renewed):
+	case k.always && !l.Held, announcesCompactor(state, l.Renewed):
 		k.propose(ctx, command.RenewHistoryHold())
 	case !l.Held:
-	case time.Since(k.since) >= holdTimeout:
+	case !k.always && time.Since(k.since) >= holdTimeout:
 		if k.propose(ctx, command.ReleaseHistoryHold(l.Renewed)) {
 			k.log.Info("no client compacts the history any more: its usual limits apply again", "waited", holdTimeout)
 		}

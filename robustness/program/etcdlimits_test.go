@@ -36,3 +36,18 @@ func TestEtcdQuotaFlagOnlyRaises(t *testing.T) {
 		}
 	}
 }
+
+// etcd's clients resume a quiet watch at a revision of any age.
+func TestEtcdFlagsKeepHistory(t *testing.T) {
+	t.Parallel()
+	c := etcdCluster(t, "wal", "http", fastEtcd)
+	n := c.node("--auto-compaction-retention=24h")
+	c.begin(n)
+	n.put("quiet", "first")
+	for i := range 70 { // more than history_bytes
+		n.put("busy", fmt.Sprint(i, strings.Repeat("x", 1<<20)))
+	}
+	kill9(n)
+	c.startAll(n)
+	n.awaitAnswer(http.MethodGet, "/key/quiet?rev=1&consistency=linearizable", "", http.StatusOK, "first")
+}

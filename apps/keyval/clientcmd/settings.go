@@ -158,14 +158,14 @@ func (s *session) anyStatus(ctx context.Context) api.Status {
 	return api.Status{}
 }
 
-// heldLimit describes the limit that replaces a setting while a client compacts the history.
+// heldLimit describes the limit that replaces a setting while the history is held.
 func heldLimit(name string, value uint64, u *api.Usage) string {
 	switch {
 	case !u.HistoryHeld:
 	case name == "history_revisions" && u.HistoryLimitRevisions == 0:
-		return "; now unlimited, because a client compacts the history"
+		return "; now unlimited, because the history is held for etcd's clients"
 	case name == "history_bytes" && u.HistoryLimitBytes > value:
-		return "; now " + shownSetting(name, u.HistoryLimitBytes) + ", because a client compacts the history"
+		return "; now " + shownSetting(name, u.HistoryLimitBytes) + ", because the history is held for etcd's clients"
 	}
 	return ""
 }

@@ -43,6 +43,9 @@ type Dir struct {
 	Others      []Member // ascending by id
 	Term, Index uint64   // of the newest entry
 
+	// StorageVersion is the release that wrote the data, such as 3.6.0, or "" before 3.6.
+	StorageVersion string
+
 	Committed Checkpoint // the newest
 	// AccessRevision counts the changes of users and roles.
 	AccessRevision uint64
@@ -106,6 +109,9 @@ func openChecked(ctx context.Context, database string, read func(*file, *etcdsna
 		return nil, err
 	}
 	d, err := read(f, extras)
+	if err == nil {
+		d.StorageVersion = string(f.get(bucketMeta, keyStorageVersion))
+	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()

@@ -266,7 +266,7 @@ var usageGauges = []gauge{
 	one("keyval_quota_full_seconds", "When the quota will be full at the rate of the last minute. Infinite without growth, and below a quarter of the quota.",
 		func(l *readings) float64 { return cmp.Or(float64(l.usage.QuotaFullSeconds), math.Inf(1)) }),
 	one("keyval_history_bytes", "Replaced values that can still be read.", func(l *readings) float64 { return float64(l.usage.HistoryBytes) }),
-	one("keyval_history_limit_bytes", "The limit on keyval_history_bytes that is in effect. It can exceed the setting while a client compacts the history.",
+	one("keyval_history_limit_bytes", "The limit on keyval_history_bytes that is in effect. It can exceed the setting with etcd's flags, or while a client compacts the history.",
 		func(l *readings) float64 { return float64(l.usage.HistoryLimitBytes) }),
 	one("keyval_history_limit_revisions", "The limit on the history's revisions that is in effect; 0 means no limit.",
 		func(l *readings) float64 { return float64(l.usage.HistoryLimitRevisions) }),

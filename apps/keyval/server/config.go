@@ -80,8 +80,8 @@ type Config struct {
 	// KeepRevisions, unless 0, makes the node compact the history while it leads. It keeps that many
 	// revisions, and those of the last five minutes.
 	KeepRevisions uint64
-	// KeepAge, unless 0, makes the node compact the revisions that are older, while it leads and the
-	// setting hide_compacted is on.
+	// KeepAge, unless 0, makes the node compact the revisions that are older, while it leads. Unless the
+	// setting hide_compacted is on, it leaves at least history_revisions of them.
 	KeepAge time.Duration
 
 	// Nonvoter makes the node join as a non-voter.

@@ -181,6 +181,8 @@ func (k *conversionCheck) list(m etcdsource.Member, term, index uint64, newest b
 	slices.SortStableFunc(k.report.Members, func(a, b etcdcheck.Member) int { return strings.Compare(a.Name, b.Name) })
 }
 
+const historyLimit = "keyval keeps old values only up to a quarter of the quota, and less if memory is short: a watch that resumes before those is canceled as compacted"
+
 // describe reports what etcd's data holds and needs.
 func (k *conversionCheck) describe(c *conversion, free *uint64) {
 	k.warnOfLosses(c)
@@ -214,6 +216,18 @@ func (k *conversionCheck) describe(c *conversion, free *uint64) {
 	if rules.Enforced {
 		k.differs("etcd's tokens end, so clients log in again")
 		k.describeAccess(rules)
+	}
+	if k.cfg.KeepRevisions == 0 && k.cfg.KeepAge == 0 {
+		k.differs("etcd keeps every revision until a client compacts it, but %s", historyLimit)
+	} else {
+		k.differs("whatever --auto-compaction-retention says, %s", historyLimit)
+	}
+	switch version := c.from.StorageVersion; {
+	case version == "":
+		k.differs("keyval answers as etcd 3.7 does, and this data is of 3.5 or older: in JSON, an error in a stream has code in place of " +
+			"grpc_code and http_code, malformed requests get other errors, and /health has a reason; try your clients with etcd 3.7 or keyval first")
+	case strings.HasPrefix(version, "3.6"):
+		k.differs("keyval answers as etcd 3.7 does, and this data is of 3.6: read etcd's notes on that upgrade")
 	}
 	k.differs("the cluster gets a new id, and keys of the v2 API are dropped")
 }

@@ -355,7 +355,7 @@ func (s *server) nodeConfig() node.Config {
 		ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr(),
 		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
-		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
+		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total, HoldHistory: s.cfg.EtcdLayout,
 		KeepSlowLeader:   s.cfg.KeepSlowLeader,
 		NoEarlyElections: s.cfg.NoEarlyElections,
 		MaxFormat:        s.cfg.MaxFormat,

@@ -141,7 +141,7 @@ func (k flagKeeper) compact(ctx context.Context, keep uint64) {
 }
 
 // compactByAge discards, while this node leads, the revisions that were replaced more than age ago.
-// The history has limits of its own, so that matters only where a compaction ends access.
+// Unless a compaction is to end access, it leaves as many revisions as the history has without a hold.
 func (k flagKeeper) compactByAge(ctx context.Context, age time.Duration) {
 	type sample struct {
 		at       time.Time
@@ -156,10 +156,14 @@ func (k flagKeeper) compactByAge(ctx context.Context, age time.Duration) {
 		for time.Since(samples[0].at) >= age && len(samples) > 1 {
 			due, samples = samples[0].revision, samples[1:]
 		}
-		if !k.leads() || k.node.Settings().GetHideCompacted() == 0 || due <= k.node.HiddenBefore() {
+		upTo, done := due, k.node.HiddenBefore()
+		if settings, now := k.node.Settings(), k.node.Revision(); settings.GetHideCompacted() == 0 {
+			upTo, done = min(due, now-min(now, settings.GetHistoryRevisions())), k.node.Oldest()
+		}
+		if !k.leads() || upTo <= done {
 			continue
 		}
-		if err := k.propose(ctx, command.Compact(due)); err != nil && !errors.As(err, new(*fsm.CompactedError)) {
+		if err := k.propose(ctx, command.Compact(upTo)); err != nil && !errors.As(err, new(*fsm.CompactedError)) {
 			k.log.Debug("failed to compact the history", "error", err) // the next round tries again
 		}
 	}

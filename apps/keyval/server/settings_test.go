@@ -2,6 +2,7 @@ package server
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +88,28 @@ func TestPeriodicRetentionHidesOldValues(t *testing.T) {
 			time.Sleep(step.wait)
 			if oldest, hidden := k.node.Oldest(), k.node.HiddenBefore(); oldest != step.oldest || hidden != step.oldest {
 				t.Errorf("step %d: the history begins at %d and is hidden before %d, want %d", i, oldest, hidden, step.oldest)
+			}
+		}
+	})
+}
+
+// Without hide_compacted, a periodic retention shortens a held history only to its usual length.
+func TestPeriodicRetentionLeavesUsualHistory(t *testing.T) {
+	withKeeper(t, func(t *testing.T, k flagKeeper) {
+		const age, extra = time.Minute, 1000
+		go k.compactByAge(t.Context(), age)
+		puts := slices.Repeat([]*commandpb.Command{command.Write(command.Put([]byte("a"), nil))}, extra)
+		if err := k.propose(t.Context(), command.RenewHistoryHold()); err != nil {
+			t.Fatal(err)
+		}
+		for range k.node.Settings().GetHistoryRevisions()/extra + 1 {
+			if _, err := k.node.ProposeAll(t.Context(), puts); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, want := range []uint64{0, extra} {
+			if time.Sleep(age * 3 / 4); k.node.Oldest() != want {
+				t.Errorf("the history begins at %d, want %d", k.node.Oldest(), want)
 			}
 		}
 	})
