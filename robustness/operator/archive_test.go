@@ -13,23 +13,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // startArchiver returns once a new archive has the cluster. The caller must kill the archiver.
-func (c *cluster) startArchiver() (dir string, archiver *fleet.Process) {
+func (c *cluster) startArchiver() (dir string, archiver *harness.Process) {
 	dir = c.newPath("archive")
 	archiver = c.archiveTo(dir)
 	c.awaitArchived(dir, c.acknowledged())
 	return dir, archiver
 }
 
-func (c *cluster) archiveTo(dir string) *fleet.Process {
-	archiver, err := fleet.Start(dir+".log", "env", append(c.clientEnv(), c.program, "archive", "run", "-interval=100ms", dir)...)
-	c.must(err)
-	c.t.Cleanup(archiver.Kill)
-	return archiver
+func (c *cluster) archiveTo(dir string) *harness.Process {
+	return c.spawn(dir+".log", c.clientEnv(), "archive", "run", "-interval=100ms", dir)
 }
 
 // awaitArchived waits until the newest range of an archive reaches a revision.

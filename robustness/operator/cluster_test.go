@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // memoryLimit is that of each node, in MiB.
@@ -38,21 +38,18 @@ type cluster struct {
 type node struct {
 	id, http, raft, data, log, store string
 
-	process *fleet.Process // nil if the operator has stopped it
-	printed int            // the length of the log at its last start
+	process *harness.Process // nil if the operator has stopped it
 	// setAside has the folders that keyval rejoin has named, and the writes that only they hold.
 	setAside map[string][]string
 }
 
 func (r *round) newCluster(name string, size int) *cluster {
 	c := &cluster{round: r, name: name, model: newModel(), access: access{announced: map[string]bool{}}}
-	addrs, err := fleet.FreeAddrs(2 * size)
-	r.must(err)
 	first := r.rand.IntN(len(stores))
 	for i := range size {
 		id := fmt.Sprint(name, i)
 		data := filepath.Join(r.dir, id)
-		c.nodes = append(c.nodes, &node{id: id, http: addrs[i], raft: addrs[size+i], data: data, log: data + ".log", store: stores[(first+i)%len(stores)], setAside: map[string][]string{}})
+		c.nodes = append(c.nodes, &node{id: id, http: harness.Addr(r.t), raft: harness.Addr(r.t), data: data, log: data + ".log", store: stores[(first+i)%len(stores)], setAside: map[string][]string{}})
 	}
 	if r.secured {
 		secret, err := exec.CommandContext(r.t.Context(), r.program, "token", "new").Output()
@@ -109,39 +106,31 @@ func (c *cluster) start(nodes ...*node) {
 // launch starts a node whose -join names the nodes of a cluster.
 func (c *cluster) launch(n *node, join *cluster) {
 	c.record("%s starts", n.id)
-	n.printed += len(n.output())
 	var addrs []string
 	for _, other := range join.nodes {
 		addrs = append(addrs, other.http)
 	}
-	var err error
-	n.process, err = fleet.Start(n.log, "env", slices.Concat(c.env, []string{
-		fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), fmt.Sprint("KEYVAL_SECURE=", c.secured), "KEYVAL_JOIN_TOKEN=" + c.secret, c.program,
+	env := append(slices.Clone(c.env), fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), fmt.Sprint("KEYVAL_SECURE=", c.secured), "KEYVAL_JOIN_TOKEN="+c.secret)
+	n.process = c.spawn(n.log, env,
 		"-id", n.id, "-haddr", n.http, "-raddr", n.raft, "-log-store", n.store,
 		"-join", strings.Join(addrs, ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
 		// Short intervals, so that elections are quick, and nodes also start from snapshots.
 		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
 		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",
-		"-stall-timeout=" + patience.String(), // a stall only means a busy machine
+		"-stall-timeout="+patience.String(), // a stall only means a busy machine
 		n.data,
-	})...)
-	c.must(err)
+	)
 }
 
-// output returns what the node has printed since its last start.
+// output returns what the node has printed since it was started.
 func (n *node) output() string {
-	text, _ := os.ReadFile(n.log) // it does not exist before the first start
-	return string(text[n.printed:])
+	if n.process == nil {
+		return ""
+	}
+	return n.process.Printed()
 }
 
-func (n *node) exited() bool {
-	select {
-	case <-n.process.Exited():
-		return true
-	default:
-		return false
-	}
-}
+func (n *node) exited() bool { return !n.process.Running() }
 
 // lastWords waits for the node to exit by itself, and returns its last lines.
 func (c *cluster) lastWords(n *node) string {
@@ -151,20 +140,20 @@ func (c *cluster) lastWords(n *node) string {
 		}
 		return nil
 	})
-	n.process = nil
 	lines := strings.SplitAfter(n.output(), "\n")
+	n.process = nil
 	words := strings.Join(lines[max(0, len(lines)-20):], "")
 	c.record("%s has exited:\n%s", n.id, words)
 	return words
 }
 
-func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*fleet.Process).Kill, nodes) }
+func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*harness.Process).Kill, nodes) }
 
 func (c *cluster) stop(nodes ...*node) {
-	c.end("is stopped", func(p *fleet.Process) { p.Stop(patience) }, nodes)
+	c.end("is stopped", func(p *harness.Process) { p.Stop(patience) }, nodes)
 }
 
-func (c *cluster) end(how string, end func(*fleet.Process), nodes []*node) {
+func (c *cluster) end(how string, end func(*harness.Process), nodes []*node) {
 	var ending sync.WaitGroup
 	for _, n := range nodes {
 		if p := n.process; p != nil {

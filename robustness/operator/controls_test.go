@@ -3,19 +3,15 @@
 package operator
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // A round with each procedure fails when a rule is switched off, and says why.
 func TestOperatorDetectsBrokenRule(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "keyval")
-	if err := fleet.Build(program, "", "-tags=keyval_unsafe", keyvalPackage); err != nil {
-		t.Fatal(err)
-	}
+	program := harness.Build(t, "unsafe/keyval", "", "-tags=keyval_unsafe", harness.Package)
 	for rule, want := range map[string]string{
 		"restore-size": "does not fit in memory: a command was not refused",
 		"exact-undo":   "the undo was not exact",

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 var (
@@ -23,16 +23,17 @@ var (
 	only      = flag.String("only", "", "run only the procedures whose names contain this text")
 )
 
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
 func TestOperator(t *testing.T) {
-	program, err := fleet.TestProgram(filepath.Join(t.TempDir(), "keyval"), "", keyvalPackage)
-	if err != nil {
-		t.Fatal(err)
-	}
 	if *times > 0 {
 		steps := slices.Repeat(named(t, *only), *times)
 		end := time.Now().Add(time.Duration(*hours * float64(time.Hour)))
 		for seed := *firstSeed; seed == *firstSeed || time.Now().Before(end); seed++ {
-			playRound(t, program, seed, steps, fmt.Sprintf("make operator HOURS=0 SEED=%d TIMES=%d ONLY='%s'", seed, *times, *only))
+			repeat := fmt.Sprintf("make operator HOURS=0 SEED=%d TIMES=%d ONLY='%s'", seed, *times, *only)
+			if !t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playRound(t, seed, steps, repeat) }) {
+				return
+			}
 		}
 		return
 	}
@@ -45,28 +46,19 @@ func TestOperator(t *testing.T) {
 	for i, steps := range halves {
 		t.Run(fmt.Sprint("half ", i+1), func(t *testing.T) {
 			t.Parallel()
-			playRound(t, program, *firstSeed+uint64(i), steps, "go test -tags long ./robustness/operator")
+			playRound(t, *firstSeed+uint64(i), steps, "go test -tags long ./robustness/operator")
 		})
 	}
 }
 
-// playRound keeps the files of a round that fails, and prints the command that repeats it.
-func playRound(t *testing.T, program string, seed uint64, steps []procedure, repeat string) {
+// playRound prints the command that repeats a round that fails.
+func playRound(t *testing.T, seed uint64, steps []procedure, repeat string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "keyval-operator-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &round{t: t, program: program, dir: dir, seed: seed, secured: seed%2 == 1}
+	r := &round{t: t, program: harness.Program(t), dir: harness.Dir(t), seed: seed, secured: seed%2 == 1}
 	if err := r.play(steps); err != nil {
-		t.Fatalf("%v\n%s has the nodes' files and output, and all commands in transcript.txt\nto repeat: %s", err, dir, repeat)
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
+		t.Fatalf("%v\n%s has the nodes' files and output, and all commands in transcript.txt\nto repeat: %s", err, r.dir, repeat)
 	}
 }
-
-const keyvalPackage = "github.com/forkbikash/keyval/apps/keyval"
 
 // named returns the procedures whose names contain text.
 func named(t *testing.T, text string) []procedure {
@@ -164,9 +156,6 @@ func (r *round) close() {
 			c.close()
 		}
 	}
-	if r.large != nil {
-		r.large.close()
-	}
 	_ = r.transcript.Close() // only a person reads it
 }
 
@@ -181,20 +170,19 @@ func (r *round) newPath(kind string) string {
 	return filepath.Join(r.dir, fmt.Sprintf("%d.%s", r.names, kind))
 }
 
-// patience bounds every wait. It is reached only if keyval hangs.
-const patience = 3 * time.Minute
+const patience = harness.Patience
 
-// await calls try until it succeeds. It backs off, because an attempt may start a process or set up TLS.
-func (r *round) await(what string, try func() error) {
-	for first := time.Now(); ; time.Sleep(min(20*time.Millisecond+time.Since(first)/10, time.Second)) {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Since(first) > patience {
-			r.fail("waited %v for %s: %v", patience, what, err)
-		}
-	}
+// await calls try until it succeeds.
+func (r *round) await(what string, try func() error) { r.must(harness.Poll(r.t, what, try)) }
+
+// spawn starts the program with more variables and a log. It may exit, and the round decides what
+// that means.
+func (r *round) spawn(log string, env []string, args ...string) *harness.Process {
+	cmd := harness.Command(r.program, args...)
+	cmd.Env = harness.Env(env...)
+	p, err := harness.Launch(r.t, log, cmd)
+	r.must(err)
+	return p
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }

@@ -20,6 +20,7 @@ func (c *cluster) some(atLeast int) []*node {
 	return nodes[:atLeast+c.rand.IntN(len(nodes)-atLeast+1)]
 }
 
+// giveNewAddresses does not hold them like harness.Addr, because a long round would run out.
 func (c *cluster) giveNewAddresses(n *node) {
 	addrs, err := fleet.FreeAddrs(2)
 	c.must(err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
 // configure gives the cluster a setting, a quota and a lease that no other state has. None of them
@@ -176,18 +177,13 @@ type largeCluster struct {
 	backup string
 }
 
-func (l *largeCluster) close() { _ = l.Close() } // it has nothing to remove
-
 // largeCluster starts the round's large cluster, unless it runs. Its backup is small, because its
 // values compress well.
 func (c *cluster) largeCluster() *largeCluster {
 	if c.large != nil {
 		return c.large
 	}
-	dir := c.newPath("large")
-	c.must(os.Mkdir(dir, 0o700))
-	nodes, err := fleet.StartCluster(c.t.Context(), fleet.Options{Program: c.program, Nodes: 1, Dir: dir, Flags: []string{"-log-store=inmem"}})
-	c.must(err)
+	nodes := harness.StartCluster(c.t, 1, "-log-store=inmem")
 	c.large = &largeCluster{nodes, c.newPath("large")}
 	kv, err := client.New(nodes.Endpoints(), client.Options{})
 	c.must(err)
