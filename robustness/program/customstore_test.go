@@ -54,7 +54,7 @@ func TestStoreThatDropsExtensionsIsToldSo(t *testing.T) {
 		if n.tryStart() == nil {
 			t.Fatal("the node has started")
 		}
-		if code, said := n.code(t), n.stderr.String(); code == 0 || !strings.Contains(said, "does not keep the Extensions") || strings.Contains(said, "damaged") {
+		if code, said := n.Code(t), n.Stderr.String(); code == 0 || !strings.Contains(said, "does not keep the Extensions") || strings.Contains(said, "damaged") {
 			t.Fatalf("got exit code %d, want a failure that names the Extensions:\n%s", code, said)
 		}
 	}
