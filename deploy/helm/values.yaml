@@ -45,19 +45,26 @@ resources:
   limits:
     memory: 2Gi
 
-# Other flags of the nodes, such as KEYVAL_AUTO_REJOIN: true.
+# Other variables of the nodes, such as KEYVAL_AUTO_REJOIN: true, or NAME: {valueFrom: ...}.
 env: {}
+podLabels: {}
 podAnnotations: {}
+extraVolumes: []
+extraVolumeMounts: []
+
+# With OnDelete, an upgrade stops no pod, and a pod gets the new values when you delete it.
+updateStrategy: RollingUpdate
 
 # The placement of the nodes.
 affinity: {}
 priorityClassName: ""
-# One node per machine, if there are enough machines. The default labelSelector selects the nodes.
+# One node per machine, if there are enough machines. Drained and tainted ones count, so an evicted
+# pod waits for a free machine. The default labelSelector selects the nodes.
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: DoNotSchedule
-    nodeTaintsPolicy: Honor
+    nodeTaintsPolicy: Ignore
   - maxSkew: 1
     topologyKey: topology.kubernetes.io/zone
     whenUnsatisfiable: ScheduleAnyway
@@ -94,6 +101,12 @@ archive:
   serviceAccountName: ""
   # How far back the cluster can be restored, such as 30d. The default for a new archive is 7d.
   keep: ""
+  # These five are like the nodes', and apply to the archiver and the verification.
+  env: {}
+  podLabels: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests:
       cpu: 50m

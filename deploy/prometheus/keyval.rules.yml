@@ -12,10 +12,46 @@ groups:
             label_replace(label_replace(keyval_node_info, "member", "$1", "node", "(.+)"), "member", "$1", "exported_node", "(.+)")
           ))
 
-      # The targets that are known to be nodes, even while they are down.
+      # The targets that were nodes within the last day.
       - record: instance:keyval_node_info:seen1d
         expr: |
           last_over_time(instance:keyval_node_info:present[1d])
+
+      # The targets that are known to be nodes, even while they are down. None is forgotten while its
+      # cluster is incomplete, so that an alert lasts as long as its cause. The operator records
+      # cluster:keyval_node_info:retired for a cluster that is gone for good.
+      - record: instance:keyval_node_info:known
+        expr: |
+          (
+            instance:keyval_node_info:seen1d
+              or last_over_time(instance:keyval_node_info:known[1h])
+                and on (cluster, exported_cluster) last_over_time(cluster:keyval_node_info:incomplete[1h])
+          ) unless on (cluster, exported_cluster) cluster:keyval_node_info:retired
+
+      # The known clusters that have no target left that answers. A recovered cluster has a new id at a
+      # target of the old one.
+      - record: cluster:keyval_node_info:lost
+        expr: |
+          group by (job, cluster, exported_cluster) (instance:keyval_node_info:known)
+            unless on (cluster, exported_cluster) (
+              instance:keyval_node_info:known and on (job, instance, namespace, pod) instance:keyval_node_info:present
+                or instance:keyval_node_info:known and on (job, namespace, pod) instance:keyval_node_info:present{pod!=""}
+            )
+
+      # The clusters that are lost, or have a target that is down, or a member that does not answer.
+      # The last line keeps all targets of a recovered cluster's old id for equally long, or it would
+      # look lost once the survivor is forgotten.
+      - record: cluster:keyval_node_info:incomplete
+        expr: |
+          group by (cluster, exported_cluster) (
+            cluster:keyval_node_info:lost
+              or instance:keyval_node_info:known and on (job, instance, namespace, pod) up == 0
+              or instance:keyval_node_info:known and on (job, namespace, pod) up{pod!=""} == 0
+              or instance:keyval_node_info:known
+                and on (cluster, exported_cluster, member) keyval_member * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+                unless on (cluster, exported_cluster, member) instance:keyval_node_info:present
+              or instance:keyval_node_info:seen1d unless on (cluster, exported_cluster) instance:keyval_node_info:present
+          )
 
       # A recovered or rebuilt cluster does not inherit the count of the one that had its targets.
       - record: instance:keyval_leader_changes_total:by_cluster
@@ -30,22 +66,12 @@ groups:
               * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
           )
 
-      # No node knows a leader; or no target of a job named keyval answers; or a known cluster has
-      # no target left that answers. A recovered cluster has a new id at a target of the old one.
+      # No node knows a leader; or no target of a job named keyval answers; or a known cluster is lost.
       - alert: KeyvalNoLeader
         expr: |
           max by (cluster, exported_cluster) (keyval_has_leader * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present) == 0
             or max by (job) (up{job=~"keyval.*"}) == 0
-            or group by (cluster, exported_cluster) (
-              (
-                last_over_time(instance:keyval_node_info:present[1h])
-                  or instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) up == 0
-                  or instance:keyval_node_info:seen1d and on (job, namespace, pod) up{pod!=""} == 0
-              ) unless on (job) max by (job) (up{job=~"keyval.*"}) == 0
-            ) unless on (cluster, exported_cluster) (
-              instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) instance:keyval_node_info:present
-                or instance:keyval_node_info:seen1d and on (job, namespace, pod) instance:keyval_node_info:present{pod!=""}
-            )
+            or group by (cluster, exported_cluster) (cluster:keyval_node_info:lost unless on (job) max by (job) (up{job=~"keyval.*"}) == 0)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -64,15 +90,18 @@ groups:
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
       # A node's target is down, or has disappeared (as with a deleted pod) while the node is
-      # still a member.
+      # still a member. Or the leader misses a member that this Prometheus has never seen.
       - alert: KeyvalNodeDown
         expr: |
           up{job=~"keyval.*"} == 0
-            or up == 0 and on (job, instance, namespace, pod) instance:keyval_node_info:seen1d
-            or group by (job, namespace, pod, cluster, exported_cluster, member) (instance:keyval_node_info:seen1d)
+            or up == 0 and on (job, instance, namespace, pod) instance:keyval_node_info:known
+            or group by (job, namespace, pod, cluster, exported_cluster, member) (instance:keyval_node_info:known)
               and on (cluster, exported_cluster, member) keyval_member * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
-              unless on (cluster, exported_cluster, member) (instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) up)
+              unless on (cluster, exported_cluster, member) (instance:keyval_node_info:known and on (job, instance, namespace, pod) up)
               unless on (job, namespace, pod) up{job=~"keyval.*", pod!=""} == 0
+            or group by (cluster, exported_cluster, member) (
+              (keyval_member_silence_seconds > 5) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+            ) unless on (cluster, exported_cluster, member) (instance:keyval_node_info:known or instance:keyval_node_info:present)
         for: 1m
         labels: {severity: warning}
         annotations:

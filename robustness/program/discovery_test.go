@@ -128,6 +128,98 @@ func TestAlertsWithEachDiscovery(t *testing.T) {
 	}
 }
 
+// An alert fires without a break for as long as its cause lasts, although Prometheus forgets other
+// targets after a day.
+func TestAlertsLastAsLongAsTheirCause(t *testing.T) {
+	t.Parallel()
+	rules, err := filepath.Abs(rulesFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// These values are 20 minutes apart. An incident begins after an hour, and the test ends after 52.
+	const always, untilThen, fromThen, failing = "1x160", "1x2 stale", "_x3 1x157", "1x2 0x157"
+	twoWell := func(s *scrapes) {
+		s.node(s.at(0), "c", always, always)
+		s.node(s.at(1), "c", always, always)
+	}
+	allGone := func(s *scrapes) {
+		for i := range 3 {
+			s.node(s.at(i), "c", untilThen, untilThen)
+		}
+	}
+	incidents := map[string]struct {
+		happen func(s *scrapes)
+		want   []string
+	}{
+		"a node stays down": {func(s *scrapes) {
+			twoWell(s)
+			s.node(s.at(2), "c", failing, untilThen)
+		}, []string{"KeyvalNodeDown"}},
+		"a pod stays pending, or was scaled away": {func(s *scrapes) {
+			twoWell(s)
+			s.node(s.at(2), "c", untilThen, untilThen)
+			s.add(s.at(0), "keyval_member", always, "member", "keyval-2")
+		}, []string{"KeyvalNodeDown"}},
+		"a member was gone before Prometheus started": {func(s *scrapes) {
+			twoWell(s)
+			s.add(s.at(0), "keyval_member_silence_seconds", "60+1200x160", "member", "keyval-2")
+		}, []string{"KeyvalNodeDown"}},
+		"a member that is not scraped is well": {func(s *scrapes) {
+			twoWell(s)
+			s.add(s.at(0), "keyval_member", always, "member", "keyval-2")
+			s.add(s.at(0), "keyval_member_silence_seconds", "0x160", "member", "keyval-2")
+		}, nil},
+		"a missing member is removed after 30 hours": {func(s *scrapes) {
+			twoWell(s)
+			s.node(s.at(2), "c", untilThen, untilThen)
+			s.add(s.at(0), "keyval_member", "1x90 stale", "member", "keyval-2")
+		}, nil},
+		"all nodes stay down": {func(s *scrapes) {
+			for i := range 3 {
+				s.node(s.at(i), "c", failing, untilThen)
+			}
+		}, []string{"KeyvalNoLeader", "KeyvalNodeDown"}},
+		"all pods stay pending": {allGone, []string{"KeyvalNoLeader"}},
+		"a deleted cluster is retired for a day": {func(s *scrapes) {
+			allGone(s)
+			labels := `{cluster="c"}`
+			if strings.Contains(s.targets[0], "cluster=") {
+				labels = `{cluster="production",exported_cluster="c"}`
+			}
+			s.series = append(s.series, map[string]string{"series": "cluster:keyval_node_info:retired" + labels, "values": "_x6 1x72 stale"})
+		}, nil},
+		"the node that failed first is recovered": {func(s *scrapes) {
+			s.node(s.at(0), "c", always, untilThen)
+			s.add(s.at(0), "keyval_node_info", fromThen, "cluster", "recovered", "node", "keyval-0")
+			s.node(s.at(1), "c", "1x12 stale", "1x12 stale")
+		}, nil},
+		"a recovered cluster still has a target that is down": {func(s *scrapes) {
+			s.node(s.at(0), "c", always, untilThen)
+			s.add(s.at(0), "keyval_node_info", fromThen, "cluster", "recovered", "node", "keyval-0")
+			s.node(s.at(1), "c", failing, untilThen)
+		}, []string{"KeyvalNodeDown"}},
+	}
+	for name, targets := range discoveries {
+		t.Run(name, func(t *testing.T) {
+			var tests []yamlMap
+			for name, incident := range incidents {
+				s := &scrapes{targets: targets}
+				incident.happen(s)
+				var fired []yamlMap
+				for _, alert := range incident.want {
+					fired = append(fired, yamlMap{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1})
+				}
+				const firing = `ALERTS{alertstate="firing",alertname!="KeyvalNoBackup"}`
+				tests = append(tests, yamlMap{"name": name, "interval": "20m", "input_series": s.series, "promql_expr_test": []yamlMap{
+					{"expr": "group by (alertname) (" + firing + ")", "eval_time": "52h", "exp_samples": fired},
+					{"expr": "group by (alertname) (count_over_time(" + firing + "[49h]) >= 49 * 3)", "eval_time": "52h", "exp_samples": fired},
+				}})
+			}
+			runPromtoolTests(t, yamlMap{"rule_files": []string{rules}, "evaluation_interval": "20m", "tests": tests})
+		})
+	}
+}
+
 func TestRecoveredClusterDoesNotInheritErrors(t *testing.T) {
 	t.Parallel()
 	rules, err := filepath.Abs(rulesFile)

@@ -64,4 +64,21 @@ env:
         fieldPath: metadata.namespace
   - name: KEYVAL_ENDPOINTS
     value: {{ include "keyval.addresses" (list . (include "keyval.founders" .) "$(POD_NAMESPACE)") }}
+  {{- with include "keyval.extraEnv" .Values.archive.env | trim }}
+  {{- nindent 2 . }}
+  {{- end }}
+{{- end }}
+
+{{/* The variables in a value such as env. */}}
+{{- define "keyval.extraEnv" -}}
+{{- range $variable, $value := . }}
+{{- if kindIs "map" $value }}
+- name: {{ quote $variable }}
+  valueFrom: {{- toYaml $value.valueFrom | nindent 4 }}
+{{- else if not (kindIs "invalid" $value) }}
+- name: {{ quote $variable }}
+  {{- /* Without toJson, a large number would get an exponent. */}}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
+{{- end }}
 {{- end }}

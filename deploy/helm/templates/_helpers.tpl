@@ -37,6 +37,19 @@ labels:
 {{- end }}
 {{- end }}
 
+{{- define "keyval.archiveSelector" -}}
+app.kubernetes.io/name: {{ include "keyval.app" . }}-archive
+app.kubernetes.io/instance: {{ quote .Release.Name }}
+{{- end }}
+
+{{/* A pod's metadata. It takes a list of the values with podLabels and podAnnotations, and the chart's labels. */}}
+{{- define "keyval.podMetadata" -}}
+labels: {{- merge (fromYaml (last .)) ((first .).podLabels | default dict) | toYaml | nindent 2 }}
+{{- with (first .).podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "keyval.pod" -}}
 automountServiceAccountToken: false

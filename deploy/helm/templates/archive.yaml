@@ -10,14 +10,10 @@ spec:
   strategy:
     type: Recreate
   selector:
-    matchLabels:
-      app.kubernetes.io/name: {{ include "keyval.app" . }}-archive
-      app.kubernetes.io/instance: {{ quote .Release.Name }}
+    matchLabels: {{- include "keyval.archiveSelector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ include "keyval.app" . }}-archive
-        app.kubernetes.io/instance: {{ quote .Release.Name }}
+      {{- include "keyval.podMetadata" (list $archive (include "keyval.archiveSelector" .)) | nindent 6 }}
     spec:
       terminationGracePeriodSeconds: 30
       {{- include "keyval.pod" . | nindent 6 }}
@@ -33,9 +29,15 @@ spec:
           volumeMounts:
             - name: tmp
               mountPath: /tmp
+            {{- with $archive.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
+        {{- with $archive.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- if $archive.verify.enabled }}
 ---
 apiVersion: batch/v1
@@ -51,6 +53,10 @@ spec:
       backoffLimit: 1
       activeDeadlineSeconds: 21600
       template:
+        {{- if or $archive.podLabels $archive.podAnnotations }}
+        metadata:
+          {{- include "keyval.podMetadata" (list $archive "{}") | nindent 10 }}
+        {{- end }}
         spec:
           restartPolicy: Never
           {{- include "keyval.pod" . | nindent 10 }}
@@ -71,10 +77,16 @@ spec:
                 - name: key
                   mountPath: /etc/keyval/archive
                   readOnly: true
+                {{- with $archive.extraVolumeMounts }}
+                {{- toYaml . | nindent 16 }}
+                {{- end }}
           volumes:
             - name: key
               secret:
                 secretName: {{ quote $archive.verify.existingSecret }}
                 defaultMode: 0440
+            {{- with $archive.extraVolumes }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,8 @@
 {{- /* The checks that the schema cannot express, or cannot explain. */}}
 {{- $name := include "keyval.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- $running := (lookup "apps/v1" "StatefulSet" $namespace $name).spec | default dict }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $running := $set.spec | default dict }}
 
 {{- /* A CronJob's name has at most 52 characters. */}}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,36}$" $name) }}
@@ -65,6 +66,38 @@ Then add --set existingSecret=%[2]s-join. Or omit the second command, and add --
 {{- end }}
 {{- end }}
 
+{{- range list "POD_NAMESPACE" "KEYVAL_ENDPOINTS" }}
+{{- if hasKey ($.Values.archive.env | default dict) . }}
+{{- fail (printf "archive.env cannot set %s, because the chart sets it: remove it" .) }}
+{{- end }}
+{{- end }}
+
+{{- $nodes := dict "values" .Values "volumes" (list "data" "join" "tmp") "paths" (list "/var/lib/keyval" "/etc/keyval/join" "/tmp") }}
+{{- $archive := dict "values" .Values.archive "volumes" (list "key" "tmp") "paths" (list "/etc/keyval/archive" "/tmp") }}
+{{- range $prefix, $pod := dict "" $nodes "archive." $archive }}
+{{- range $label, $_ := include "keyval.selector" $ | fromYaml }}
+{{- if hasKey ($pod.values.podLabels | default dict) $label }}
+{{- fail (printf "%spodLabels cannot set %s, by which the chart selects its pods: remove it" $prefix $label) }}
+{{- end }}
+{{- end }}
+{{- $volumes := $pod.volumes }}
+{{- range $pod.values.extraVolumes }}
+{{- if has .name $volumes }}
+{{- fail (printf "%sextraVolumes: the pod already has a volume named %s: choose another name" $prefix .name) }}
+{{- end }}
+{{- $volumes = append $volumes .name }}
+{{- end }}
+{{- range $pod.values.extraVolumeMounts }}
+{{- if or (has .name $pod.volumes) (not (has .name $volumes)) }}
+{{- fail (printf "%sextraVolumeMounts: %s is not in %[1]sextraVolumes: add it there" $prefix .name) }}
+{{- end }}
+{{- /* A mount over the node's directory would hide its data. */}}
+{{- if or (has (clean .mountPath) $pod.paths) (and (not $prefix) (hasPrefix "/var/lib/keyval/node/" (print (clean .mountPath) "/"))) }}
+{{- fail (printf "%sextraVolumeMounts: the chart uses %s: choose another mountPath" $prefix .mountPath) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* The remaining checks ask Kubernetes, so helm template passes them. */}}
 {{- $replicas := int .Values.replicas }}
 
@@ -87,6 +120,35 @@ Then add --set existingSecret=%[2]s-join. Or omit the second command, and add --
 {{- range ((lookup "v1" "Pod" $namespace $pod).status).conditions }}
 {{- if and (eq .type "Ready") (eq .status "True") }}
 {{- fail (printf "replicas=%d would stop %s, which is still a member: set replicas=%d, or run keyval members remove %[2]s and wait until its pod is not ready" $replicas $pod (int $running.replicas)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /*
+Kubernetes replaces the pods from the last to the first, and waits only for those that it has reached.
+So a rollout is safe unless a ready pod comes after one that is down.
+*/}}
+{{- if and $running (ne (.Values.updateStrategy | default "") "OnDelete") }}
+{{- $template := include "keyval.nodeTemplate" . }}
+{{- $changes := ne (sha256sum $template) (dig "metadata" "annotations" "checksum/pod-template" "" $set) }}
+{{- $revertsImage := ne (first (fromYaml $template).spec.containers).image (first $running.template.spec.containers).image }}
+{{- $resumes := or (eq $running.updateStrategy.type "OnDelete") (dig "updateStrategy" "rollingUpdate" "partition" 0 $running) }}
+{{- if or $changes $revertsImage $resumes }}
+{{- $down := "" }}
+{{- range min $replicas $running.replicas | int | until }}
+{{- $podName := printf "%s-%d" $name . }}
+{{- $pod := lookup "v1" "Pod" $namespace $podName }}
+{{- $ready := false }}
+{{- range ($pod.status).conditions }}
+{{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}
+{{- $ready = true }}
+{{- end }}
+{{- end }}
+{{- if not $ready }}
+{{- $down = $podName }}
+{{- else if $down }}
+{{- fail (printf "this upgrade would stop %s while %s is not ready, which can cost the quorum: wait for that pod, or if it needs the new values, see %s/blob/main/docs/helm.md#upgrade-while-a-pod-is-down" $podName $down $.Chart.Home) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -36,13 +36,13 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # One node per machine, if there are enough machines. A lost machine does not
-      # prevent its node from moving to another.
+      # One node per machine, if there are enough machines. Drained and tainted ones count, so
+      # an evicted pod waits for a free machine: nothing would move it away from another pod's.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: keyval

@@ -9,11 +9,13 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/kustomize/api/provider"
 	"sigs.k8s.io/kustomize/api/resource"
@@ -101,9 +103,9 @@ func TestChartAgreesWithKustomize(t *testing.T) {
 					got[variable+".value"] = strings.ReplaceAll(value, ".stores.", ".$(POD_NAMESPACE).")
 				}
 			}
-			// The chart tells releases apart, has a PodMonitor in place of annotations, and lists the
-			// nodes in a ConfigMap.
-			ignored := []string{"app.kubernetes.io/instance", "PodMonitor/", "prometheus.io/", "ConfigMap/", "configMapKeyRef"}
+			// The chart tells releases apart, has a PodMonitor in place of annotations, lists the
+			// nodes in a ConfigMap, and has a checksum for its checks.
+			ignored := []string{"app.kubernetes.io/instance", "PodMonitor/", "prometheus.io/", "ConfigMap/", "configMapKeyRef", "checksum/"}
 			paths := maps.Clone(got)
 			maps.Copy(paths, want)
 			for path := range paths {
@@ -138,6 +140,16 @@ func TestChartAppliesValues(t *testing.T) {
 		{set + "volumeClaimTemplates.0.spec.resources.requests.storage", "50Gi"},
 		{set + "template.metadata.labels.app.kubernetes.io/name", "keyval-shop"}, // the job, which the alerts match
 		{set + "template.metadata.annotations.team", "shop"},
+		{set + "template.metadata.labels.tier", "data"},
+		{set + "updateStrategy.type", "OnDelete"},
+		{node + "volumes.2.persistentVolumeClaim.claimName", "audit"},
+		{node + "containers.0.volumeMounts.3.mountPath", "/var/log/keyval"},
+		{"Deployment/shop-keyval-archive.spec.template.metadata.labels.egress", "bucket"},
+		{"Deployment/shop-keyval-archive.spec.template.metadata.labels.app.kubernetes.io/name", "keyval-shop-archive"},
+		{"Deployment/shop-keyval-archive.spec.template.metadata.annotations.role", "backups"},
+		{"CronJob/shop-keyval-archive-verify.spec.jobTemplate.spec.template.metadata.labels.egress", "bucket"},
+		{"CronJob/shop-keyval-archive-verify.spec.jobTemplate.spec.template.metadata.annotations.role", "backups"},
+		{archiver + "containers.0.env.2.valueFrom.secretKeyRef.name", "proxy"},
 		{node + "containers.0.image", "registry.example:5000/keyval:1.2.3"},
 		{node + "imagePullSecrets.0.name", "registry"},
 		{node + "nodeSelector.disk", "ssd"},
@@ -186,8 +198,40 @@ func TestChartAppliesValues(t *testing.T) {
 	}
 }
 
+// renderGuide renders the values below a heading of docs/helm.md, with the archive.
+func renderGuide(t *testing.T, heading string) *manifests {
+	t.Helper()
+	values := filepath.Join(t.TempDir(), "values.yaml")
+	if err := os.WriteFile(values, []byte(codeBlocks(t, "helm.md", heading, "yaml")[0]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return decode(t, render(t, "keyval", "--set existingSecret=join,archive.enabled=true -f "+values))
+}
+
+func TestChartTrustsPrivateCA(t *testing.T) {
+	m := renderGuide(t, "Trust a bucket's private CA")
+	for _, pod := range []corev1.PodSpec{m.archiver.Spec.Template.Spec, m.backup.Spec.JobTemplate.Spec.Template.Spec} {
+		c := pod.Containers[0]
+		variable, mount, volume := c.Env[len(c.Env)-1], c.VolumeMounts[len(c.VolumeMounts)-1], pod.Volumes[len(pod.Volumes)-1]
+		if variable.Name != "SSL_CERT_FILE" || variable.Value != mount.MountPath+"/ca.crt" || mount.Name != volume.Name || volume.ConfigMap == nil {
+			t.Errorf("%s: got %v, %v and %v, want SSL_CERT_FILE in a mounted ConfigMap", c.Name, variable, mount, volume)
+		}
+	}
+}
+
+func TestChartLeavesIDsToOpenShift(t *testing.T) {
+	m := renderGuide(t, "OpenShift")
+	for _, pod := range []corev1.PodSpec{m.set.Spec.Template.Spec, m.archiver.Spec.Template.Spec, m.backup.Spec.JobTemplate.Spec.Template.Spec} {
+		if c := pod.SecurityContext; c.RunAsUser != nil || c.RunAsGroup != nil || c.FSGroup != nil || !*c.RunAsNonRoot {
+			t.Errorf("%s: got %v, want no ids and no root", pod.Containers[0].Name, c)
+		}
+	}
+}
+
 func TestChartAcceptsEmptyValues(t *testing.T) {
 	const optional = "env certHosts podAnnotations affinity topologySpreadConstraints nodeSelector tolerations imagePullSecrets " +
+		"updateStrategy podLabels extraVolumes extraVolumeMounts " +
+		"archive.env archive.podLabels archive.podAnnotations archive.extraVolumes archive.extraVolumeMounts " +
 		"resources.limits resources.requests networkPolicy.extraClients podMonitor.labels archive.resources "
 	decode(t, render(t, "keyval", "--set "+strings.ReplaceAll(optional, " ", "=null,")+"secure=false,archive.enabled=true,podMonitor.enabled=true"))
 }
@@ -224,7 +268,10 @@ func TestChartNotes(t *testing.T) {
 }
 
 func TestChartRejectsWrongValues(t *testing.T) {
-	const valid = "keyval --set existingSecret=join,"
+	const (
+		valid  = "keyval --set existingSecret=join,"
+		volume = valid + "extraVolumes[0].name=x,extraVolumes[0].secret.secretName=x,extraVolumeMounts[0].name=x,"
+	)
 	for _, c := range []struct{ args, want string }{
 		{"shop -n stores", "kubectl -n stores create secret generic shop-keyval-join --from-file=token=join.token"},
 		{"shop --is-upgrade", "as at the installation"},
@@ -246,6 +293,16 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		{valid + "resources.requests.memory=3G", "exceeds resources.limits.memory"},
 		{valid + "env.KEYVAL_DIR=/tmp", "the chart sets it"},
 		{valid + "env.KEYVAL_INMEM=true", "use the value logStore"},
+		{valid + "env.X.secretKeyRef.name=x", "/env/X"},
+		{valid + "archive.env.KEYVAL_ENDPOINTS=x", "archive.env cannot set KEYVAL_ENDPOINTS"},
+		{valid + `podLabels.app\.kubernetes\.io/instance=x`, "podLabels cannot set app.kubernetes.io/instance"},
+		{valid + `archive.podLabels.app\.kubernetes\.io/name=keyval`, "archive.podLabels cannot set app.kubernetes.io/name"},
+		{valid + "extraVolumes[0].name=data,extraVolumes[0].secret.secretName=x", "already has a volume named data"},
+		{valid + "archive.extraVolumeMounts[0].name=ca,archive.extraVolumeMounts[0].mountPath=/ca", "ca is not in archive.extraVolumes"},
+		{valid + "archive.extraVolumeMounts[0].name=key,archive.extraVolumeMounts[0].mountPath=/key", "key is not in archive.extraVolumes"},
+		{volume + "extraVolumeMounts[0].mountPath=/var/lib/keyval/", "choose another mountPath"},
+		{volume + "extraVolumeMounts[0].mountPath=/var/lib/keyval/node", "choose another mountPath"},
+		{valid + "updateStrategy=Recreate", "/updateStrategy"},
 		{valid + "archive.enable=true", "/archive"},
 		{valid + "archive.keep=30", "/archive/keep"},
 		{valid + "archive.verify.schedule=daily", "/archive/verify/schedule"},

@@ -84,6 +84,43 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 	}
 }
 
+// helm upgrade stops no pod while another is pending, and the guide shows a way out.
+func TestControllersUpgradeWithPendingPod(t *testing.T) {
+	r := startKubernetes(t, speeds{probes: 2, dns: 10})
+	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
+	const upgrade, values = "helm upgrade keyval keyval/deploy/helm -f values.yaml", "secure: false\n"
+	r.save("values.yaml", values)
+	r.must("kubectl config set-context --current --namespace=keyval && " + upgrade + " --install --create-namespace --wait")
+	const others = "kubectl get pod keyval-0 keyval-2 -o jsonpath='{..metadata.uid} {..metadata.deletionTimestamp}'"
+	before := r.must(others)
+	const refusal = "would stop keyval-2 while keyval-1 is not ready"
+	r.must("kubectl cordon " + machine + " && kubectl delete pod keyval-1 --wait=false")
+	r.mustFail(upgrade+" --set podLabels.a=b", refusal) // it is still ready, but about to stop
+	harness.Await(t, "a pending pod", func() error { return r.run("kubectl get pod keyval-1 | grep Pending") })
+	r.must(upgrade + " --set networkPolicy.enabled=false") // changes no pod
+	r.save("values.yaml", values+"podLabels: {a: b}\n")
+	r.mustFail(upgrade, refusal)
+	r.must(upgrade + " --set updateStrategy=OnDelete")
+	r.mustFail(upgrade, refusal)
+	if after := r.must(others); after != before {
+		t.Fatalf("got the pods %s, want %s", after, before)
+	}
+	r.must("kubectl uncordon " + machine)
+	helm.follow("Upgrade while a pod is down")
+	if got := r.must("kubectl get pods -l a=b -o name"); strings.Count(got, "pod/") != 3 {
+		t.Errorf("got the upgraded pods %s, want three", got)
+	}
+
+	// A rollout begins with the last pod, and waits for it.
+	const first = "kubectl get pod keyval-0 keyval-1 -o jsonpath='{..metadata.uid} {..metadata.deletionTimestamp}'"
+	before = r.must(first)
+	r.must("kubectl cordon " + machine + " && kubectl delete pod keyval-2 && " + upgrade + " --set podLabels.a=c")
+	harness.Await(t, "the new pod", func() error { return r.run("kubectl get pods -l a=c -o name | grep keyval-2") })
+	if after := r.must(first); after != before {
+		t.Errorf("got the pods %s, want %s", after, before)
+	}
+}
+
 // Three of five nodes that lose their volumes wait for the other two, and create no empty cluster.
 func TestControllersKeepLastCopies(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 2, dns: 10})

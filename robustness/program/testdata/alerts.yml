@@ -55,15 +55,14 @@ tests:
               description: None of the nodes of keyval answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
-  - name: the targets of a cluster are gone, which alerts for an hour
+  - name: the targets of a cluster are gone
     interval: 1m
     input_series:
       - {series: 'keyval_node_info{job="pods", instance="a:1", cluster="c", node="a"}', values: "1x5 stale"}
       - {series: 'up{job="pods", instance="a:1"}', values: "1x5 stale"}
     alert_rule_test:
       - {eval_time: 5m, alertname: KeyvalNoLeader}
-      - {eval_time: 70m, alertname: KeyvalNoLeader}
-      - eval_time: 60m
+      - eval_time: 70m
         alertname: KeyvalNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
@@ -72,7 +71,7 @@ tests:
               description: No node of the cluster c answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
-  - name: a pod is back at another address and stays down, which alerts for longer
+  - name: a pod is back at another address and stays down
     interval: 1m
     input_series:
       - {series: 'keyval_node_info{job="pods", instance="a:1", pod="a", cluster="c", node="a"}', values: "1x5 stale"}
