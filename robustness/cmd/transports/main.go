@@ -36,9 +36,10 @@ var errNoTLS = errors.New("this transport does not encrypt")
 
 // openNetwork opens raft's TCP transport as its documentation shows, but with a shorter
 // timeout. The usual one is 10s, plus 10s for every 256 KiB of a snapshot, and a call that
-// times out should do so before a rule's time limit.
+// times out should do so before a rule's time limit. The largest entry must still fit into it on a
+// busy machine.
 func openNetwork(c rafttransport.Config) (rafttransport.Transport, error) {
-	const connections, timeout = 3, time.Second
+	const connections, timeout = 3, 5 * time.Second
 	if c.TLS != nil {
 		return nil, errNoTLS
 	}
