@@ -126,6 +126,49 @@ func TestMemberWithoutAnyState(t *testing.T) {
 	}
 }
 
+// Members that start before their disks are mounted neither found a cluster nor give up their logs.
+func TestLogDisksMountedLate(t *testing.T) {
+	t.Parallel()
+	for name, expect := range map[string][]string{"join": nil, "bootstrap-expect": {"-bootstrap-expect=3"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 3, fast...)
+			c.nodes[0].put("user1", "batman")
+			c.awaitKey("user1", "batman", c.nodes...)
+			var mounts []func()
+			for _, n := range c.nodes {
+				n.term()
+				mounts = append(mounts, moveAway(t, filepath.Join(n.dir, "log")))
+			}
+			if expect == nil { // a node answers, but has no leader
+				mounts[0]()
+				mounts = mounts[1:]
+			}
+			for _, n := range c.nodes {
+				n.launch(append([]string{"-join", c.nodes[0].haddr + "," + c.nodes[1].haddr + "," + c.nodes[2].haddr}, expect...)...)
+			}
+			for _, n := range c.nodes[3-len(mounts):] {
+				await(t, n.id+" to wait", func() error {
+					return errors.Join(hasLogged(n.process, logIsGone), hasLogged(n.process, "could not join yet"))
+				})
+				if expect == nil {
+					await(t, n.id+" to find no leader", func() error { return hasLogged(n.process, "no leader can be reached") })
+				}
+			}
+			for _, n := range c.nodes {
+				n.term()
+			}
+			for _, mount := range mounts {
+				mount()
+			}
+			for _, n := range c.nodes {
+				n.launch()
+			}
+			c.awaitKey("user1", "batman", c.nodes...)
+		})
+	}
+}
+
 // The last node continues from its snapshot only if the operator says so, and only once.
 func TestRecoveryWithoutLog(t *testing.T) {
 	t.Parallel()

@@ -44,6 +44,7 @@ type identity struct {
 	transport   rafttransport.Transport
 	stateful    bool // has Raft state from an earlier run
 	lostLog     bool // has only its snapshot, from which it is to be recovered
+	volatile    bool // has a custom log store that keeps nothing
 	founding    bool // is founding a new cluster
 	joining     bool // is joining an existing cluster
 
@@ -167,7 +168,11 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		return cmdline.Usagef("a node cannot join a secured cluster through a Raft address, because it has no certificate yet: give the HTTP address of a node, as in keyval -join=HOST:PORT")
 	}
 	addrs := s.joinAddrs()
-	if s.cfg.BootstrapExpect > 0 && !s.security.Invited() {
+	if id.dir != nil && id.dir.Marker().Member && !id.volatile && s.conversion == nil {
+		if err := s.awaitLeader(ctx, addrs); err != nil {
+			return err
+		}
+	} else if s.cfg.BootstrapExpect > 0 && !s.security.Invited() {
 		o, err := s.form(ctx, addrs)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/logcheck"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/storage/guard"
 )
@@ -27,7 +28,7 @@ func (s *server) openCheckedLog(dir *datadir.Dir) error {
 			return err
 		}
 	}
-	volatile := snapshot > 0 && s.isVolatile(dir)
+	s.id.volatile = (snapshot > 0 || m.Member) && s.isVolatile(dir)
 	if s.id.store, err = s.openGuarded(dir); err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func (s *server) openCheckedLog(dir *datadir.Dir) error {
 	case recovers:
 		s.id.lostLog = true
 		s.log.Warn("this node's Raft log is gone, so --force-new-cluster continues from its snapshot, without the later writes", "dir", dir.LogDir())
-	case volatile:
+	case s.id.volatile:
 		s.log.Warn("this log store keeps nothing when it is closed, so the node continues from its snapshot, and acknowledged writes may be lost", "log_store", m.LogStore)
 	default:
 		return err
@@ -65,6 +66,34 @@ func (s *server) isVolatile(dir *datadir.Dir) bool {
 	}
 	n, err := store.GetUint64([]byte(key))
 	return store.Close() == nil && n == 0 && (err == nil || err.Error() == "not found") // as hashicorp/raft recognizes a missing key
+}
+
+// awaitLeader keeps a member without any state as it is until a leader can admit it anew. Its log may be on a
+// disk that is not mounted yet, and be needed for a quorum.
+func (s *server) awaitLeader(ctx context.Context, addrs []string) error {
+	lost := logcheck.Lost(s.id.dir, s.cfg.Dir)
+	if len(addrs) == 0 {
+		return lost
+	}
+	s.log.Warn("this node joins as a new member once its cluster has a leader", "reason", lost)
+	s.gate.wait(lost.Error())
+	if err := s.ensureCertificate(ctx); err != nil {
+		return err
+	}
+	if err := s.listenForPeers(); err != nil {
+		return err
+	}
+	err := s.peers.Retry(ctx, addrs, func(addr string) error {
+		status, err := s.peers.Status(ctx, addr)
+		if err == nil && status.Leader == nil {
+			return errNoQuorum
+		}
+		return err
+	})
+	if membership.WasRemoved(err) { // its log is of no use then
+		return nil
+	}
+	return err
 }
 
 // claimLog records whose the log is, so that no other can take its place.
