@@ -92,7 +92,11 @@ func (c *clock) continues(own *cluster, id string, end mark) bool {
 	if gap == nil || gap.backup.revision < end.revision || c.madeAfter(end) {
 		return false
 	}
-	return c.wall(gap.backup.time) >= end.time || gap.backup.revision > end.revision && own.descendsFrom(id, 0)
+	passed := gap.backup.revision > end.revision
+	if passed && c.passedBefore(end) { // the backup of an unrelated cluster
+		return false
+	}
+	return c.wall(gap.backup.time) >= end.time || passed && own.descendsFrom(id, 0)
 }
 
 // gapAbove returns the first restore or recovery that continued above a revision, or nil.
@@ -105,8 +109,7 @@ func (c *clock) gapAbove(revision uint64) *restoreGap {
 
 // madeAfter reports whether this history is known to have made the revision of an end only after its time.
 func (c *clock) madeAfter(end mark) bool {
-	wentBack := len(c.eras) > 1 && c.eras[len(c.eras)-1].revision >= end.revision
-	if wentBack || end.time <= 0 || end.revision <= c.thinned {
+	if c.wentBackSince(end.revision) || end.time <= 0 || end.revision <= c.thinned {
 		return false
 	}
 	st, exact := c.stampOf(end.revision)
@@ -115,4 +118,16 @@ func (c *clock) madeAfter(end mark) bool {
 		slack += minute
 	}
 	return st.time != 0 && c.wall(st.time) > end.time+slack
+}
+
+// passedBefore reports whether this history, which has the revision after an end, is known to have made it
+// before the end's time.
+func (c *clock) passedBefore(end mark) bool {
+	st, _ := c.stampOf(end.revision + 1)
+	made := c.wall(st.time)
+	return !c.wentBackSince(end.revision) && made != 0 && made < end.time-ClockTolerance.Milliseconds()
+}
+
+func (c *clock) wentBackSince(revision uint64) bool {
+	return len(c.eras) > 1 && c.eras[len(c.eras)-1].revision >= revision
 }

@@ -68,6 +68,15 @@ func (s *span) isDisputed() bool {
 	return slices.ContainsFunc(s.lackedBy, func(t *timeline) bool { return t.cluster == s.timeline.cluster })
 }
 
+// isContested reports whether another history of a span's cluster ran at the same time, as a clone does, and was
+// not given up. Either may be the original. After a rollback, the time tells the histories apart.
+func (a *Archive) isContested(s *span) bool {
+	beganBefore := func(s, other *span) bool { return len(s.bases) > 0 && s.bases[0].until < other.until }
+	return slices.ContainsFunc(a.spans, func(other *span) bool {
+		return s.isSiblingOf(other) && beganBefore(s, other) && beganBefore(other, s) && s.differsFrom(other) && !a.isAbandoned(other.timeline)
+	})
+}
+
 // isAbandoned reports whether a timeline is a branch that its cluster has given up.
 func (a *Archive) isAbandoned(t *timeline) bool {
 	return slices.ContainsFunc(a.spans, func(s *span) bool {

@@ -161,6 +161,20 @@ func TestRestoringLackingTimelineEndsWarning(t *testing.T) {
 	}
 }
 
+func TestUnrelatedBackupKeepsWarning(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		staging := newCluster("STAGING")
+		staging.write(20, time.Second)
+		archiveWrites(t, lost, s, Options{}, 5)
+		staging.write(1, time.Minute)
+		timeline, c := s.open().Ranges()[0].Timeline, newCluster("TWO")
+		start(t, c, s, Options{})
+		c.restore(staging.state)
+		c.write(1, time.Minute)
+		wantLacking(t, c, s, timeline)
+	})
+}
+
 func TestChosenMomentRaisesNoAlarm(t *testing.T) {
 	for revision, lacks := range map[uint64]bool{2: false, 3: true} {
 		test := func(t *testing.T, lost *fakeCluster, s *memoryStore) {
@@ -302,6 +316,15 @@ func TestClone(t *testing.T) {
 				wantRefusal(t, s.open(), Target{}, "choose one of 2 timelines")
 				wantRefusal(t, s.open(), Target{Time: during}, "choose one of 2 timelines")
 				wantState(t, s.open(), Target{Time: during, Timeline: own}, c, 8)
+				onlyInClone := func() {
+					t.Helper()
+					for _, id := range []string{"", "ONE"} {
+						if tt.writes > 0 {
+							wantRefusal(t, s.open(), Target{Revision: new(uint64(201)), Timeline: id}, "differs from another history")
+						}
+					}
+				}
+				onlyInClone()
 				if c.write(3, time.Minute); tt.compact {
 					c.compact()
 				}
@@ -310,6 +333,8 @@ func TestClone(t *testing.T) {
 
 				accept(t, c, s)
 				wantLacking(t, c, s, "")
+				onlyInClone()
+				must(s.open().Restore(t.Context(), Target{Time: time.Now().Add(-5 * time.Minute)}))
 				c.newBase()
 				if c.write(6, surveyEvery/2); len(s.open().timelines) != 1 {
 					t.Errorf("got %v, want the clone's timeline pruned", s.open().Ranges())

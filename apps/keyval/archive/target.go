@@ -104,6 +104,8 @@ func (a *Archive) choose(ctx context.Context, t Target) (*span, error) {
 		return nil, withRanges(fmt.Errorf("the archive does not have %s", t.describe()), a.spans)
 	case len(found) > 1:
 		return nil, withRanges(fmt.Errorf("%s is ambiguous: choose one of %d timelines with -timeline", t.describe(), len(found)), spans)
+	case a.isContested(found[0]) && slices.Contains([]string{"", found[0].timeline.cluster}, t.Timeline):
+		return nil, withRanges(fmt.Errorf("%s is only in the timeline %s, which differs from another history of its cluster: choose one with -timeline", t.describe(), found[0].timeline.id()), spans)
 	case len(found[0].bases) == 0:
 		return nil, withRanges(fmt.Errorf("the entries after %d cannot be restored, because a base or a segment before them is missing: try again, or choose an earlier time", found[0].after), a.spans)
 	}

@@ -250,6 +250,9 @@ func (s *session) verifyArchive(ctx context.Context, timeline string, all, accep
 		}
 	}
 	if err == nil && acceptLoss {
+		if cluster == "" {
+			s.note("entries that a cluster lacks can be given up only if verify reaches that cluster")
+		}
 		err = s.acceptLoss(ctx, a, cmp.Or(timeline, cluster))
 	}
 	if err == nil {
