@@ -393,7 +393,11 @@ func (s *session) checkBenchmarks(dir string) error {
 // checkMake checks that a target exists and, for the tests, that it covers all modules. It does not run
 // the target, because this test is part of it.
 func (s *session) checkMake(target string) error {
-	out, err := exec.CommandContext(s.t.Context(), "make", "-n", "-C", s.root, target).CombinedOutput()
+	cmd := exec.CommandContext(s.t.Context(), "make", "-n", "-C", s.root, target)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { // what an outer make has passed on
+		return strings.HasPrefix(v, "MAKEFLAGS=") || strings.HasPrefix(v, "PKG=")
+	})
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}

@@ -71,7 +71,7 @@ func TestCommandsAreInBashBlocks(t *testing.T) {
 		}
 		inBash := map[int]bool{}
 		for _, f := range all {
-			if !slices.Contains([]string{"bash", "go", "js", "mermaid", "nginx", "text"}, f.language) {
+			if !slices.Contains([]string{"bash", "go", "js", "mermaid", "nginx", "text", "yaml"}, f.language) {
 				t.Errorf("%s:%d: a block of %q: commands go into bash blocks", name, f.line, f.language)
 			}
 			for i := range f.lines {
