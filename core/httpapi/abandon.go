@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"syscall"
+	"time"
 
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -17,8 +18,12 @@ import (
 
 var errAbandoned = fmt.Errorf("%w: a write is not sent to the next one once its client has closed or half-closed the connection", node.ErrNoLeader)
 
+// backlogTime is how long after a change of the leader a node may still read requests that arrived before it.
+// They wait in the sockets while the node is paused.
+const backlogTime = 2 * time.Second
+
 // A departure notices that the client of a write has left while the leader changed. It makes no system
-// call unless the leader has changed or an attempt has failed.
+// call unless the leader has just changed or an attempt has failed.
 type departure struct {
 	h       *Handler
 	carrier *http.Request // the write's request, or its stream
@@ -66,7 +71,7 @@ func (d departure) abandoned(retry bool) bool {
 	switch {
 	case conn != nil && conn.abandoned.Load():
 		return true
-	case !retry && d.arrival == d.h.leadership():
+	case !retry && d.arrival == d.h.leadership() && !d.h.predatesLeader(conn):
 		return false
 	case conn == nil:
 		return d.carrier.Context().Err() != nil
@@ -87,16 +92,39 @@ func (h *Handler) TrackClient(r *http.Request) (abandoned func(retry bool) bool)
 	return h.departureOf(r).abandoned
 }
 
+// predatesLeader reports whether a connection's last bytes are known to have arrived before the leader changed.
+func (h *Handler) predatesLeader(conn *connection) bool {
+	if conn == nil || h.optional.elections == nil {
+		return false
+	}
+	age := time.Since(h.optional.elections.LeaderChange().At)
+	if age > backlogTime {
+		return false
+	}
+	var silence time.Duration
+	_ = withSocket(conn.Conn, func(fd uintptr) { silence = socketSilence(fd) }) // a closed one has no request to serve
+	return silence > age
+}
+
 // peerClosed reports whether the other end of c has stopped sending. It neither reads nor waits.
 func peerClosed(c net.Conn) (closed, known bool) {
+	if withSocket(c, func(fd uintptr) { closed, known = socketClosed(fd) }) != nil {
+		return true, true // this end is closed
+	}
+	return closed, known
+}
+
+// withSocket calls f with the socket of c, if it has one.
+func withSocket(c net.Conn, f func(fd uintptr)) error {
 	switch c := c.(type) {
 	case syscall.Conn:
 		raw, err := c.SyscallConn()
-		if err != nil || raw.Control(func(fd uintptr) { closed, known = socketClosed(fd) }) != nil {
-			return true, true // this end is closed
+		if err != nil {
+			return err
 		}
+		return raw.Control(f)
 	case interface{ NetConn() net.Conn }: // such as TLS
-		return peerClosed(c.NetConn())
+		return withSocket(c.NetConn(), f)
 	}
-	return closed, known
+	return nil
 }

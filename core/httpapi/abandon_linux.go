@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,4 +15,14 @@ func socketClosed(fd uintptr) (closed, known bool) {
 			return n > 0, err == nil
 		}
 	}
+}
+
+// socketSilence returns a lower bound of the time since a socket last received data.
+func socketSilence(fd uintptr) time.Duration {
+	const tick = 10 * time.Millisecond // the kernel's coarsest
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(info.Last_data_recv)*time.Millisecond - tick
 }

@@ -25,13 +25,14 @@ import (
 // A failingOver node gets its next leader when it finds none, or when a hook of losing is called.
 type failingOver struct {
 	*fakeNode
-	successor *fakeNode
-	next      *node.Peer
-	options   Options
-	sameTerm  bool         // the leader changes without a sign
-	lookups   atomic.Int32 // of the leader
-	changed   atomic.Bool
-	applied   atomic.Int32 // writes here, after the change
+	successor   *fakeNode
+	next        *node.Peer
+	options     Options
+	justElected bool
+	sameTerm    bool         // the leader changes without a sign
+	lookups     atomic.Int32 // of the leader
+	changed     atomic.Bool
+	applied     atomic.Int32 // writes here, after the change
 }
 
 func (n *failingOver) Term() uint64 {
@@ -42,7 +43,10 @@ func (n *failingOver) Term() uint64 {
 }
 
 func (n *failingOver) LeaderChange() node.LeaderChange {
-	leader, _ := n.fakeNode.Leader()
+	leader, known := n.fakeNode.Leader()
+	if known && !n.justElected {
+		return node.LeaderChange{Leader: leader.ID}
+	}
 	return node.LeaderChange{Leader: leader.ID, At: time.Now()}
 }
 
@@ -74,7 +78,7 @@ func (n *failingOver) losing(err error) func(context.Context) (fsm.Result, error
 
 // sendBeforeServing sends requests to a new server. If the client half-closes, it does so before the
 // server reads them.
-func sendBeforeServing(t *testing.T, h *Handler, requests string, halfClosed bool) responses {
+func sendBeforeServing(t *testing.T, h *Handler, requests string, halfClosed bool, pause time.Duration) responses {
 	t.Helper()
 	s := httptest.NewUnstartedServer(nil)
 	s.Listener, s.Config = Listener(s.Listener), NewServer(h, h.opts)
@@ -88,6 +92,7 @@ func sendBeforeServing(t *testing.T, h *Handler, requests string, halfClosed boo
 		conn, in = dial(t, address)
 		_, _ = io.WriteString(conn, strings.ReplaceAll(requests, "\n", "\r\n"))
 	}
+	time.Sleep(pause)
 	s.Start()
 	return in
 }
@@ -159,6 +164,10 @@ func TestAbandonedWriteIsNotSentToNextLeader(t *testing.T) {
 		"this node is deposed without a sign": {func(_ *testing.T, n *failingOver) {
 			n.sameTerm, n.propose = true, n.losing(&node.NotLeaderError{Leader: *n.next})
 		}, writes[:1], []int{503}},
+		"the write has waited in the socket of a paused node": {func(_ *testing.T, n *failingOver) {
+			n.justElected = true
+			n.failOver()
+		}, writes, []int{503}},
 		"a write waits behind one that commits": {func(_ *testing.T, n *failingOver) {
 			n.next, n.propose = n.leader, n.losing(nil)
 		}, []string{deleteRequest + deleteRequest, deleteRequest + writes[1]}, []int{200, 503}},
@@ -173,7 +182,11 @@ func TestAbandonedWriteIsNotSentToNextLeader(t *testing.T) {
 					n := &failingOver{fakeNode: newFake("n2"), successor: newFake("n3")}
 					n.next = at("n3", serve(t, n.successor, Options{}))
 					c.setup(t, n)
-					in := sendBeforeServing(t, New(n, n.options), request, left)
+					var pause time.Duration
+					if n.justElected {
+						pause = 50 * time.Millisecond // the kernel measures it
+					}
+					in := sendBeforeServing(t, New(n, n.options), request, left, pause)
 					var got []int
 					for range c.left {
 						got = append(got, statusOf(t, in))
@@ -202,7 +215,7 @@ func TestAbandonedWriteThatMayCommit(t *testing.T) {
 	for _, request := range []string{deleteRequest, streamOf("/key/a")} {
 		n := &failingOver{fakeNode: newFake("n2")}
 		n.propose = n.losing(node.ErrUnknownOutcome)
-		if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), request, true)); got != http.StatusGatewayTimeout {
+		if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), request, true, 0)); got != http.StatusGatewayTimeout {
 			t.Errorf("%q: got %d, want 504", request, got)
 		}
 	}
@@ -210,7 +223,7 @@ func TestAbandonedWriteThatMayCommit(t *testing.T) {
 
 func TestHalfClosedReadWaitsForNextLeader(t *testing.T) {
 	n := &failingOver{fakeNode: newFake("n2").follow(nil), next: at("n3", serve(t, newFake("n3"), Options{}))}
-	if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), "GET /keys?consistency=leader HTTP/1.1\nHost: x\n\n", true)); got != http.StatusOK {
+	if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), "GET /keys?consistency=leader HTTP/1.1\nHost: x\n\n", true, 0)); got != http.StatusOK {
 		t.Errorf("got %d, want 200", got)
 	}
 }

@@ -5,6 +5,7 @@ package httpapi
 import (
 	"errors"
 	"syscall"
+	"time"
 )
 
 // socketClosed cannot see past unread data. Go's sockets do not block.
@@ -13,3 +14,5 @@ func socketClosed(fd uintptr) (closed, known bool) {
 	closed = err == nil && n == 0 || errors.Is(err, syscall.ECONNRESET)
 	return closed, closed || errors.Is(err, syscall.EAGAIN)
 }
+
+func socketSilence(uintptr) time.Duration { return 0 }
