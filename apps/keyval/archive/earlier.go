@@ -33,7 +33,7 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	if err != nil {
 		return false, err
 	}
-	if r.status.setEarlier(c.worst()) && len(c.lacking) > 0 {
+	if r.status.setEarlier(c.worst) && len(c.lacking) > 0 {
 		r.Logger.Error("pruning waits", "error", c.err())
 		// Once a base shows that the archiver runs, users trust keyval doctor. The next report repeats a failed one.
 		_ = r.status.send(ctx, r.cluster)
@@ -49,9 +49,7 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	}
 	err = cmp.Or(listed.folders[current.key()], &current).addNotes(ctx, r.store, notes...)
 	for _, s := range c.settled {
-		if err == nil {
-			err = s.settle(ctx, r.store)
-		}
+		_ = s.settle(ctx, r.store) // an earlier cluster's folder may be protected, and is then compared again
 	}
 	return len(c.lacking) == 0, err
 }

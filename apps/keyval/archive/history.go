@@ -23,6 +23,8 @@ type comparison struct {
 	lacking []*span
 	// settled are the spans that need no further comparison, but have no note that says so yet.
 	settled []*span
+	// worst is the end of the lacking span with the highest revision, or the zero value.
+	worst api.EarlierCluster
 }
 
 // Compare compares the archive with the history of the running cluster. [Archive.Verify] then checks that
@@ -74,6 +76,12 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 		default:
 			c.lacking = append(c.lacking, s)
 		}
+	}
+	if len(c.lacking) > 0 {
+		// Each recovery raises the revision, and a cluster that was started empty has a low one.
+		c.worst = c.endOf(slices.MaxFunc(c.lacking, func(a, b *span) int {
+			return cmp.Or(cmp.Compare(a.lastRevision(), b.lastRevision()), cmp.Compare(a.last, b.last))
+		}))
 	}
 	return &c.comparison, nil
 }
@@ -144,7 +152,7 @@ func (c *comparer) lacks(ctx context.Context, s *span, foreign bool) (lacks bool
 			return false, err
 		}
 	}
-	end := s.report()
+	end := c.endOf(s)
 	chosen := slices.ContainsFunc(s.notesOnEnd(noteChosen), func(n note) bool {
 		return c.ancestry.Continues(c.cluster, uint64(n.values[2]), time.UnixMilli(n.values[3])) // exactly that state
 	})
@@ -153,6 +161,16 @@ func (c *comparer) lacks(ctx context.Context, s *span, foreign bool) (lacks bool
 		c.verdicts[s.end()] = lacks
 	}
 	return lacks, nil
+}
+
+// endOf describes the end of a span. One that its own cluster lacked is reported as a branch of the running
+// cluster, so that a recovery is not taken to have restored it.
+func (c *comparer) endOf(s *span) api.EarlierCluster {
+	end := s.report()
+	if slices.ContainsFunc(s.lackedBy, func(t *timeline) bool { return t.cluster == s.timeline.cluster && !c.isAbandoned(t) }) {
+		end.ClusterID = c.cluster
+	}
+	return end
 }
 
 func readAncestry(ctx context.Context, c Cluster) (ancestry *fsm.Ancestry, err error) {
@@ -169,23 +187,12 @@ func (s *span) predatesComparisons(keep time.Duration) bool {
 	return !compared && s.lackedBy == nil && time.Since(time.UnixMilli(s.until)) > keep
 }
 
-// worst returns the end of the lacking span with the highest revision, or the zero value. Each recovery raises
-// the revision, and a cluster that was started empty has a low one.
-func (c *comparison) worst() api.EarlierCluster {
-	if len(c.lacking) == 0 {
-		return api.EarlierCluster{}
-	}
-	return slices.MaxFunc(c.lacking, func(a, b *span) int {
-		return cmp.Or(cmp.Compare(a.lastRevision(), b.lastRevision()), cmp.Compare(a.last, b.last))
-	}).report()
-}
-
 // err returns nil if the cluster lacks nothing.
 func (c *comparison) err() error {
 	if len(c.lacking) == 0 {
 		return nil
 	}
-	e, others := c.worst(), ""
+	e, others := c.lacking[len(c.lacking)-1].report(), ""
 	if len(c.lacking) > 1 {
 		others = fmt.Sprintf(", and %d more", len(c.lacking)-1)
 	}

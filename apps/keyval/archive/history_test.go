@@ -175,6 +175,45 @@ func TestUnrelatedBackupKeepsWarning(t *testing.T) {
 	})
 }
 
+// A rollback may lose entries that made no revision, such as a revocation.
+func TestRebuildAfterRollbackKeepsWarning(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		stop := start(t, lost, s, Options{})
+		lost.write(3, time.Second)
+		rolledBack := lost.copyAt(len(lost.log))
+		lost.commit(command.InitCluster("ONE"))
+		time.Sleep(time.Minute)
+		must(0, stop())
+		timeline := s.open().Ranges()[0].Timeline
+		archiveWrites(t, rolledBack, s, Options{}, 2)
+		c := newCluster("TWO")
+		c.restore(rolledBack.state)
+		start(t, c, s, Options{})
+		wantLacking(t, c, s, timeline)
+	})
+}
+
+func TestAcceptsOneLossAtATime(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		archiveWrites(t, c, s, Options{}, 3)
+		archiveWrites(t, newCluster("TWO"), s, Options{}, 3)
+		first, second := s.open().Ranges()[0].Timeline, s.open().Ranges()[1].Timeline
+		c = newCluster("THREE")
+		start(t, c, s, Options{})
+		c.write(5, surveyEvery)
+		_, err := openCompared(c, s).AcceptLoss(t.Context(), "THREE")
+		wantError(t, err, "several timelines.*"+first+".*"+second)
+		must(openCompared(c, s).AcceptLoss(t.Context(), first))
+
+		segments := filter(s.names(".log"), func(name string) bool { return strings.HasPrefix(name, "THREE") })
+		s.remove(func(name string) bool { return name == segments[1] })
+		must(openCompared(c, s).AcceptLoss(t.Context(), "THREE"))
+		wantError(t, openCompared(c, s).compared.err(), second)
+		must(openCompared(c, s).AcceptLoss(t.Context(), "THREE"))
+		must(0, openCompared(c, s).compared.err())
+	})
+}
+
 func TestChosenMomentRaisesNoAlarm(t *testing.T) {
 	for revision, lacks := range map[uint64]bool{2: false, 3: true} {
 		test := func(t *testing.T, lost *fakeCluster, s *memoryStore) {

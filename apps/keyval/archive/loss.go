@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,7 +18,8 @@ func (a *Archive) Expect(cluster string, reported api.Archive) {
 }
 
 // AcceptLoss records that the missing restore points for which [Archive.Verify] fails are no longer expected.
-// After [Archive.Compare], it also gives up the entries that the cluster lacks. It describes each loss.
+// After [Archive.Compare], it otherwise gives up the entries that the cluster lacks, of one timeline. One call
+// thus accepts only the loss that a verification has shown. It describes each loss.
 func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []string, err error) {
 	for _, head := range a.checkedHeads(timeline) {
 		lost := a.lost(head.cluster)
@@ -28,17 +30,20 @@ func (a *Archive) AcceptLoss(ctx context.Context, timeline string) (accepted []s
 			accepted = append(accepted, p.String())
 		}
 	}
-	if c := a.compared; c != nil {
-		for _, s := range slices.Clone(c.lacking) {
-			if timeline != c.cluster && !slices.Contains(a.spansOf(timeline), s) {
-				continue
-			}
-			if err := s.settle(ctx, a.store); err != nil {
-				return accepted, err
-			}
-			c.lacking = slices.DeleteFunc(c.lacking, func(other *span) bool { return other == s })
-			accepted = append(accepted, "in "+describeEnd(s.report()))
+	c := a.compared
+	if c == nil || len(accepted) > 0 {
+		return accepted, nil
+	}
+	lacking := filter(c.lacking, func(s *span) bool { return timeline == c.cluster || slices.Contains(a.spansOf(timeline), s) })
+	if slices.ContainsFunc(lacking, func(s *span) bool { return s.timeline != lacking[0].timeline }) {
+		return nil, withRanges(errors.New("the cluster lacks entries of several timelines: name one to give up with -timeline"), lacking)
+	}
+	for _, s := range lacking {
+		if err := s.settle(ctx, a.store); err != nil {
+			return accepted, err
 		}
+		c.lacking = slices.DeleteFunc(c.lacking, func(other *span) bool { return other == s })
+		accepted = append(accepted, "in "+describeEnd(s.report()))
 	}
 	return accepted, nil
 }
