@@ -95,6 +95,8 @@ func (f *commentFilter) convert(c byte) {
 		}
 	case inCode:
 		switch {
+		case c == '/' && f.hcl && (f.last == ':' || f.last == '/'): // an unquoted URL
+			f.code(c)
 		case c == '/':
 			f.state = afterSlash
 		case c == '#' && f.hcl:

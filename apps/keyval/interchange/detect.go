@@ -25,13 +25,13 @@ func named(what string) func() string { return func() string { return what } }
 
 // section matches an INI or TOML section header. JSON never has a bare word in brackets at the end
 // of a line.
-var section = regexp.MustCompile(`^\[+[A-Za-z_][^\]\r\n]*\]+[ \t]*[\r\n]`)
+var section = regexp.MustCompile(`^\[+[A-Za-z_][^\]\r\n]*\]+[ \t]*[\r\n#;]`)
 
 // leadingComments matches the comments and blank lines at the start of a .env, INI or TOML file.
 var leadingComments = regexp.MustCompile(`^(?:\s|[#;][^\r\n]*)*`)
 
-// beginsJSON matches the start of an object, an array or a comment.
-var beginsJSON = regexp.MustCompile(`^(?:[{[]|/[/*])`)
+// beginsJSON matches the start of an object, an array or a block comment, after any line comments.
+var beginsJSON = regexp.MustCompile(`^(?://[^\r\n]*[\r\n]\s*)*(?:[{[]|/\*)`)
 
 // redisScreen matches the start of redis-cli's terminal output for a list or a hash.
 var redisScreen = regexp.MustCompile(`^1[)#] +["(]`)
@@ -71,7 +71,7 @@ func recognise(in *input, o Options) (reading, error) {
 		return reading{format: string(formatUnquoted), what: named("NAME=VALUE without quotes"), uniqueKeys: true, read: readUnquoted}, nil
 	case isHCL && (name == FormatAuto || name == FormatEnv) && !bytes.HasPrefix(begin, []byte("{")):
 		return hclReading(known), nil
-	case name == FormatAuto && section.Match(sample[comments:]):
+	case name == FormatAuto && (section.Match(sample[comments:]) || ext == ".toml" && bytes.HasPrefix(sample[comments:], []byte("["))):
 		return reading{}, unsupportedSection(strictjson.Line(sample, comments))
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
 		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", redisCommand)
@@ -80,7 +80,8 @@ func recognise(in *input, o Options) (reading, error) {
 	case name == FormatYAML, name == FormatAuto && hasYAMLName(o.Name) && isYAMLFlow(begin):
 		return yamlReading(known), nil
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
-		name == FormatAuto && beginsJSON.Match(begin):
+		name == FormatAuto && beginsJSON.Match(begin) && (begin[0] != '/' || !isTable),
+		name == FormatAuto && ext == ".json" && bytes.HasPrefix(begin, []byte("//")):
 		return jsonReading(name, known), nil
 	case name == FormatAuto && isYAML(o.Name, sample):
 		if isTable {
@@ -131,7 +132,7 @@ func hclReading(known hints) reading {
 	r.read = func(in *input, n *notes, item func(Item, int) error) error {
 		err := read(withoutComments(in, true), n, item)
 		if wrong, ok := errors.AsType[*Error](err); ok {
-			return refusef(wrong.Line, "HCL is supported only as one plain NAME = VALUE on each line: %s", convertFile)
+			return refusef(wrong.Line, "%s; HCL is read as NAME=VALUE lines, so otherwise %s", wrong.Reason, convertFile)
 		}
 		return err
 	}
@@ -359,11 +360,12 @@ var assignment = regexp.MustCompile(`^(export[ \t]+)?[A-Za-z_][A-Za-z0-9_.-]*[ \
 // assignment.
 var excelSeparator = regexp.MustCompile(`^sep=[,;\t]?$`)
 
-// isRefusedEnv reports whether every line of a sample is a comment or assigns a variable, and yet some
-// cannot be read.
+// isRefusedEnv reports whether a sample begins with a quoted variable or has only variables and comments, and
+// yet cannot be read.
 func isRefusedEnv(sample []byte) bool {
+	_, quoted := beginsEnv(sample)
 	for line := range bytes.FieldsFuncSeq(sample, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && !assignment.Match(line) {
+		if line = bytes.TrimSpace(line); !quoted && len(line) > 0 && line[0] != '#' && !assignment.Match(line) {
 			return false
 		}
 	}
