@@ -112,33 +112,43 @@ func (c *Client) eachRecentChange(ctx context.Context, r Range, revision uint64,
 // eachOldChange visits the changes of an older revision. The journal's own list of them may have gaps,
 // and does not say so. Listings of the keys before and after the revision do.
 func (c *Client) eachOldChange(ctx context.Context, r Range, revision uint64, visit func(api.Difference) error) error {
-	list := func(r Range, at uint64, each func(api.KeyValue), options ...ReadOption) error {
-		for page, err := range c.List(ctx, r, append(options, At(Revision(at)), Linearizable())...) {
+	changed := map[string]bool{}
+	for _, at := range []uint64{revision - 1, revision} {
+		complete := true
+		for page, err := range c.List(ctx, r, At(Revision(at)), KeysOnly(), Linearizable()) {
 			if err != nil {
 				return err
 			}
-			if page.Incomplete || len(page.Unknown) > 0 {
-				return errUnknownKeys(revision)
-			}
+			complete = complete && !page.Incomplete && len(page.Unknown) == 0
 			for _, kv := range page.Items {
-				each(kv)
+				changed[kv.Key] = at < revision || kv.ModRevision == revision
 			}
 		}
-		return nil
+		if !complete {
+			if err := c.checkLacksOnlyLeased(ctx, r, at, revision); err != nil {
+				return err
+			}
+		}
 	}
-	changed := map[string]bool{}
-	if err := list(r, revision-1, func(kv api.KeyValue) { changed[kv.Key] = true }, KeysOnly()); err != nil {
-		return err
-	}
-	if err := list(r, revision, func(kv api.KeyValue) { changed[kv.Key] = kv.ModRevision == revision }, KeysOnly()); err != nil {
-		return err
+	get := func(key string, at uint64) (kv *api.KeyValue, _ error) {
+		for page, err := range c.List(ctx, Key(key), At(Revision(at)), Linearizable()) {
+			switch {
+			case err != nil:
+				return nil, err
+			case page.Incomplete || len(page.Unknown) > 0:
+				return nil, errUnknownKeys(revision)
+			case len(page.Items) > 0:
+				kv = &page.Items[0]
+			}
+		}
+		return kv, nil
 	}
 	maps.DeleteFunc(changed, func(_ string, is bool) bool { return !is })
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		d := api.Difference{Key: key}
-		err := list(Key(key), revision-1, func(kv api.KeyValue) { d.Before = &kv })
-		if err == nil {
-			err = list(Key(key), revision, func(kv api.KeyValue) { d.After = &kv })
+		var err error
+		if d.Before, err = get(key, revision-1); err == nil {
+			d.After, err = get(key, revision)
 		}
 		if err == nil && (d.Before == nil || d.After == nil || !bytes.Equal(d.Before.Value, d.After.Value)) {
 			err = visit(d)
@@ -148,6 +158,16 @@ func (c *Client) eachOldChange(ctx context.Context, r Range, revision uint64, vi
 		}
 	}
 	return nil
+}
+
+// checkLacksOnlyLeased returns an error unless the keys that a listing at a revision lacks are those with a
+// lease, which the journal omits and no revert changes. Only a revert's dry run tells them from others.
+func (c *Client) checkLacksOnlyLeased(ctx context.Context, r Range, at, reverted uint64) error {
+	_, err := c.Revert(ctx, r, Revision(at), RevertOptions{DryRun: true})
+	if errors.Is(err, ErrHistoryIncomplete) {
+		return errUnknownKeys(reverted)
+	}
+	return err
 }
 
 // checkUnchanged sets Later. The transaction's conditions cannot replace it: they do not say what has

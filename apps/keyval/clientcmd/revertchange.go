@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,8 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 		return withHint(failure(ctx, err), "nothing was reverted: add -prefix to revert the part that you may read and write")
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because r%d does not exist yet; keyval history lists the revisions", r.revision)
+	case len(done.Later) > 0 && r.isReverted(ctx, done.Keys):
+		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values; %s", r.revision, laterChanges(done.Later))}
 	case len(done.Later) > 0:
 		code, why = exitNotMet, laterChanges(done.Later)
 	case errors.Is(err, client.ErrConflict):
@@ -98,8 +101,40 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 	default:
 		return err
 	}
+	more := fmt.Sprintf("-to r%d -dry-run", r.revision-1)
+	if r.target.all && !r.cmd.flag("-all").Given() {
+		scope := "-all"
+		knowsKeys := len(done.Later) > 0 || errors.Is(err, errTooLargeForTransaction) || refused.Code == "too_many_operations"
+		if folder := commonFolder(done.Keys); knowsKeys && folder != "" {
+			scope = "-prefix " + shellword.Quote(folder)
+		}
+		more = scope + " " + more
+	}
 	return cmdline.ExitError{Code: code, Err: fmt.Errorf("nothing was reverted, because %s; to revert all changes from r%d on, later ones too, begin with: %s",
-		why, r.revision, r.command(fmt.Sprintf("-to r%d -dry-run", r.revision-1), "change", "m"))}
+		why, r.revision, r.command(more, "change", "m"))}
+}
+
+// isReverted reports whether all keys are known to be as they were before the revision.
+func (r changeReverter) isReverted(ctx context.Context, keys []api.Difference) bool {
+	return !slices.ContainsFunc(keys, func(d api.Difference) bool {
+		now, err := r.Get(ctx, d.Key)
+		if d.Before == nil {
+			return !errors.Is(err, client.ErrNotFound)
+		}
+		return err != nil || !bytes.Equal(now.Value, d.Before.Value)
+	})
+}
+
+// commonFolder returns the longest prefix of sorted keys that ends in a slash.
+func commonFolder(keys []api.Difference) string {
+	if len(keys) == 0 {
+		return ""
+	}
+	folder := keys[0].Key
+	for !strings.HasPrefix(keys[len(keys)-1].Key, folder) {
+		folder = folder[:len(folder)-1]
+	}
+	return folder[:strings.LastIndexByte(folder, '/')+1]
 }
 
 func laterChanges(later []api.Change) string {
@@ -125,9 +160,6 @@ func laterChanges(later []api.Change) string {
 func (r changeReverter) command(more string, except ...string) string {
 	words := append([]string{"keyval", r.cmd.name}, r.cmd.givenFlags(append(except, "dry-run")...)...)
 	if more != "" {
-		if r.target.all && !r.cmd.flag("-all").Given() {
-			words = append(words, "-all")
-		}
 		words = append(words, more)
 	}
 	return strings.Join(append(words, argumentWords(r.args)...), " ")
