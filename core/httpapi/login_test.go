@@ -81,6 +81,43 @@ func TestLoginWithToken(t *testing.T) {
 	}
 }
 
+func TestTokenCannotOutlastItsCreator(t *testing.T) {
+	s := newSecured(t)
+	s.setPassword(t, "secret")
+	create := func(path, by, body string) string {
+		resp, text := askAs(t, s.atLeader, "POST", path, by, body)
+		var made api.Token
+		if err := json.Unmarshal([]byte(text), &made); err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: got %d %s", body, resp.StatusCode, text)
+		}
+		return "Authorization: Bearer " + made.Secret
+	}
+	const login = `{"name":"anna","password":"secret","ttl":6000}`
+	expiring := create("/tokens", s.bearer["anna"], `{"ttl":3000}`)
+	for name, c := range map[string]struct {
+		by, path, body string
+		status         int
+	}{
+		"no expiry":             {expiring, "/tokens", `{}`, 403},
+		"longer":                {expiring, "/tokens", `{"ttl":3001}`, 403},
+		"default of join":       {expiring, "/tokens", `{"kind":"join"}`, 403},
+		"shorter":               {expiring, "/tokens", `{"ttl":60}`, 200},
+		"shorter join":          {expiring, "/tokens", `{"kind":"join","ttl":60}`, 200},
+		"login with a password": {expiring, "/login", login, 200},
+		"by a permanent token":  {s.bearer["anna"], "/tokens", `{}`, 200},
+		"by a login":            {create("/login", "", login), "/tokens", `{}`, 200},
+		"by a password":         {basic("anna", "secret"), "/tokens", `{}`, 200},
+		"by root":               {create("/tokens", s.bearer["root"], `{"ttl":3000}`), "/tokens", `{}`, 200},
+	} {
+		for _, at := range []*httptest.Server{s.atLeader, s.elsewhere} {
+			resp, body := askAs(t, at, "POST", c.path, c.by, c.body)
+			if resp.StatusCode != c.status || c.status == 403 && !strings.Contains(body, "keyval token add -user") {
+				t.Errorf("%s: got %d %s, want %d", name, resp.StatusCode, body, c.status)
+			}
+		}
+	}
+}
+
 // Unauthenticated clients can use no more of a node's memory than a login needs.
 func TestLoginBodyIsLimited(t *testing.T) {
 	s := newSecured(t)

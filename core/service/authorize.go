@@ -210,6 +210,27 @@ func (c *Caller) TokenOwner(ctx context.Context, name string, kind commandpb.Tok
 	return owner, nil
 }
 
+// checkLifetime refuses a new token t that would outlast the API token that creates it. Root is exempt,
+// because it could set a password instead. The state machine does not check this: logs have such tokens.
+func checkLifetime(rules *access.Rules, by access.Credential, t *commandpb.Token) error {
+	creator, found := rules.Token(by.Token)
+	if !found && by.Token != 0 {
+		return access.ErrRevoked
+	}
+	ends := creator.GetEndsMs()
+	if creator.GetKind() != commandpb.Token_KIND_PROGRAM || ends == 0 {
+		return nil
+	}
+	if u, known := rules.UserByID(creator.GetUser()); known && u.IsRoot() {
+		return nil
+	}
+	if t.GetEndsMs() != 0 && t.GetEndsMs() <= ends {
+		return nil
+	}
+	return &Error{Forbidden, fmt.Sprintf("the new token would outlast the one that creates it, which expires in %d seconds: ask for a shorter ttl, "+
+		"log in with a password first, or have a user with the role root run keyval token add -user NAME", max(0, ends-t.GetCreatedMs())/1000)}
+}
+
 // MayEnforce refuses to enable access control if that would lock out nodes or users. If plainText is
 // true, the API's clients send passwords in plain text anyway. It then also allows a cluster without
 // certificates, if it has a [PeerPort] or is a single node, to which no other forwards calls. In the

@@ -46,6 +46,11 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 			return r, err
 		}
 	}
+	if t := p.Command.GetChangeAccess().GetAddToken(); t != nil {
+		if err := checkLifetime(c.s.rules(), credential, t); err != nil {
+			return r, err
+		}
+	}
 	command.As(p.Command, user)
 	p.Command.Token, p.Command.CredentialDigest = credential.Token, credential.Digest
 	if p.Check != nil {

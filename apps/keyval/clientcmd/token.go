@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,9 +23,8 @@ func tokenCommands() []*command {
 		addTokenCommand(), listTokensCommand(),
 		{
 			name: "token revoke", args: "ID", summary: "revoke a token",
-			run: func(ctx context.Context, s *session) error {
-				return s.done(s.RevokeToken(ctx, s.args[0]), "revoked token", s.args[0])
-			},
+			about: "Tokens that were created with it stay valid, so it names the user's tokens that were created while it was valid.\n",
+			run:   func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) },
 		},
 		joinTokenCommand(),
 		{
@@ -49,7 +50,8 @@ func addTokenCommand() *command {
 	var ttl time.Duration
 	return &command{
 		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
-		about:   "NAME is a label for your own reference. The token is shown only once.\n",
+		about: "NAME is a label for your own reference. The token is shown only once.\n" +
+			"An API token that expires cannot create a token that outlasts it, unless its user has the role root.\n",
 		formats: []format{formatRaw, formatJSON},
 		settings: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},
@@ -120,6 +122,45 @@ func (s *session) withAuthority(ctx context.Context, secret string) (string, err
 	}
 	return pinned.Token{Authority: ownAuthority(shown), Secret: secret}.String(), nil
 }
+
+// revokeToken revokes a token, and names those that its holder may have created.
+func (s *session) revokeToken(ctx context.Context, id string) error {
+	isRevoked := func(t api.Token) bool { return tokenNumber(t.ID) == tokenNumber(id) }
+	before, err := s.Tokens(ctx, false) // a failure must not prevent the revocation
+	allUsers := err == nil && !slices.ContainsFunc(before, isRevoked)
+	if allUsers {
+		before, _ = s.Tokens(ctx, true)
+	}
+	if err := s.done(s.RevokeToken(ctx, id), "revoked token", id); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(before, isRevoked)
+	if at < 0 {
+		s.note("could not look for tokens that were created with it: check keyval token list")
+		return nil
+	}
+	revoked := before[at]
+	after, err := s.Tokens(ctx, allUsers)
+	if err != nil { // the command may have revoked its own token
+		after = before
+	}
+	for _, t := range after {
+		later := t.User == revoked.User && tokenNumber(t.ID) > tokenNumber(id) // ids increase
+		if later && validAt(revoked, t.Created) && validAt(t, time.Now()) {
+			s.note("token %s (%s, %q) of the same user was created while token %s was valid, and still works: if you do not recognize it, run keyval token revoke %[1]s",
+				t.ID, t.Kind, t.Name, id)
+		}
+	}
+	return nil
+}
+
+// tokenNumber returns 0 for a malformed id.
+func tokenNumber(id string) uint64 {
+	n, _ := strconv.ParseUint(id, 10, 64)
+	return n
+}
+
+func validAt(t api.Token, at time.Time) bool { return t.Ends == nil || at.Before(*t.Ends) }
 
 func listTokensCommand() *command {
 	var all bool
