@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -16,6 +18,7 @@ import (
 
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -139,6 +142,53 @@ func requestCertificate(t *testing.T, n *node, token string) answer {
 
 // One secret that was created in advance works for all nodes, including one that is added later and one
 // that lost its disk.
+// A member says that its join token has ended, and empty nodes that it cannot create a cluster.
+func TestNodesReportUselessJoinToken(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 2)
+	awaitLog := func(n *node, want string) {
+		await(t, want, func() error {
+			if log := n.Stderr.String(); !strings.Contains(log, want) {
+				return errors.New(log)
+			}
+			return nil
+		})
+	}
+	token, err := pinned.Parse(readFile(t, o.join))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, _, _ := credentials.ParseToken(token.Secret)
+	if a := o.nodes[0].ask(http.MethodDelete, fmt.Sprint("/tokens/", id), ""); a.status != http.StatusOK {
+		t.Fatal(a)
+	}
+	awaitLog(o.nodes[1], "has expired or was revoked, so a node without data cannot join")
+
+	o.admit(o.nodes[0], 0)
+	late := o.node()
+	late.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
+	await(t, "a rotation", func() error {
+		if got := run(t, "cert", "rotate", "-endpoints", o.nodes[0].haddr, o.nodes[0].dir); got.code != 0 {
+			return fmt.Errorf("got %+v", got)
+		}
+		return nil
+	})
+	awaitLog(late, "is for another CA")
+	kill9(o.nodes...)
+
+	a, b := o.node(), o.node()
+	for _, n := range []*node{a, b} {
+		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=2", "-join=" + a.haddr + "," + b.haddr}
+	}
+	o.begin(a, b)
+	await(t, "the advice", func() error {
+		if got := run(t, "ready", "-haddr", a.haddr); !strings.Contains(got.stdout+got.stderr, "keyval token new") {
+			return fmt.Errorf("got %+v", got)
+		}
+		return nil
+	})
+}
+
 func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 	t.Parallel()
 	o := newOwnCluster(t, fast...)

@@ -94,6 +94,17 @@ func TestRecovery(t *testing.T) {
 	s.follow(recovery, fromFile)
 	s.follow(recovery, section(t, recovery, "### With a new CA"))
 	s.do(node1, "keyval get shop/currency", "EUR")
+
+	// After a rotation, a replacement needs a join token in place of the secret.
+	s.await(node1, "keyval cert rotate -endpoints 192.168.0.1:11000 /var/lib/keyval")
+	s.do(node1, "printf 'correct horse battery staple' > ~/password")
+	s.do(node1, "keyval login -user root -password-file ~/password -ca /var/lib/keyval/security/ca.crt https://192.168.0.1:11000")
+	s.do(node1, "keyval token join > ~/join.token")
+	s.do(node1, "scp ~/join.token "+node3+":")
+	s.destroy(node3, "/var/lib/keyval")
+	s.do(node3, "echo KEYVAL_JOIN_TOKEN=$(cat ~/join.token) >> /etc/keyval.env")
+	s.follow(recovery, section(t, recovery, "## One node is dead"))
+	s.do(node1, countVoters, "3")
 }
 
 // setLost sets the page's variable LOST to the newest cluster in the archive.

@@ -141,3 +141,25 @@ func TestUndoOutlastsTheLogin(t *testing.T) {
 		step{strings.Replace(undo[1], "localhost:11000", node.HTTPAddr, 1), "restored 1 key"},
 		step{"get where" + asRoot, "production"}, step{"get where -login" + file("saved.login"), refused})
 }
+
+func TestRestoreSaysToRenewJoinTokens(t *testing.T) {
+	node, file := serveWithAdmins(t, "anna"), " '"+filepath.Join(t.TempDir(), "backup")+"'"
+	const advice = "keyval token join"
+	play(t, node, step{"token join", ""}, step{"backup" + file, ""})
+	needless := play(t, node, step{"restore" + file, ""})
+	play(t, node, step{"restore -access -dry-run" + file, advice}, step{"restore -access" + file, advice})
+	if needless += play(t, node, step{"restore -access" + file, ""}); strings.Contains(needless, advice) {
+		t.Errorf("a restore that revokes no join token printed %s", needless)
+	}
+}
+
+func TestRevokeNamesLaterTokens(t *testing.T) {
+	node, asRoot := serveEnforcing(t)
+	play(t, node, step{"user add anna -no-password" + asRoot, ""}, step{"token add earlier -user anna" + asRoot, ""},
+		step{"token add leaked -user anna" + asRoot, ""}, step{"token add other" + asRoot, ""}, step{"token add later -user anna" + asRoot, ""})
+	for _, c := range []struct{ id, want string }{{"5", `"later"`}, {"2", `"other"`}} { // 2 is the command's own
+		if got := play(t, node, step{"token revoke " + c.id + asRoot, c.want}); strings.Count(got, "still works") != 1 {
+			t.Errorf("revoking %s: got %s, want only %s", c.id, got, c.want)
+		}
+	}
+}

@@ -89,6 +89,10 @@ func (r *restorer) announceAccess(ctx context.Context, self api.Self) error {
 	}
 	r.changes = r.compareAccess(now)
 	r.noteAccess(r.changes)
+	if r.options.Access && slices.ContainsFunc(now.Tokens, func(t api.Token) bool { return t.Kind == api.TokenJoin && validAt(t, time.Now()) }) {
+		r.note("warning: this restore revokes all join tokens: if your nodes keep one to join again after losing their data, " +
+			"replace it afterwards with a new one from keyval token join")
+	}
 	switch {
 	case len(r.changes) > 0 && !r.options.Access:
 		r.note("users, roles and tokens stay unchanged: add -access to restore the backup's")

@@ -209,6 +209,7 @@ func TestControllersRunPage(t *testing.T) {
 	r.save("kustomization.yaml", strings.NewReplacer("/secured", "/open", "-secured", "").Replace(secured))
 	r.must("kubectl apply -k . && kubectl rollout status statefulset/keyval")
 	r.follow("Secure an open cluster")
+	r.follow("Renew the join token")
 	r.c.trust()
 	w = r.c.startWriting()
 	r.save("kustomization.yaml", secured)

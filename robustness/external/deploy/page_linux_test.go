@@ -150,6 +150,8 @@ func (r *reader) kubectl(input string, words ...string) (string, error) {
 		text, err := os.ReadFile(filepath.Join(r.dir, file))
 		r.c.secrets[words[3]] = map[string]string{name: string(text)}
 		return "", err
+	case "delete secret":
+		delete(r.c.secrets, words[2])
 	case "delete pvc":
 		r.doomed = append(r.doomed, slices.DeleteFunc(words[2:], func(w string) bool { return w[0] == '-' })...)
 		return "", r.deleteUnused()

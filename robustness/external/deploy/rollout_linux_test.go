@@ -40,6 +40,7 @@ func TestOpenCluster(t *testing.T) {
 
 	r := &reader{c: c, dir: t.TempDir()}
 	r.follow("Secure an open cluster")
+	r.follow("Renew the join token")
 	c.m = read(t, "secured")
 	c.trust()
 	c.replace(1, c.newHost(), true)
@@ -112,6 +113,39 @@ func TestPage(t *testing.T) {
 	r.follow("Rebuild a lost cluster")
 	r.follow("Restore from the archive")
 	w.check()
+}
+
+// The runbooks still work once the secret of the installation no longer does.
+func TestPageAfterRotation(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, read(t, "secured"))
+	r := &reader{c: c, dir: t.TempDir()}
+	r.save("root.password", "correct horse battery staple")
+	for _, heading := range []string{"Install", "Log in", "Replace the CA", "Log in with a new CA", "Renew the join token", "Replace a volume"} {
+		r.follow(heading)
+	}
+	r.must("kubectl exec keyval-0 -- keyval put color green")
+	r.must("kubectl exec keyval-0 -- keyval backup - > today.backup")
+	const restore = "kubectl exec -i keyval-0 -- keyval restore -access - < today.backup"
+	r.must(restore)
+	r.follow("Renew the join token")
+	r.follow("Replace a volume")
+
+	lost := c.running()
+	if err := c.scale(0); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range lost {
+		c.empty(p)
+	}
+	r.must("keyval token new > join.token")
+	r.follow("Rebuild a lost cluster")
+	r.must(restore)
+	r.follow("Log in with a new CA")
+	r.follow("Replace a volume")
+	if got := r.must("kubectl exec keyval-0 -- keyval get color"); !strings.Contains(got, "green") {
+		t.Errorf("got %q, want green", got)
+	}
 }
 
 // checkPodNames checks that a pod's certificate is valid for each name that resolves to it.

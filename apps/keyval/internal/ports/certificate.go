@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
@@ -54,7 +55,7 @@ func (c *clusterCA) useToken() error {
 	}
 	if c.id.Stateful {
 		if c.folder.Exists() && !c.usesTokenCA() {
-			c.log.Warn("the join token is for another CA than this cluster's, so a node without data cannot join with it: replace it with a token from keyval token join")
+			c.log.Warn(otherCAWarning)
 		}
 		return nil
 	}
@@ -63,6 +64,39 @@ func (c *clusterCA) useToken() error {
 		c.log.Info("the join token has changed, and this node has never been a member: discarded the certificates of the earlier token")
 	}
 	return err
+}
+
+const (
+	renewTokenAdvice = ", so a node without data cannot join with it: replace it with a token from keyval token join"
+	otherCAWarning   = "the join token is for another CA than this cluster's" + renewTokenAdvice
+)
+
+// watchToken warns once when the node's join token stops working. Otherwise that shows only when the
+// node has lost its data.
+func (c *clusterCA) watchToken(ctx context.Context) {
+	if !c.usesTokenCA() { // it has none, or useToken has warned
+		return
+	}
+	checker := credentials.NewChecker(credentials.Config{Rules: c.node.Access}) // this one records no use
+	ended := func() bool {
+		_, err := checker.JoinToken(c.cfg.JoinToken.Secret)
+		return err != nil
+	}
+	for {
+		select {
+		case <-time.After(renewEvery):
+		case <-ctx.Done():
+			return
+		}
+		switch {
+		case !c.usesTokenCA():
+			c.log.Warn(otherCAWarning)
+			return
+		case c.invited() && ended() && c.readBarrier(ctx) == nil && ended(): // the node may have been behind
+			c.log.Warn("the join token that this node started with has expired or was revoked" + renewTokenAdvice)
+			return
+		}
+	}
 }
 
 // usesTokenCA reports whether the node has the CA that its token names.
@@ -235,7 +269,11 @@ func (c *clusterCA) askForCertificate(ctx context.Context) error {
 		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join; "+
 			"if it is the only member, restore ca.key in %s, or create a new CA with keyval recover", c.id.ID, f)
 	}
-	c.waiting("this node is waiting for a certificate from its cluster")
+	reason := "this node is waiting for a certificate from its cluster"
+	if c.cfg.Together && c.invited() && !c.id.Stateful {
+		reason += " (a token from keyval token join cannot create one: if every node has lost its data, give them all a new secret from keyval token new)"
+	}
+	c.waiting(reason)
 	asking, err := c.certificateClient()
 	if err != nil {
 		return err

@@ -105,6 +105,7 @@ func (s *steps) startRenewal() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { s.renewLoop(ctx) })
+	running.Go(func() { s.watchToken(ctx) })
 	running.Go(func() { s.bindKeys(ctx) })
 	s.endRenewal = func() {
 		cancel()
