@@ -204,7 +204,7 @@ func crashRun(open logstore.Opener, o crashOrder, p *parentConn) {
 		}
 	}
 	if o.Exit {
-		os.Exit(1) //nolint:revive // the store must not be closed
+		os.Exit(1) //nolint:revive,gocritic // the store must not be closed
 	}
 }
 

@@ -149,7 +149,7 @@ func (h holding) during(req any, send func() error, check func(raft.RPC) error) 
 			}
 			err := check(rpc)
 			respondStamped(rpc, heldTerm, err)
-			<-sent
+			<-sent //nolint:errcheck // it is the error that was just sent back
 			return err
 		case err := <-sent:
 			return errors.Join(err, errors.New("the request was not delivered"))

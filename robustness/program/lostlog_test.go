@@ -144,9 +144,14 @@ func TestLogDisksMountedLate(t *testing.T) {
 				mounts[0]()
 				mounts = mounts[1:]
 			}
-			for _, n := range c.nodes {
-				n.launch(append([]string{"-join", c.nodes[0].haddr + "," + c.nodes[1].haddr + "," + c.nodes[2].haddr}, expect...)...)
+			launchAll := func(flags ...string) {
+				for _, n := range c.nodes {
+					if err := n.launch(flags...); err != nil {
+						t.Fatal(err)
+					}
+				}
 			}
+			launchAll(append([]string{"-join", c.nodes[0].haddr + "," + c.nodes[1].haddr + "," + c.nodes[2].haddr}, expect...)...)
 			for _, n := range c.nodes[3-len(mounts):] {
 				await(t, n.id+" to wait", func() error {
 					return errors.Join(hasLogged(n.process, logIsGone), hasLogged(n.process, "could not join yet"))
@@ -161,9 +166,7 @@ func TestLogDisksMountedLate(t *testing.T) {
 			for _, mount := range mounts {
 				mount()
 			}
-			for _, n := range c.nodes {
-				n.launch()
-			}
+			launchAll()
 			c.awaitKey("user1", "batman", c.nodes...)
 		})
 	}

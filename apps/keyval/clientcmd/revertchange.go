@@ -75,7 +75,8 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 	if refused == nil {
 		refused = new(client.Error)
 	}
-	code, why := cmdline.ExitFailure, ""
+	code := cmdline.ExitFailure
+	var why string
 	switch {
 	case errors.Is(err, client.ErrUnknownOutcome):
 		return err

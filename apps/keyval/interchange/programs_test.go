@@ -106,9 +106,9 @@ func TestEscapesCostLinearMemory(t *testing.T) {
 }
 
 func TestUnquotedVariables(t *testing.T) {
-	longest := strings.Repeat("x", 64<<10-len("A=\n"))
+	padded, longest := " Ann's \"$shop\" # \\ `x` ", strings.Repeat("x", 64<<10-len("A=\n"))
 	for value, fits := range map[string]bool{
-		"": true, " Ann's \"$shop\" # \\ `x` ": true, longest: true,
+		"": true, padded: true, longest: true,
 		"a\nB=1": false, "a\r": false, "\x00": false, "\xff": false, longest + "x": false,
 	} {
 		var b bytes.Buffer

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 			return nil
 		}
 		if err == nil {
-			browser, closed, err = startBrowser(program)
+			browser, closed, err = startBrowser(program) //nolint:fatcontext // it runs once
 		}
 		return err
 	})

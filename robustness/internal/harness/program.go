@@ -30,7 +30,7 @@ var (
 // Main runs the tests of a package after the given steps, and returns the exit code. A package that
 // calls [Program] or [Build] must call it in TestMain.
 func Main(m *testing.M, steps ...func() error) int {
-	flag.Parse()
+	flag.Parse() //nolint:revive // this is the body of a TestMain
 	// In the background or under nohup, the tests inherit ignored signals, and would pass that on to
 	// their children. Catching such a signal restores its default action in them.
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {

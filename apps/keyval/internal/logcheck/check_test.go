@@ -55,10 +55,10 @@ func (n *testNode) admission() *pb.Command {
 	return command.SetMember(&pb.Member{Id: m.NodeID, Incarnation: m.Incarnation})
 }
 
-// log saves a term and appends entries of it. Entry 2 admits the node.
-func (n *testNode) log(term, first, last uint64) {
+// log saves a term and appends entries of it, up to 20. Entry 2 admits the node.
+func (n *testNode) log(term, first uint64) {
 	n.setTerm(term)
-	for i := first; i <= last; i++ {
+	for i := first; i <= 20; i++ {
 		c := command.Write(command.Put([]byte("key"), nil))
 		if i == 2 {
 			c = n.admission()
@@ -95,12 +95,12 @@ func (n *testNode) catchUp(released bool) {
 // run leaves entries 1 to 20 of term 3.
 func (n *testNode) run() {
 	n.claim()
-	n.log(3, 1, 20)
+	n.log(3, 1)
 	n.catchUp(false)
 }
 
 func (n *testNode) runReleased() {
-	n.log(3, 1, 20)
+	n.log(3, 1)
 	n.catchUp(true)
 }
 
@@ -149,20 +149,20 @@ func TestCheckPasses(t *testing.T) {
 			n.setTerm(3)
 		},
 		"released node that only knows its predecessor": func(n *testNode) {
-			n.log(3, 1, 20)
+			n.log(3, 1)
 			n.store = n.joinAnew()
 		},
-		"released node that went on after the loss": func(n *testNode) { n.snapshot(3, 10, "c1"); n.log(1, 11, 20) },
+		"released node that went on after the loss": func(n *testNode) { n.snapshot(3, 10, "c1"); n.log(1, 11) },
 		"joined anew under an earlier release":      func(n *testNode) { n.run(); n.joinAnew(); n.runReleased() },
 		"migrated by an earlier release": func(n *testNode) {
 			n.run()
 			m, err := n.dir.BeginMigration("wal", "")
 			n.must(errors.Join(err, n.dir.Switch(m)))
 			n.loseLog()
-			n.log(3, 1, 20)
+			n.log(3, 1)
 		},
 		"released node that is catching up after keyval rejoin": func(n *testNode) {
-			n.log(3, 1, 20)
+			n.log(3, 1)
 			n.store = n.joinAnew()
 			n.must(rejoin.Record{ClusterID: "c1", Rejoining: true}.Write(n.dir.Path()))
 		},
@@ -230,12 +230,12 @@ func TestCheckRefuses(t *testing.T) {
 		}},
 		{name: "earlier incarnation in a release's snapshot", want: earlier, setUp: func(n *testNode) {
 			n.snapshot(3, 10, "c1")
-			n.log(3, 11, 20)
+			n.log(3, 11)
 			n.catchUp(true)
 			n.store = n.joinAnew()
 		}},
 		{name: "a release's log before the join", want: earlier, setUp: func(n *testNode) {
-			n.log(3, 1, 20)
+			n.log(3, 1)
 			n.must(n.dir.Renew(""))
 		}},
 		{name: "a release's empty log after keyval rejoin", want: earlier, setUp: func(n *testNode) {
