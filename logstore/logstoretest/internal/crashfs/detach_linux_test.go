@@ -16,6 +16,9 @@ func TestDetach(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := Mount(dir)
+	if err == nil {
+		err = m.AllowOwnAccess()
+	}
 	if err != nil {
 		t.Skip(err)
 	}

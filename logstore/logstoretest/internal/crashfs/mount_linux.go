@@ -20,6 +20,7 @@ import (
 // can be added but not removed, except by unmounting.
 type Mounted struct {
 	dir     string
+	server  *fuse.Server
 	tree    *tree
 	served  chan struct{} // closed when the server has stopped
 	dismiss func()        // ends the process that unmounts after this one has died
@@ -52,11 +53,13 @@ func Mount(dir string) (*Mounted, error) {
 		defer close(m.served)
 		server.Serve()
 	}()
-	if err := server.WaitMount(); err != nil {
-		return nil, errors.Join(fmt.Errorf("mount FUSE: %w", err), m.Unmount())
-	}
+	m.server = server
 	return m, nil
 }
+
+// AllowOwnAccess must be called before this process opens a file on the mount. Mount leaves it
+// out, because a process that is killed while it waits for its own file system never ends.
+func (m *Mounted) AllowOwnAccess() error { return m.server.WaitMount() }
 
 // unmountOnExit starts a shell that unmounts and removes dir when this process ends, even by
 // SIGKILL or a test's timeout. The shell has its own session, so Ctrl-C does not reach it.

@@ -23,6 +23,9 @@ func mount(t *testing.T) (attach func(*crashfs.Disk) string) {
 	t.Helper()
 	dir := t.TempDir()
 	m, err := crashfs.Mount(dir)
+	if err == nil {
+		err = m.AllowOwnAccess()
+	}
 	if err != nil {
 		if os.Getenv("CI") == "true" {
 			t.Fatal("without FUSE, all crash tests are skipped: ", err)
@@ -359,6 +362,9 @@ func TestLocks(t *testing.T) {
 func TestUnmountWhileBusy(t *testing.T) {
 	dir := t.TempDir()
 	m, err := crashfs.Mount(dir)
+	if err == nil {
+		err = m.AllowOwnAccess()
+	}
 	if err != nil {
 		t.Skip(err)
 	}

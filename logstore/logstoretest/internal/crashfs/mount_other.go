@@ -17,6 +17,9 @@ func Mount(string) (*Mounted, error) {
 // Attach is never called, because nothing is mounted.
 func (*Mounted) Attach(string, *Disk) {}
 
+// AllowOwnAccess is never called, because nothing is mounted.
+func (*Mounted) AllowOwnAccess() error { return nil }
+
 // Refused is never called, because nothing is mounted.
 func (*Mounted) Refused() string { return "" }
 
