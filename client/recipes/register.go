@@ -25,7 +25,7 @@ type Registration struct {
 //
 // It yields each time that it has stored the key: at first, and after the key was deleted or changed,
 // or its lease was lost. An error does not end the sequence: unless the caller leaves the loop,
-// Register tries again a second later. If another registration takes over the key, Register yields
+// Register tries again a second later, and yields again once the key is known to be stored. If another registration takes over the key, Register yields
 // an error, and stores the key again when that one has ended.
 //
 // It needs permission to read and write the key.
@@ -39,12 +39,7 @@ func Register(ctx context.Context, c *client.Client, key string, value []byte, t
 			}
 		}}
 		for ctx.Err() == nil {
-			lease, err := c.GrantLease(ctx, ttl)
-			if err == nil {
-				err = r.keep(lease.Context(ctx), lease.ID())
-				_ = lease.Close() // if this fails, the lease expires
-			}
-			r.report(Registration{}, err)
+			r.report(Registration{}, r.register(ctx, ttl))
 			sleep(ctx, time.Second)
 		}
 	}
@@ -58,9 +53,19 @@ type registrar struct {
 
 	revision uint64    // of the last write
 	written  time.Time // likewise
+	doubted  bool      // a read has failed since the last confirmation
 }
 
-// keep keeps the key stored with a lease. It returns why that has ended.
+// register keeps the key stored with a new lease. It returns why that has ended.
+func (r *registrar) register(ctx context.Context, ttl time.Duration) error {
+	lease, err := r.client.GrantLease(ctx, ttl)
+	if err != nil {
+		return err
+	}
+	defer lease.Close() //nolint:errcheck // if this fails, the lease expires
+	return r.keep(lease.Context(ctx), lease.ID())
+}
+
 func (r *registrar) keep(ctx context.Context, lease string) error {
 	err := r.store(ctx, lease)
 	if err != nil {
@@ -70,7 +75,11 @@ func (r *registrar) keep(ctx context.Context, lease string) error {
 		var failed error
 		err := readChanges(ctx, r.client, client.Key(r.key), func(next changes) bool {
 			switch kv := next.keys[r.key]; {
-			case next.revision < r.revision, kv != nil && kv.Lease == lease && bytes.Equal(kv.Value, r.value):
+			case next.revision < r.revision:
+			case kv != nil && kv.Lease == lease && bytes.Equal(kv.Value, r.value):
+				if r.doubted {
+					r.confirm(lease)
+				}
 			case kv != nil && kv.Lease != lease && kv.Lease != "":
 				r.report(Registration{}, fmt.Errorf("keyval: another client has registered the key %q: give each instance its own", r.key))
 			default:
@@ -83,17 +92,23 @@ func (r *registrar) keep(ctx context.Context, lease string) error {
 		case ctx.Err() != nil, errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrReplaced):
 			return err
 		case err != nil && !errors.Is(err, client.ErrCompacted):
+			r.doubted = true
 			r.report(Registration{}, err)
 			sleep(ctx, time.Second)
 		}
 	}
 }
 
+func (r *registrar) confirm(lease string) {
+	r.doubted = false
+	r.report(Registration{lease, r.revision}, nil)
+}
+
 func (r *registrar) store(ctx context.Context, lease string) error {
 	done, err := r.client.Put(ctx, r.key, r.value, client.WithLease(lease))
 	if err == nil {
 		r.revision, r.written = done.Revision, time.Now()
-		r.report(Registration{lease, done.Revision}, nil)
+		r.confirm(lease)
 	}
 	return err
 }

@@ -111,6 +111,34 @@ func TestLeavingRegisterDeletesKey(t *testing.T) {
 		if s.Has("k") {
 			t.Error("the key outlives the loop")
 		}
+
+		defer func() {
+			if recover() == nil || s.Has("k") {
+				t.Error("the key outlives a panic")
+			}
+		}()
+		for range recipes.Register(t.Context(), c, "k", nil, time.Hour) {
+			panic("in the loop")
+		}
+	})
+}
+
+func TestRegisterConfirmsKeyAfterError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, line := connect(t, fake.New())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		next, stop := iter.Pull2(recipes.Register(ctx, c, "k", nil, 24*time.Hour))
+		defer stop()
+		first, _, _ := next()
+		line.cut.Store(true)
+		if _, err, _ := next(); err == nil {
+			t.Fatal("got no error during the outage")
+		}
+		line.cut.Store(false)
+		if got, err, _ := next(); got != first || got.Lease == "" || err != nil {
+			t.Errorf("got %v, %v, want %v", got, err, first)
+		}
 	})
 }
 

@@ -228,7 +228,7 @@ func checkLifetime(rules *access.Rules, by access.Credential, t *commandpb.Token
 		return nil
 	}
 	return &Error{Forbidden, fmt.Sprintf("the new token would outlast the one that creates it, which expires in %d seconds: ask for a shorter ttl, "+
-		"log in with a password first, or have a user with the role root run keyval token add -user NAME", max(0, ends-t.GetCreatedMs())/1000)}
+		"use a login instead of this token, or have a user with the role root create it", max(0, ends-t.GetCreatedMs())/1000)}
 }
 
 // MayEnforce refuses to enable access control if that would lock out nodes or users. If plainText is
