@@ -14,6 +14,7 @@ type Ancestry struct {
 	cluster  cluster // only its id and predecessors
 	clock    clock
 	revision uint64
+	replaced bool // by the backup of another cluster
 }
 
 // ReadAncestry reads a whole snapshot, without building the state in memory.
@@ -56,6 +57,7 @@ func (a *Ancestry) addTimes(j *snapshotpb.Journal) {
 			gap.access = new(markOf(r.GetAccess()))
 		}
 		c.restores = append(c.restores, gap)
+		a.replaced = a.replaced || len(r.GetDiscarded()) > 0
 	}
 }
 
@@ -71,9 +73,15 @@ func (a *Ancestry) Continues(clusterID string, revision uint64, at time.Time) bo
 }
 
 // Contradicts reports whether the state's own cluster cannot have reached an end on its way to this state.
-// After a later restore it reports false, because that has replaced the history on purpose.
+// It reports false if a later restore has replaced that part of the history, which it does on purpose.
 func (a *Ancestry) Contradicts(revision uint64, at time.Time) bool {
-	return revision > a.revision || a.clock.gapAbove(revision) == nil && a.clock.madeAfter(endAt(revision, at))
+	c, end, last := &a.clock, endAt(revision, at), a.revision
+	if gap := c.gapAbove(revision); gap != nil {
+		if last = gap.backup.revision; last < revision || a.replaced {
+			return false
+		}
+	}
+	return revision > last || c.madeAfter(end) || revision < last && c.passedBefore(end)
 }
 
 func (c *clock) continues(own *cluster, id string, end mark) bool {

@@ -89,6 +89,12 @@ func disasters() map[string]func(*fakeCluster) *fakeCluster {
 			next.compact()
 			return next
 		},
+		"outgrown, compacted and restored": func(c *fakeCluster) *fakeCluster {
+			next := outgrown(c)
+			next.restore(next.state)
+			next.compact()
+			return next
+		},
 		"rebuilt from an older backup": func(c *fakeCluster) *fakeCluster {
 			next := newCluster("TWO")
 			next.restore(c.copyAt(2).state)
@@ -172,6 +178,20 @@ func TestUnrelatedBackupKeepsWarning(t *testing.T) {
 		c.restore(staging.state)
 		c.write(1, time.Minute)
 		wantLacking(t, c, s, timeline)
+	})
+}
+
+func TestBusierCloneIsNoGap(t *testing.T) {
+	simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+		c.write(1, time.Second)
+		clone := c.copyAt(2)
+		clone.write(20, time.Millisecond)
+		time.Sleep(time.Minute)
+		archiveWrites(t, c, s, Options{}, 5)
+		timeline := s.open().Ranges()[0].Timeline
+		clone.compact()
+		start(t, clone, s, Options{})
+		wantLacking(t, clone, s, timeline)
 	})
 }
 

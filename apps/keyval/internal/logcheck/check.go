@@ -239,6 +239,12 @@ func (c *contents) checkHistory() error {
 		}
 	}
 	switch {
+	case c.owner.appliesTo(c.marker) && c.stamp == stamp{} && c.last > 0:
+		return &Error{
+			fmt.Sprintf("the Raft log in %s is not the one with which node %s last ran in this release", c.dir.LogDir(), c.marker.NodeID),
+			"if an earlier release has run the node with this log since, remove owner.json; otherwise mount the right disk, or run keyval rejoin " + c.name,
+			[]error{guard.ErrDamaged},
+		}
 	case c.owner.appliesTo(c.marker) && c.stamp != c.owner.Log:
 		return c.misplaced("log", "the Raft log in %s is not the one with which node %s last ran", c.dir.LogDir(), c.marker.NodeID)
 	case c.stamp == stamp{}:
