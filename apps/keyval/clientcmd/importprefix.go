@@ -304,6 +304,7 @@ func (p *prefixImporter) warnOfLeases(writes []rewrite) {
 // report prints the result. Values may be secrets, so only the table of a dry run has any.
 func (p *prefixImporter) report(undo string) error {
 	p.warnOfLeases(p.writes)
+	p.warnOfIndexedLists()
 	added, changed := []string{}, []string{}
 	for _, w := range p.writes {
 		if w.now == nil {
@@ -340,6 +341,16 @@ func (p *prefixImporter) report(undo string) error {
 		text += "; to undo this, run:\n  " + undo
 	}
 	return p.line("stored", text)
+}
+
+// warnOfIndexedLists notices a list that the file has as one value, and the prefix as a key for each element.
+func (p *prefixImporter) warnOfIndexedLists() {
+	for _, key := range p.extra {
+		if list, _, indexed := strings.Cut(key+"/", "/0/"); indexed && p.file[list] != nil {
+			p.note("warning: the list %q is already stored by index, as in %q: to keep that form, import with -format yaml:index or json:index instead", list, key)
+			return
+		}
+	}
 }
 
 // list prints a row for each key that differs. A dry run adds the values, or a diff if a row has no room.

@@ -134,7 +134,7 @@ var (
 	// envComment matches the start of a comment after a value.
 	envComment = regexp.MustCompile(`[ \t]#`)
 	// hclComment matches a comment after a value of HCL.
-	hclComment = regexp.MustCompile(`^[\w.]+[ \t]*/[/*]`)
+	hclComment = regexp.MustCompile(`^(?:[\w.-]+|[\[{].*[\]}])[ \t]*/[/*]`)
 	// envUnlikeShell matches an unquoted value that a shell accepts, but reads differently.
 	envUnlikeShell = regexp.MustCompile(`^[^ \t]*(?:;|[ \t]+[A-Za-z_][A-Za-z0-9_]*=)`)
 )

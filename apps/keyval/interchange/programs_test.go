@@ -34,6 +34,7 @@ func TestFilesOfPrograms(t *testing.T) {
 		"labels.csv":           {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|", ""},
 		"labels":               {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|", ""},
 		"tfvars":               {"a = 3 // b\n", "a=3 // b|", ".tfvars"},
+		"list":                 {"a = [-3] // b\n", "a=[-3] // b|", ".tfvars"},
 		"url":                  {"a = https://b\n", "a=https://b|", ""},
 		"a.env.csv":            {"A=$b,1\n", "A=$b=1|", ""},
 		"table":                {"cn=a,$b\nc,2\n", "cn=a=$b|c=2|", ""},

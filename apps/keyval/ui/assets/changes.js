@@ -159,7 +159,7 @@ export function changeList(panel, timeline, signal) {
    */
   const revisionViews = (groups) => groups.flatMap((group, i) => {
     const [change] = group.changes
-    const keys = revisions.get(change.revision)?.length ?? 0
+    const keys = group.keys ? 0 : revisions.get(change.revision)?.length ?? 0
     const heads = keys > 1 && groups[i - 1]?.changes[0].revision !== change.revision
     const view = groupView(group, i)
     view.classList.toggle('together', keys > 1)
@@ -207,7 +207,7 @@ export function changeList(panel, timeline, signal) {
       found?.scan && found.groups.length + found.scan.restores.size === 0 && emptyView(prefix, state.span, found.scan, timeline.widen),
       el('ul.groups', { 'data-key': 'quiet' }, revisionViews(quiet.slice(0, limit))),
       busy.length > 0 && el('h3', null, 'Busy keys', el('span.muted', null, ' change often or have a lease')),
-      el('ul.groups', { 'data-key': 'busy' }, busy.slice(0, limit).map(groupView)),
+      el('ul.groups', { 'data-key': 'busy' }, revisionViews(busy.slice(0, limit))),
       Math.max(quiet.length, busy.length) > limit && el('p.more', { 'data-key': 'more' }, el('button', { type: 'button', onclick: () => { pages++; draw() } }, 'Show more')),
       found && footer(found, prefix),
     )

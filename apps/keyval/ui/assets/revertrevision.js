@@ -32,9 +32,12 @@ export function revertRevision(revision, prefix, done) {
         keys = all.filter((d) => !d.before?.lease && !d.after?.lease)
         const deleted = keys.filter((d) => !d.before).length
         const later = (await Promise.all(keys.map((d) => laterChange(d, revision, closed)))).filter(Boolean)
-        show(preview, later.length > 0 && el('div.notice.bad', { role: 'alert' }, el('strong', null, 'These keys have changed again, so nothing can be reverted:'),
-          el('ul', null, later.slice(0, shownKeys))),
-        ...planView({ written: keys.length - deleted, deleted, skipped: all.length - keys.length, differences: all.slice(0, shownKeys) }))
+        if (later.length > 0) {
+          show(preview, el('div.notice.bad', { role: 'alert' }, el('strong', null, 'These keys have changed again, so nothing can be reverted:'),
+            el('ul', null, later.slice(0, shownKeys))))
+        } else {
+          show(preview, ...planView({ written: keys.length - deleted, deleted, skipped: all.length - keys.length, differences: all.slice(0, shownKeys) }))
+        }
         allow(keys.length > 0 && later.length === 0)
       } catch (err) {
         show(preview, el('p.notice.bad', { role: 'alert' }, `${sentence(messageOf(err))}.`))
@@ -65,7 +68,7 @@ export function revertRevision(revision, prefix, done) {
  * @returns {Promise<Difference[]>}
  */
 async function changesOf(revision, prefix, signal) {
-  const tooOld = new Error(`this revision has left the recent history: run keyval revert -change r${revision}, which can look further back`)
+  const tooOld = new Error(`this revision has left the recent history: run keyval revert -change r${revision}${prefix && ' with your prefix as -prefix'}, which can look further back`)
   const settings = await call('/settings', { signal })
   const all = []
   let bytes = 0
