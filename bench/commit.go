@@ -68,6 +68,9 @@ func Run(b *testing.B, plugs app.Plugs) {
 	}
 }
 
+// maxIterations is the N at which package testing ends a benchmark that takes no time.
+const maxIterations = 1e9
+
 func (t *trial) reportMetrics(b *testing.B) {
 	b.Helper()
 	switch {
@@ -76,8 +79,11 @@ func (t *trial) reportMetrics(b *testing.B) {
 	case t.failed:
 		b.Fatal(t.err)
 	}
-	b.N = len(t.writes.latencies) //nolint:staticcheck // it is only printed: the row has been measured
-	b.ReportMetric(0, "ns/op")    // it is 1 / writes/s
+	// Package testing predicts the next N from this one, so only its last call may have another.
+	if d, _ := benchtime(); b.N >= maxIterations || b.Elapsed() >= d {
+		b.N = len(t.writes.latencies) //nolint:staticcheck // it is only printed: the row has been measured
+	}
+	b.ReportMetric(0, "ns/op") // it is 1 / writes/s
 	b.ReportMetric(microseconds(t.p50), "p50-µs")
 	b.ReportMetric(microseconds(t.p99), "p99-µs")
 	b.ReportMetric(t.perSecond, "writes/s")
