@@ -167,6 +167,9 @@ func (c *Client) checkLacksOnlyLeased(ctx context.Context, r Range, at, reverted
 	if errors.Is(err, ErrHistoryIncomplete) {
 		return errUnknownKeys(reverted)
 	}
+	if refused, ok := errors.AsType[*Error](err); ok && refused.Status == http.StatusInsufficientStorage {
+		return nil // it has found all keys, and only some of them are to be written
+	}
 	return err
 }
 
