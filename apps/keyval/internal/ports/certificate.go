@@ -382,7 +382,7 @@ func isRefusal(addr string, err error) bool {
 func permanentError(addr string, err error) error {
 	switch {
 	case errors.Is(err, pinned.ErrOtherAuthority):
-		return fmt.Errorf("refusing to send the join token to %s: %w", addr, pinned.ErrOtherAuthority)
+		return fmt.Errorf("refusing to send the join token to %s: %w; if the cluster has run keyval cert rotate since, create a new token with keyval token join", addr, pinned.ErrOtherAuthority)
 	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
 		return fmt.Errorf("%s does not serve HTTPS: its cluster is not secured, or this is not a node's HTTP address", addr)
 	}
