@@ -3,6 +3,7 @@ package recipes_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"strings"
 	"testing"
@@ -117,8 +118,8 @@ func TestLeavingRegisterDeletesKey(t *testing.T) {
 				t.Error("the key outlives a panic")
 			}
 		}()
-		for range recipes.Register(t.Context(), c, "k", nil, time.Hour) {
-			panic("in the loop")
+		for _, err := range recipes.Register(t.Context(), c, "k", nil, time.Hour) {
+			panic(fmt.Sprint("in the loop: ", err))
 		}
 	})
 }
