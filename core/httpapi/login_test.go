@@ -111,7 +111,7 @@ func TestTokenCannotOutlastItsCreator(t *testing.T) {
 	} {
 		for _, at := range []*httptest.Server{s.atLeader, s.elsewhere} {
 			resp, body := askAs(t, at, "POST", c.path, c.by, c.body)
-			if resp.StatusCode != c.status || c.status == 403 && !strings.Contains(body, "keyval token add -user") {
+			if resp.StatusCode != c.status || c.status == 403 && !strings.Contains(body, "ask for a shorter ttl") {
 				t.Errorf("%s: got %d %s, want %d", name, resp.StatusCode, body, c.status)
 			}
 		}

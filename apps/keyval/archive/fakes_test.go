@@ -110,6 +110,12 @@ func (c *fakeCluster) write(n int, pause time.Duration) {
 	synctest.Wait()
 }
 
+// backups returns how many bases the cluster has written.
+func (c *fakeCluster) backups() (n int) {
+	c.with(func() { n = c.bases })
+	return n
+}
+
 func (c *fakeCluster) Log(ctx context.Context, after uint64) (api.Log, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -118,9 +118,9 @@ func TestPruningWaitsUntilLossIsAccepted(t *testing.T) {
 				_, err := s.open().Verify(t.Context(), "", false)
 				wantError(t, err, "histories that differ.*-timeline.*"+timeline)
 				c.newBase()
-				backups := c.bases
-				if c.write(12, 15*time.Minute); c.bases != backups {
-					t.Errorf("the surveys took %d more backups, want none", c.bases-backups)
+				backups := c.backups()
+				if c.write(12, 15*time.Minute); c.backups() != backups {
+					t.Errorf("the surveys took %d more backups, want none", c.backups()-backups)
 				}
 				must(0, stop())
 				c.write(1, time.Second)
@@ -305,9 +305,9 @@ func TestOwnHistoryRaisesNoAlarm(t *testing.T) {
 				c.compact()
 				start(t, c, s, Options{})
 				wantLacking(t, c, s, "")
-				backups := c.bases
-				if c.write(3, surveyEvery); c.bases != backups {
-					t.Errorf("the surveys took %d more backups, want none", c.bases-backups)
+				backups := c.backups()
+				if c.write(3, surveyEvery); c.backups() != backups {
+					t.Errorf("the surveys took %d more backups, want none", c.backups()-backups)
 				}
 			})
 		})

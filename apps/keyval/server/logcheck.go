@@ -68,7 +68,7 @@ func (s *server) isVolatile(dir *datadir.Dir) bool {
 	return store.Close() == nil && n == 0 && (err == nil || err.Error() == "not found") // as hashicorp/raft recognizes a missing key
 }
 
-// awaitLeader keeps a member without any state as it is until a leader can admit it anew. Its log may be on a
+// awaitLeader leaves a member without any state unchanged until a leader can admit it anew. Its log may be on a
 // disk that is not mounted yet, and be needed for a quorum.
 func (s *server) awaitLeader(ctx context.Context, addrs []string) error {
 	lost := logcheck.Lost(s.id.dir, s.cfg.Dir)
