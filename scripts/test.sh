@@ -13,7 +13,11 @@ set -uf
 if [ "$1" != events ]; then
 	exec bin/tools/test/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile "bin/test-$1.json" --raw-command -- sh "$0" events "$@"
 fi
-level=$2 patterns=$3 go=${GO:-go}
+level=$2 patterns='' go=${GO:-go}
+for p in $3; do # a directory needs no ./
+	[ "$p" != "${p#[./]}" ] || [ ! -d "${p%/...}" ] || p=./$p
+	patterns="${patterns:+$patterns }$p"
+done
 shift 3
 
 # These packages run without the race detector, which would take seven times as long. Their tests
