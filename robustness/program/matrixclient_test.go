@@ -424,13 +424,15 @@ func etcdJSONError(body []byte) error {
 	}
 	var e struct {
 		details
-		Error *details
+		Error json.RawMessage // the details in a stream, and otherwise the message again
 	}
 	if err := json.Unmarshal(body, &e); err != nil {
 		return fmt.Errorf("%w in %.300s", err, body)
 	}
-	if e.Error != nil {
-		e.details = *e.Error
+	if bytes.HasPrefix(e.Error, []byte("{")) {
+		if err := json.Unmarshal(e.Error, &e.details); err != nil {
+			return fmt.Errorf("%w in %.300s", err, body)
+		}
 	}
 	return etcdVerdict(e.Code, e.Message)
 }
