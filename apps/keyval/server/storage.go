@@ -78,7 +78,14 @@ func (s *server) checkExtensions(dir *datadir.Dir) error {
 	if name == s.cfg.LogStore.Name {
 		arg = s.cfg.LogStore.Arg
 	}
-	if storecheck.DropsExtensions(dir.Path(), open, arg) {
+	watched := func(dir string, o logstore.Options) (logstore.Store, error) {
+		store, err := open(dir, o)
+		if err == nil && s.cfg.StallTimeout > 0 {
+			store, _ = stall.Wrap(store, s.cfg.StallTimeout, s.failHung)
+		}
+		return store, err
+	}
+	if storecheck.DropsExtensions(dir.Path(), watched, arg) {
 		return fmt.Errorf("log store %q does not keep the Extensions of entries, where the guard stores their checksums: make the store save every field of raft.Log, or start with -log-guard=off", name)
 	}
 	return nil
