@@ -50,12 +50,14 @@ old-packages:
 systemd-check: test-packages old-packages ## run all tests under systemd, with the runbooks and an upgrade from the last release: TESTFLAGS='-run Recovery'
 	$(SYSTEMD_TESTS) -old-packages "$$CLONE/$(OLD_PACKAGES)" -run '^Test(Package|PackageUpgrade|Compose|Operations|Recovery)$$' $(TESTFLAGS)
 
+PACKAGES := dist/packages
+
 publish: ## build and publish a release's packages, images and chart: VERSION=v0.2.0 REGISTRY=registry.example/team
 	@[ -n '$(REGISTRY)' ] && echo '$(VERSION)' | grep -v dirty | grep -qxE 'v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' || \
 		{ echo 'usage: make publish VERSION=v0.2.0 REGISTRY=registry.example/team' >&2; exit 2; }
 	$(MAKE) package
 	$(MAKE) chart IMAGE='$(REGISTRY)/keyval'
-	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' dist/packages
+	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
 
 chart: ## add the Helm chart to dist/packages, after make package: IMAGE=registry.example/keyval
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' -chart '$(or $(IMAGE),keyval)'
