@@ -48,7 +48,7 @@ func BenchmarkBadStores(b *testing.B) {
 func TestBadStoresAreNotApproved(t *testing.T) {
 	for entryPoint, pattern := range map[string]string{"Run": "BadStores//nodes=3//local", "RunSteady": "BadStores//nodes=3"} {
 		t.Run(entryPoint, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^$", "-test.bench="+pattern, "-test.short", "-test.benchtime=5x", "-steady.duration=100ms")
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^$", "-test.bench="+pattern, "-test.short", "-test.benchtime=5x", "-steady.duration=100ms", "-steady.value=128")
 			cmd.Env = append(os.Environ(), entryPointEnv+"="+entryPoint)
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
