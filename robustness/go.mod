@@ -7,14 +7,14 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/coder/websocket v1.8.16
 	github.com/dustin/go-humanize v1.1.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104025149-17d19e588425
-	github.com/forkbikash/keyval/client v0.0.0-20270104025149-17d19e588425
-	github.com/forkbikash/keyval/core v0.0.0-20270103173101-667ae3b9eca9
-	github.com/forkbikash/keyval/logstore v0.0.0-20270103013427-1df424ffe4d1
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270103013427-1df424ffe4d1
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270102133134-2785b97db7f6
-	github.com/forkbikash/keyval/storage v0.0.0-20270103053207-d0fa82703885
-	github.com/forkbikash/keyval/transport v0.0.0-20270103015833-9d3740645fb3
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/client v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/core v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/logstore v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/storage v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/transport v0.0.0-20270104110056-583806e6d49b
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.20.3
