@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270104110056-583806e6d49b
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104110056-583806e6d49b
 	github.com/forkbikash/keyval/storage v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/transport v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/transport v0.0.0-20270104112155-d569601aba74
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/transport v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/transport v0.0.0-20270104112155-d569601aba74
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
