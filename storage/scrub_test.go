@@ -60,11 +60,16 @@ func TestScrub(t *testing.T) {
 			s, m, err := wrapped.Open(d.open, dir, logstore.Options{}, wrapped.Options{StallTimeout: time.Hour, Shadow: candidate})
 			check(err)
 			t.Cleanup(func() { check(s.Close()) })
+			// The secret is looked for before its deletion, since any later write may reuse its space.
+			store := func(secret string, logs []*raft.Log) {
+				t.Helper()
+				check(s.StoreLogs(logs))
+				if len(filesWith(t, dir, secret)) == 0 {
+					t.Error("the files do not hold the secret in plain text")
+				}
+			}
 			scrub := func(secret string) {
 				t.Helper()
-				if len(filesWith(t, dir, secret)) == 0 {
-					t.Error("the files do not hold the secret before Scrub")
-				}
 				running, err := m.Shadow.Scrub(t.Context())
 				check(err, s.(logstore.Scrubber).Scrub())
 				if found := append(filesWith(t, dir, secret), filesWith(t, beside, secret)...); len(found) > 0 || !running {
@@ -72,10 +77,12 @@ func TestScrub(t *testing.T) {
 				}
 			}
 			check(s.(logstore.Scrubber).Scrub(), s.SetUint64([]byte("CurrentTerm"), 7))
-			check(s.StoreLogs(append(batch(1, 200, head), batch(201, 205, "")...)), s.DeleteRange(1, 200))
+			store(head, append(batch(1, 200, head), batch(201, 205, "")...))
+			check(s.DeleteRange(1, 200))
 			scrub(head)
 
-			check(s.StoreLogs(append(batch(206, 210, ""), batch(211, 400, tail)...)), s.DeleteRange(211, 400))
+			store(tail, append(batch(206, 210, ""), batch(211, 400, tail)...))
+			check(s.DeleteRange(211, 400))
 			appended := make(chan error)
 			go func() {
 				var err error
