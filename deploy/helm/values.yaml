@@ -1,4 +1,4 @@
-# The manual is at https://github.com/forkbikash/keyval/blob/main/docs/helm.md.
+# The manual is at https://github.com/forkbikash/keyval/blob/main/docs/reference/kubernetes.md#the-helm-chart.
 
 image:
   repository: keyval

@@ -26,7 +26,7 @@ import (
 )
 
 // notWalked are pages whose commands need packages, Kubernetes, a browser or minutes.
-var notWalked = []string{"CONTRIBUTING.md", "docs/helm.md", "docs/install.md", "docs/kubernetes.md", "docs/learn.md", "docs/performance.md"}
+var notWalked = []string{"CONTRIBUTING.md", "docs/install.md", "docs/kubernetes.md", "docs/learn.md", "docs/performance.md", "docs/reference/kubernetes.md"}
 
 // walked returns the pages whose commands are run.
 func walked(t *testing.T) []string {

@@ -198,11 +198,11 @@ func TestChartAppliesValues(t *testing.T) {
 	}
 }
 
-// renderGuide renders the values below a heading of docs/helm.md, with the archive.
+// renderGuide renders the values below a heading of the manual, with the archive.
 func renderGuide(t *testing.T, heading string) *manifests {
 	t.Helper()
 	values := filepath.Join(t.TempDir(), "values.yaml")
-	if err := os.WriteFile(values, []byte(codeBlocks(t, "helm.md", heading, "yaml")[0]), 0o600); err != nil {
+	if err := os.WriteFile(values, []byte(codeBlocks(t, heading, "yaml")[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return decode(t, render(t, "keyval", "--set existingSecret=join,archive.enabled=true -f "+values))

@@ -12,25 +12,24 @@ import (
 	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// The commands in docs/helm.md lose no acknowledged write. No duration is shortened.
+// The manual's commands for Helm lose no acknowledged write. No duration is shortened.
 func TestControllersRunChart(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 1, dns: 1})
-	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
-	values := helm.block("Install", "yaml")
+	values := r.block("Install with Helm", "yaml")
 	r.save("values.yaml", values)
-	helm.follow("Install")
+	r.follow("Install with Helm")
 	r.follow("Log in")
 	r.c.trust()
 	w := r.c.startWriting()
 
 	r.createArchiveSecrets()
-	values += helm.block("Back up continuously", "yaml")
+	values += r.block("Back up continuously with Helm", "yaml")
 	r.save("values.yaml", values)
-	helm.follow("Back up continuously")
+	r.follow("Back up continuously with Helm")
 
 	values = strings.Replace(values, "VERSION", "NEXT", 1)
 	r.save("values.yaml", values)
-	helm.follow("Upgrade")
+	r.follow("Upgrade with Helm")
 	if images := r.must("kubectl get pods -o jsonpath={..image}"); strings.Count(images, ":NEXT") != 4 {
 		t.Errorf("got the images %s, want the new one in three nodes and the archiver", images)
 	}
@@ -40,24 +39,24 @@ func TestControllersRunChart(t *testing.T) {
 	for _, step := range []struct {
 		heading string
 		nodes   int
-	}{{"Scale up", 5}, {"Scale down", 3}} {
+	}{{"Scale up with Helm", 5}, {"Scale down with Helm", 3}} {
 		first := r.c.running()[0]
-		r.save("values.yaml", values+helm.block(step.heading, "yaml"))
-		helm.follow(step.heading)
+		r.save("values.yaml", values+r.block(step.heading, "yaml"))
+		r.follow(step.heading)
 		w.awaitSame(step.heading)
 		if pods := r.c.running(); len(pods) != step.nodes || pods[0] != first {
 			t.Fatalf("%s: got %d nodes, want %d without a restart", step.heading, len(pods), step.nodes)
 		}
 		r.mustFail(fmt.Sprint(setReplicas, step.nodes-2), fmt.Sprintf("keyval-%d, which is still a member", step.nodes-2))
 	}
-	helm.follow("Uninstall")
+	r.follow("Uninstall the chart")
 	w.awaitSame("Uninstall")
 	w.check()
 	r.verifyArchive()
 
-	r.must(helm.block("Uninstall", "bash") + "kubectl delete pvc data-keyval-0")
+	r.must(r.block("Uninstall the chart", "bash") + "kubectl delete pvc data-keyval-0")
 	r.mustFail(setReplicas+"1", "beside the data in the claim data-keyval-1")
-	r.must(helm.block("Uninstall", "text"))
+	r.must(r.block("Uninstall the chart", "text"))
 	if left := r.must("kubectl get pvc -o name"); left != "" {
 		t.Errorf("got the claims %s, want none", left)
 	}
@@ -87,7 +86,6 @@ func TestControllersRunChartWithOtherValues(t *testing.T) {
 // helm upgrade stops no pod while another is pending, and the guide shows a way out.
 func TestControllersUpgradeWithPendingPod(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 2, dns: 10})
-	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
 	const upgrade, values = "helm upgrade keyval keyval/deploy/helm -f values.yaml", "secure: false\n"
 	r.save("values.yaml", values)
 	r.must("kubectl config set-context --current --namespace=keyval && " + upgrade + " --install --create-namespace --wait")
@@ -106,7 +104,7 @@ func TestControllersUpgradeWithPendingPod(t *testing.T) {
 		t.Fatalf("got the pods %s, want %s", after, before)
 	}
 	r.must("kubectl uncordon " + machine)
-	helm.follow("Upgrade while a pod is down")
+	r.follow("Upgrade while a pod is down")
 	if got := r.must("kubectl get pods -l a=b -o name"); strings.Count(got, "pod/") != 3 {
 		t.Errorf("got the upgraded pods %s, want three", got)
 	}
@@ -143,22 +141,21 @@ func TestControllersKeepLastCopies(t *testing.T) {
 
 func TestControllersMoveToChart(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 2, dns: 10})
-	helm := &reader{c: r.c, dir: r.dir, plane: r.plane, page: "helm.md"}
 	r.save("kustomization.yaml", r.block("Install", "yaml"))
-	r.save("values.yaml", helm.block("Install", "yaml"))
+	r.save("values.yaml", r.block("Install with Helm", "yaml"))
 	r.follow("Install")
 	r.follow("Log in")
 	r.c.trust()
 	w := r.c.startWriting()
 	r.mustFail("helm install keyval keyval/deploy/helm -f values.yaml --take-ownership", "not from this chart")
 	for value, want := range map[string]string{"quota: 4GiB": "raise the limit", "podMonitor: {enabled: true}": "ensure CRDs are installed"} {
-		r.save("values.yaml", helm.block("Install", "yaml")+value+"\n")
-		r.mustFail(helm.block("Move from the manifests", "bash"), want)
+		r.save("values.yaml", r.block("Install with Helm", "yaml")+value+"\n")
+		r.mustFail(r.block("Move from the manifests", "bash"), want)
 		r.must("kubectl get statefulset/keyval")
 	}
-	r.save("values.yaml", helm.block("Install", "yaml"))
-	helm.follow("Move from the manifests")
-	helm.follow("Move from the manifests") // as after an interruption
+	r.save("values.yaml", r.block("Install with Helm", "yaml"))
+	r.follow("Move from the manifests")
+	r.follow("Move from the manifests") // as after an interruption
 	w.awaitSame("the move")
 	w.check()
 	r.follow("Back up")
@@ -231,8 +228,8 @@ func (r *reader) awaitDNS() { time.Sleep(r.c.names.ttl) }
 // checkUpgradeNeedsAllPods tries each documented upgrade while a pod is pending.
 func (r *reader) checkUpgradeNeedsAllPods() {
 	r.must("kubectl cordon " + machine + " && kubectl delete pod keyval-1")
-	for _, page := range []*reader{r, {c: r.c, page: "helm.md"}} {
-		for _, script := range page.blocks("Upgrade", "bash") {
+	for _, heading := range []string{"Upgrade", "Upgrade with Helm"} {
+		for _, script := range r.blocks(heading, "bash") {
 			// The trace shows which commands ran.
 			err := r.run("set -x\n" + strings.ReplaceAll(script, "--timeout=30s", "--timeout=1s"))
 			if err == nil || strings.Count(err.Error(), "+ ") != 1 {

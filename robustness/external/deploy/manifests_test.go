@@ -101,20 +101,27 @@ func (m *manifests) place(what string) any {
 	return nil
 }
 
-// codeBlocks returns the code in a language below a heading of the manual.
-func codeBlocks(t *testing.T, page, heading, language string) (all []string) {
+// codeBlocks returns the code in a language between a heading and the next, in the guide or its reference.
+func codeBlocks(t *testing.T, heading, language string) (all []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
+	var text []byte
+	for _, page := range []string{"kubernetes.md", "reference/kubernetes.md"} {
+		more, err := os.ReadFile("../../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, more...)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	parts := strings.Split(string(text), "## "+heading+"\n")
+	if len(parts) != 2 {
+		t.Fatalf("got %d headings %q, want one", len(parts)-1, heading)
+	}
+	section, _, _ := strings.Cut(parts[1], "\n##")
 	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		all = append(all, m[1])
 	}
 	if all == nil {
-		t.Fatalf("%s has no %s under %q", page, language, heading)
+		t.Fatalf("the manual has no %s under %q", language, heading)
 	}
 	return all
 }
@@ -122,7 +129,7 @@ func codeBlocks(t *testing.T, page, heading, language string) (all []string) {
 // repairPod returns the manual's repair.yaml.
 func repairPod(t *testing.T) (pod corev1.Pod) {
 	t.Helper()
-	if err := yaml.UnmarshalStrict([]byte(codeBlocks(t, "kubernetes.md", "Rejoin a node", "yaml")[0]), &pod); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(codeBlocks(t, "Rejoin a node", "yaml")[0]), &pod); err != nil {
 		t.Fatal(err)
 	}
 	return pod
@@ -192,10 +199,10 @@ func TestStoppingNodeOutlastsDNSCaches(t *testing.T) {
 // Kubernetes begins a rollout even if a pod is down.
 func TestUpgradesCheckAllMembersFirst(t *testing.T) {
 	const check = "kubectl rollout status statefulset/keyval --timeout=30s &&\n  kubectl exec keyval-0 -- keyval status -all &&\n"
-	for _, page := range []string{"kubernetes.md", "helm.md"} {
-		for _, script := range codeBlocks(t, page, "Upgrade", "bash") {
+	for _, heading := range []string{"Upgrade", "Upgrade with Helm"} {
+		for _, script := range codeBlocks(t, heading, "bash") {
 			if !strings.HasPrefix(script, check) {
-				t.Errorf("%s: got\n%swant it to begin with\n%s", page, script, check)
+				t.Errorf("%s: got\n%swant it to begin with\n%s", heading, script, check)
 			}
 		}
 	}

@@ -3,7 +3,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,12 +19,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// A reader follows a page of the manual. Without a control plane, it has a kubectl that implements only
-// what docs/kubernetes.md needs.
+// A reader follows docs/kubernetes.md and its reference. Without a control plane, it has a kubectl that
+// implements only what the manifests' commands need.
 type reader struct {
 	c      *cluster
 	plane  *controlPlane
-	page   string // kubernetes.md if empty
 	dir    string // where the files are
 	backup batchv1.CronJob
 	doomed []string          // claims to delete with their pods
@@ -38,7 +36,7 @@ type reader struct {
 
 func (r *reader) blocks(heading, language string) []string {
 	r.c.t.Helper()
-	return codeBlocks(r.c.t, cmp.Or(r.page, "kubernetes.md"), heading, language)
+	return codeBlocks(r.c.t, heading, language)
 }
 
 func (r *reader) block(heading, language string) string { return r.blocks(heading, language)[0] }
