@@ -1,5 +1,5 @@
-// Command keyval-sqlite is keyval, with every flag and command that it has, and one log
-// store more: sqlitestore, by the name sqlite.
+// Command keyval-sqlite is keyval with all its flags and commands, plus one more log
+// store: sqlitestore, registered as "sqlite".
 package main
 
 import (

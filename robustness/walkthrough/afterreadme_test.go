@@ -23,7 +23,7 @@ var (
 // other guides have left their data behind.
 func TestGuidesWorkAfterREADME(t *testing.T) {
 	t.Parallel()
-	const readme, ending = "README.md", "## Stop, resume or start over"
+	const readme, ending = "README.md", "## Clean up"
 	s := newSession(t)
 	tour, _, _ := strings.Cut(read(t, readme), ending)
 	s.follow(readme, tour)
@@ -56,7 +56,7 @@ func TestGuidesWorkAfterREADME(t *testing.T) {
 	s.await("", "keyval put -timeout 2s user4 bane 2>&1 | grep 'keyval doctor names'")
 	s.do("", "keyval -id node2 -haddr localhost:11002 -raddr localhost:12002 -join :11000 ~/node2")
 	s.awaitOutput(alone, "node0 has a leader now")
-	s.do("", "keyval get -timeout 60s user3", "alfred")
+	s.do("", "keyval get -timeout 60s user1", "batman")
 
 	s.follow(readme, section(t, readme, ending))
 	s.follow(readme, section(t, readme, "## Quick start"))

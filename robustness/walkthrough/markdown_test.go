@@ -34,9 +34,15 @@ func read(t *testing.T, name string) string {
 }
 
 // manual returns the names of all pages, relative to the root.
-func manual(t *testing.T) (names []string) {
+func manual(t *testing.T) []string {
 	t.Helper()
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/reference/*.md", "docs/reference/*/*.md"} {
+	return markdown(t, "*.md", "docs/*.md", "docs/reference/*.md", "docs/reference/*/*.md")
+}
+
+// markdown returns the names of the files that match the patterns.
+func markdown(t *testing.T, patterns ...string) (names []string) {
+	t.Helper()
+	for _, pattern := range patterns {
 		found, err := fs.Glob(os.DirFS(root(t)), pattern)
 		if err != nil {
 			t.Fatal(err)

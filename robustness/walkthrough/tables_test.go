@@ -41,22 +41,23 @@ func TestBackendsAreDocumented(t *testing.T) {
 	}
 }
 
-// The program that the README shows is the one that is compiled and run.
-func TestOwnStore(t *testing.T) {
-	_, want, _ := strings.Cut(read(t, "apps/keyval/walkthrough/ownstore/main.go"), "\npackage main\n")
+// The Go code in the README is part of programs that are compiled.
+func TestREADMEShowsCompiledCode(t *testing.T) {
 	all, err := fences(read(t, "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range all {
-		if f.language == "go" {
-			if got := strings.Join(f.lines, "\n") + "\n"; got != "package main\n"+want {
-				t.Errorf("the README shows\n%s\nand ownstore is\n%s", got, want)
-			}
-			return
+	all = slices.DeleteFunc(all, func(f fence) bool { return f.language != "go" })
+	sources := []string{"examples/custom-backend/main.go", "client/example_readme_test.go"}
+	if len(all) != len(sources) {
+		t.Fatalf("the README has %d blocks of Go, want one from each of %v", len(all), sources)
+	}
+	unindent := strings.NewReplacer("\t", "").Replace
+	for i, f := range all {
+		if !strings.Contains(unindent(read(t, sources[i])), unindent(strings.Join(f.lines, "\n"))) {
+			t.Errorf("README.md:%d: %s does not have this code", f.line, sources[i])
 		}
 	}
-	t.Error("the README shows no Go program")
 }
 
 // A command outside of a bash block would not be run.
@@ -92,7 +93,7 @@ func TestCommandsAreInBashBlocks(t *testing.T) {
 // Links within the repository lead somewhere.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	for _, name := range manual(t) {
+	for _, name := range markdown(t, "*.md", "*/*.md", "docs/*/*.md", "docs/*/*/*.md") {
 		for _, m := range link.FindAllStringSubmatch(read(t, name), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -110,6 +111,20 @@ func TestLinks(t *testing.T) {
 			if anchor != "" && !slices.Contains(anchors(read(t, file)), anchor) {
 				t.Errorf("%s links to %s, and no heading is so called", name, m[1])
 			}
+		}
+	}
+}
+
+// Released programs, alerts and packages name these pages and headings.
+func TestReleasedAddressesRemain(t *testing.T) {
+	for _, address := range []string{
+		"alerts.md", "api.md", "archive.md", "backups.md", "config-files.md", "custom-backends.md", "etcd.md",
+		"helm.md#move-from-the-manifests", "kubernetes.md#secure-an-open-cluster", "metrics.md", "production.md",
+		"recovery.md", "web.md", "reference/api.md", "reference/doctor.md", "reference/errors.md",
+	} {
+		page, anchor, _ := strings.Cut(address, "#")
+		if text := read(t, "docs/"+page); anchor != "" && !slices.Contains(anchors(text), anchor) {
+			t.Errorf("docs/%s has no heading %s", page, anchor)
 		}
 	}
 }

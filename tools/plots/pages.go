@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -35,11 +34,16 @@ func (p published) pages(root string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts := map[string]map[string]string{
-		"README.md":                        {"commit.txt": p.commit.summary(), "kubernetes": p.kubernetesSummary(), "failover": failoverSummary(p.files["failover.txt"])},
-		filepath.Join("docs", performance): {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails},
+	headline, err := p.headline()
+	if err != nil {
+		return nil, err
 	}
-	sources := map[string][]*results{filepath.Join("docs", performance): {p.files["commit.txt"], p.files[steadyFile]}}
+	details := filepath.Join("docs", measurements)
+	parts := map[string]map[string]string{
+		"README.md": {"commit.txt": p.commit.summary(), "headline": headline},
+		details:     {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails},
+	}
+	sources := []*results{p.files["commit.txt"], p.files[steadyFile]}
 	for _, t := range tables {
 		text, err := t.text(p.files[t.from])
 		if err != nil {
@@ -49,11 +53,9 @@ func (p published) pages(root string) (map[string]string, error) {
 		if parts[page] == nil {
 			parts[page] = make(map[string]string)
 		}
-		parts[page][t.from], sources[page] = text, append(sources[page], p.files[t.from])
+		parts[page][t.from], sources = text, append(sources, p.files[t.from])
 	}
-	for page, all := range sources {
-		parts[page]["measured"] = conditions(all)
-	}
+	parts[details]["measured"] = conditions(sources)
 	texts := make(map[string]string)
 	for page := range parts {
 		name := filepath.Join(root, page)
@@ -66,48 +68,32 @@ func (p published) pages(root string) (map[string]string, error) {
 	return texts, nil
 }
 
-// kubernetesSummary returns the README's paragraph on Kubernetes. It has ratios of medians: one with
-// TLS and one without, if both were measured.
-func (p published) kubernetesSummary() string {
-	plane, nodes := p.files["kubernetes.txt"], p.files["kubernetes-nodes.txt"]
-	ratios := func(unit string) string {
-		var all []float64
-		for _, tls := range plane.values(selection{what: "Rollout"}, "tls") {
-			of := func(store string) sample {
-				return plane.sample(selection{"Rollout", "tls=" + tls + " store=" + store}, unit)
-			}
-			all = append(all, of("keyval").median()/of("etcd").median())
-		}
-		ends := []string{fmt.Sprintf("%.2f", slices.Min(all)), fmt.Sprintf("%.2f", slices.Max(all))}
-		return strings.Join(slices.Compact(ends), " to ")
-	}
-	largest := func(store string) string {
-		return number(nodes.sample(selection{"Nodes", "store=" + store}, "nodes").median())
-	}
-	return fmt.Sprintf("With a real control plane on our machine, it used %s times etcd's CPU and %s times its memory. "+
-		"With a simulated API server, it kept up with the requests of %s nodes, and etcd with those of %s.\n",
-		ratios("CPU-s"), ratios("peak-MB"), largest("keyval"), largest("etcd"))
-}
-
-// failoverSummary returns the README's table of failovers, with the medians of the rounds.
-func failoverSummary(f *results) string {
-	text := "| time without writes, and failed calls | etcd | keyval |\n|---|---:|---:|\n"
-	for _, r := range []row{
-		{label: "the leader crashes", selection: failover("crash", 3, 0)},
-		{label: "the leader freezes, or its machine dies", selection: failover("freeze", 3, 0)},
-		{label: "rolling restart", selection: failover("rolling-restart", 3, 0)},
+// headline returns the README's comparison with etcd, with the medians of the rounds.
+func (p published) headline() (string, error) {
+	text := "| | etcd | keyval |\n|---|---:|---:|\n"
+	for _, h := range []struct {
+		from    string
+		columns []column
+		row
+	}{
+		{"peers.txt", peers[:2], row{"writes per second from 256 clients, with keyval's HTTP API", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"}},
+		{"etcd.txt", etcdPeers, row{"writes per second from 64 clients, with etcd's API on both", selection{"Peers", "op=benchmark-put clients=64"}, "writes/s"}},
+		{"failover.txt", stores, row{"pause in writes when the leader crashes, ms", failover("crash", 3, 0), "gap-ms"}},
+		{"failover.txt", stores, row{"pause in writes when the leader freezes, ms", failover("freeze", 3, 0), "gap-ms"}},
+		{"kubernetes.txt", stores, row{"CPU time while Kubernetes starts 600 pods, with TLS, s", selection{"Rollout", "tls=true"}, "CPU-s"}},
+		{"kubernetes.txt", stores, row{"memory of a node meanwhile, MB", selection{"Rollout", "tls=true"}, "peak-MB"}},
 	} {
-		text += "| " + r.label + " |"
-		for _, c := range stores {
-			s := selection{r.what, r.parts + " " + c.parts}
-			if gaps := f.sample(s, "gap-ms"); len(gaps) > 0 {
-				text += fmt.Sprintf(" %s ms, %s failed", shortNumber(gaps.median()), shortNumber(f.sample(s, "failed-calls").median()))
+		text += "| " + h.label + " |"
+		for _, c := range h.columns {
+			s := p.files[h.from].sample(selection{h.what, h.parts + " " + c.parts}, h.unit)
+			if len(s) == 0 {
+				return "", fmt.Errorf("%s lacks the result %q for %s", h.from, h.label, c.head)
 			}
-			text += " |"
+			text += " " + shortNumber(s.median()) + " |"
 		}
 		text += "\n"
 	}
-	return text
+	return text, nil
 }
 
 // shortNumber is like number, without zeros at the end of a fraction.

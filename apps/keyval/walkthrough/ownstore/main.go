@@ -1,4 +1,4 @@
-// Command ownstore is keyval with one log store more, as README.md shows it.
+// Command ownstore is keyval with one more log store, for the tests of the manual.
 package main
 
 import (
