@@ -7,6 +7,11 @@ CUTS    ?= 1000
 FIGURES ?=
 WITH_FIGURES = KEYVAL_FIGURES=$(if $(FIGURES),"$(if $(filter /%,$(firstword $(FIGURES))),,$$CLONE/)$(FIGURES)")
 
+# The published totals name the commits that they tested.
+certify corruption etcd-checker: note-commit
+note-commit:
+	@[ -z '$(FIGURES)' ] || git describe --always --dirty --exclude '*' >>'$(FIGURES).commits'
+
 # Cuts the power at CUTS points for every durable log store, with and without the guard, and
 # flips as many bits under the guarded ones. Needs Linux with FUSE. Then the tests that normally
 # use one log store run with each of them.

@@ -18,6 +18,24 @@ run() {
 	[ "$DRY_RUN" = 1 ] || "$@"
 }
 
+# format prints the format version of a commit.
+format() {
+	git show "$1:core/command/version.go" 2>/dev/null | sed -n 's/^const Version = //p'
+}
+
+# check_evidence fails unless all published runs of one kind tested the format of this release.
+check_evidence() { # KIND NAME
+	commits=$(grep "\"$1\":{\"clusters\":[1-9]" docs/reliability.jsonl | sed -n 's/.*"commits":\[\([^]]*\)].*/\1/p' | tr '",' '  ')
+	remedy='see "Publishing the long runs" in CONTRIBUTING.md'
+	[ -n "$commits" ] || fail "docs/reliability.jsonl has no $2: $remedy"
+	for commit in $commits; do
+		tested=$(format "$commit")
+		[ -n "$tested" ] || fail "the published $2 tested $commit, which is not a commit of this clone: $remedy"
+		[ "$tested" = "$(format HEAD)" ] ||
+			fail "the published $2 tested $commit with format $tested, but this release has format $(format HEAD): $remedy"
+	done
+}
+
 [ -n "${VERSION-}" ] || {
 	VERSION=vX.Y.Z DRY_RUN=1
 	echo "pass a version to check it: make release VERSION=v0.2.0"
@@ -32,6 +50,8 @@ if [ "$VERSION" != vX.Y.Z ]; then
 	[ -z "$(git tag --list "*/$VERSION")" ] || fail "there are tags of $VERSION already"
 	grep -qF "## [${VERSION#v}]" CHANGELOG.md || fail "CHANGELOG.md has no section [${VERSION#v}]"
 	[ -z "$(git status --porcelain)" ] || fail "commit or remove what git status shows"
+	check_evidence real soak
+	check_evidence virtual simulation
 fi
 
 # One commit is enough, since no go.sum names our own modules.

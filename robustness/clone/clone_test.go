@@ -1,6 +1,6 @@
 //go:build long && unix
 
-// Package clone tests the README's commands in a copy of the repository.
+// Package clone tests the README's commands and the release script in copies of the repository.
 package clone
 
 import (

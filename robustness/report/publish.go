@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 const (
 	figuresFile     = "figures.jsonl"
 	simulationsFile = "simulations.jsonl"
+	commitsFile     = figuresFile + ".commits" // the Makefile adds a line for each run that adds figures
 )
 
 // The files that Publish writes in the documentation directory.
@@ -62,16 +65,26 @@ var displayNames = map[string]string{
 	"flipped bits":  "bits flipped in a log store",
 }
 
+const realRow, virtualRow = "clusters of real processes", "clusters in virtual time"
+
 // table returns a Markdown table with one row per kind of test.
 func table(all []Tally) string {
 	var lived, virtual Totals
 	var times string
 	tried := make(map[string]Attempts)
+	commits := make(map[string][]string) // by row
 	first, last := all[0].Published, all[0].Published
 	for _, t := range all {
 		lived.add(t.Real)
 		virtual.add(t.Virtual)
+		if t.Real.Clusters > 0 {
+			commits[realRow] = append(commits[realRow], t.Commits...)
+		}
+		if t.Virtual.Clusters > 0 {
+			commits[virtualRow] = append(commits[virtualRow], t.Commits...)
+		}
 		for what, more := range t.Tried {
+			commits[what] = append(commits[what], t.TriedAt...)
 			tried[what] = Attempts{tried[what].N + more.N, tried[what].Broken + more.Broken}
 		}
 		if t.Times != "" {
@@ -89,11 +102,19 @@ func table(all []Tally) string {
 	if from := first.Format(time.DateOnly); from != period {
 		period = "from " + from + " to " + period
 	}
-	fmt.Fprintf(&b, "| %s | how often | promises broken |\n|---|---|---|\n", period)
-	lived.row(&b, "clusters of real processes")
-	virtual.row(&b, "clusters in virtual time")
+	fmt.Fprintf(&b, "| %s | how often | promises broken | commit |\n|---|---|---|---|\n", period)
+	row := func(what, howOften string, broken int) {
+		tested := slices.Compact(slices.Sorted(slices.Values(commits[what])))
+		fmt.Fprintf(&b, "| %s | %s | %d | %s |\n", what, howOften, broken, cmp.Or(strings.Join(tested, ", "), "unknown"))
+	}
+	if lived.Clusters > 0 {
+		row(realRow, lived.text(), lived.Broken)
+	}
+	if virtual.Clusters > 0 {
+		row(virtualRow, virtual.text(), virtual.Broken)
+	}
 	for _, what := range slices.Sorted(maps.Keys(tried)) {
-		fmt.Fprintf(&b, "| %s | %s | %d |\n", what, thousands(tried[what].N), tried[what].Broken)
+		row(what, thousands(tried[what].N), tried[what].Broken)
 	}
 	if times != "" {
 		fmt.Fprintf(&b, "\nThe clusters of the last run have [a line each](%s). %s\n", overviewFile, times)
@@ -101,11 +122,9 @@ func table(all []Tally) string {
 	return b.String()
 }
 
-func (l Totals) row(b *strings.Builder, what string) {
-	if l.Clusters > 0 {
-		fmt.Fprintf(b, "| %s | %s, for %s hours, with %s faults and %s calls answered | %d |\n",
-			what, thousands(l.Clusters), humanize.FormatFloat("#,###.#", l.Hours), thousands(l.Faults), thousands(l.Calls), l.Broken)
-	}
+func (l Totals) text() string {
+	return fmt.Sprintf("%s, for %s hours, with %s faults and %s calls answered",
+		thousands(l.Clusters), humanize.FormatFloat("#,###.#", l.Hours), thousands(l.Faults), thousands(l.Calls))
 }
 
 func thousands(n int) string { return humanize.Comma(int64(n)) }
@@ -130,11 +149,12 @@ func Fill(page, command, text string) error {
 type Tally struct {
 	Report    string              `json:"report"` // the name of its directory
 	Published time.Time           `json:"published"`
-	Commits   []string            `json:"commits,omitempty"`
+	Commits   []string            `json:"commits,omitempty"` // of the real and the virtual clusters
 	Real      Totals              `json:"real"`
 	Virtual   Totals              `json:"virtual"`
-	Tried     map[string]Attempts `json:"tried,omitempty"` // by kind of test
-	Times     string              `json:"times,omitempty"` // how long clusters of real processes accepted no writes
+	Tried     map[string]Attempts `json:"tried,omitempty"`    // by kind of test
+	TriedAt   []string            `json:"tried_at,omitempty"` // the commits of those tests
+	Times     string              `json:"times,omitempty"`    // how long clusters of real processes accepted no writes
 }
 
 // Totals holds the totals for a set of clusters.
@@ -179,6 +199,10 @@ func tallyOf(dir string) (Tally, []Run, error) {
 	if len(runs)+len(figures)+len(simulations) == 0 {
 		return Tally{}, nil, fmt.Errorf("there is no report in %s", dir)
 	}
+	triedAt, err := os.ReadFile(filepath.Join(dir, commitsFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Tally{}, nil, err
+	}
 	path, err := filepath.Abs(dir)
 	if err != nil {
 		return Tally{}, nil, err
@@ -208,6 +232,7 @@ func tallyOf(dir string) (Tally, []Run, error) {
 	}
 	slices.Sort(t.Commits)
 	t.Commits = slices.Compact(t.Commits)
+	t.TriedAt = slices.Compact(slices.Sorted(strings.FieldsSeq(string(triedAt))))
 	return t, runs, nil
 }
 

@@ -123,8 +123,9 @@ func TestPublish(t *testing.T) {
 	for path, content := range map[string]string{
 		filepath.Join(dir, runsFile):        string(lines),
 		filepath.Join(dir, figuresFile):     `{"what":"cuts","on":"wal","outcome":"good","n":41}` + "\n" + `{"what":"cuts","on":"wal","outcome":"wrong","n":1}` + "\n",
-		filepath.Join(dir, simulationsFile): `{"minutes":30,"calls":5,"faults":{"kill":2,"pause":1}}` + "\n" + `{"minutes":90,"calls":6,"broken":"lost"}` + "\n",
-		filepath.Join(dir, tallyFile):       `{"report":"old","published":"2020-01-02T03:04:05Z","virtual":{"clusters":1,"hours":5,"faults":6,"calls":7},"tried":{"a file missing":{"n":3}}}` + "\n",
+		filepath.Join(dir, commitsFile):     "def\nabc\ndef\n",
+		filepath.Join(dir, simulationsFile): `{"commit":"0123456789ab","minutes":30,"calls":5,"faults":{"kill":2,"pause":1}}` + "\n" + `{"commit":"0123456789ab","minutes":90,"calls":6,"broken":"lost"}` + "\n",
+		filepath.Join(dir, tallyFile):       `{"report":"old","published":"2020-01-02T03:04:05Z","commits":["fed"],"virtual":{"clusters":1,"hours":5,"faults":6,"calls":7},"tried":{"a file missing":{"n":3}}}` + "\n",
 		page:                                "before\n<!-- written by soak -publish -->\nold\n<!-- end -->\nafter\n",
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
@@ -149,10 +150,10 @@ func TestPublish(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "before\n<!-- written by soak -publish -->\n| from 2000-01-01 to 2020-01-02 | how often | promises broken |\n|---|---|---|\n" +
-		"| clusters of real processes | 300, for 1.2 hours, with 3,600 faults and 0 calls answered | 1 |\n" +
-		"| clusters in virtual time | 3, for 7.0 hours, with 9 faults and 18 calls answered | 1 |\n" +
-		"| a file missing | 3 | 0 |\n| power cuts of a log store | 42 | 1 |\n" +
+	want := "before\n<!-- written by soak -publish -->\n| from 2000-01-01 to 2020-01-02 | how often | promises broken | commit |\n|---|---|---|---|\n" +
+		"| clusters of real processes | 300, for 1.2 hours, with 3,600 faults and 0 calls answered | 1 | 0123456789ab |\n" +
+		"| clusters in virtual time | 3, for 7.0 hours, with 9 faults and 18 calls answered | 1 | 0123456789ab, fed |\n" +
+		"| a file missing | 3 | 0 | unknown |\n| power cuts of a log store | 42 | 1 | abc, def |\n" +
 		"\nThe clusters of the last run have [a line each](reliability-runs.html). " +
 		"The longest pause in writes during a run was 0.0 s (median), 0.0 s (90th percentile) and 0.0 s at worst. " +
 		"After the last fault, clusters recovered in 0.1 s (median), 0.3 s (90th percentile) and 0.3 s at worst.\n" +
