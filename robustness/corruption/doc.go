@@ -5,5 +5,5 @@
 // one change. A node that starts on it must have every acknowledged write, and must be in
 // a later term than ever before, or it could vote twice. A node that does not start must
 // report what is damaged. make corruption runs all cases and writes the table in
-// docs/reliability.md.
+// docs/reference/faults.md.
 package corruption

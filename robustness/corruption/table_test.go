@@ -99,5 +99,5 @@ func (t *table) String() string {
 }
 
 func (t *table) publish() error {
-	return report.Fill("../../docs/reliability.md", "make corruption", t.String())
+	return report.Fill("../../docs/reference/faults.md", "make corruption", t.String())
 }
