@@ -26,6 +26,7 @@ func TestRecovery(t *testing.T) {
 	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], address(5)
 	s := bootInstalled(t, 5)
 	const (
+		rareCases   = "docs/reference/recovery.md"
 		archiver    = "192.168.0.4"
 		logIn       = "keyval login -token-file ~/frontend.token https://192.168.0.1:11000"
 		countVoters = "keyval members | grep -cE '^node. +(leader|voter) '"
@@ -66,6 +67,9 @@ func TestRecovery(t *testing.T) {
 	s.do(node1, "keyval whoami -timeout 60s", "...root...") // retries until the node stops waiting for an election
 	s.do(node1, "keyval doctor || true", "...no leader: 1 of 3 voters is up...")
 	recovering, restoring, _ := strings.Cut(section(t, recovery, "## Two nodes are dead"), "### Restore what")
+	saving, recovering, _ := strings.Cut(recovering, "### Find the newest copy")
+	s.follow(recovery, saving)
+	s.follow(rareCases, section(t, rareCases, "## Read a value from a backup"))
 	s.follow(recovery, recovering)
 	s.await(node1, "keyval doctor | grep lacks") // as the page says
 	s.follow(recovery, restoring)
@@ -80,7 +84,7 @@ func TestRecovery(t *testing.T) {
 	s.setLost(archiver)
 	s.do(node1, "mv /var/lib/keyval ~/unmounted")
 	s.await(node1, "keyval doctor | grep vanished")
-	s.follow(recovery, section(t, recovery, "### A directory that vanishes"))
+	s.follow(recovery, section(t, recovery, "## A directory that vanishes"))
 	for _, machine := range threeMachines {
 		s.destroy(machine, "/var/lib/keyval* /etc/keyval* /root/* /root/.config")
 	}
