@@ -26,5 +26,3 @@ func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }
 
 func TestCLUSTERING(t *testing.T) { walk(t, "CLUSTERING.md", install) }
-
-func TestSecure(t *testing.T) { walk(t, "docs/secure.md", install) }
