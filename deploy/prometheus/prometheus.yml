@@ -1,4 +1,4 @@
-# Scrapes a cluster and evaluates its alerts. See docs/metrics.md.
+# Scrapes a cluster and evaluates its alerts. See docs/operations.md.
 
 global:
   scrape_interval: 15s

@@ -158,7 +158,7 @@ func (p *prometheus) expectPanels() {
 	}
 }
 
-// expectDocumented compares what the nodes serve with docs/metrics.md.
+// expectDocumented compares what the nodes serve with docs/reference/metrics.md.
 func (c *cluster) expectDocumented() {
 	c.t.Helper()
 	served := []string{"keyval_certificate_expiry_timestamp_seconds"} // only served if there are certificates
@@ -167,8 +167,8 @@ func (c *cluster) expectDocumented() {
 	}
 	slices.Sort(served)
 	served = slices.Compact(served)
-	if told := found("(?m)^\\| `(keyval_\\w+)`", readText(c.t, "../../docs/metrics.md")); !slices.Equal(told, served) {
-		c.t.Errorf("docs/metrics.md has\n%q, and the nodes serve\n%q", told, served)
+	if told := found("(?m)^\\| `(keyval_\\w+)`", readText(c.t, "../../docs/reference/metrics.md")); !slices.Equal(told, served) {
+		c.t.Errorf("docs/reference/metrics.md has\n%q, and the nodes serve\n%q", told, served)
 	}
 }
 

@@ -49,12 +49,12 @@ func TestAlertsAreExplained(t *testing.T) {
 			t.Errorf("%s does not lead to its paragraph", name)
 		}
 	}
-	documented := found("(?m)^\\| `(keyval_\\w+)`", readText(t, "../../docs/metrics.md"))
+	documented := found("(?m)^\\| `(keyval_\\w+)`", readText(t, "../../docs/reference/metrics.md"))
 	for _, file := range []string{rulesFile, dashboardFile, "testdata/alerts.yml"} {
 		for _, name := range found(`\b(keyval_\w+)`, readText(t, file)) {
 			histogram := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
 			if !slices.Contains(documented, name) && !slices.Contains(documented, histogram) {
-				t.Errorf("%s goes by %s, which docs/metrics.md does not have", file, name)
+				t.Errorf("%s goes by %s, which docs/reference/metrics.md does not have", file, name)
 			}
 		}
 	}

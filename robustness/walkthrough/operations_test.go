@@ -15,7 +15,19 @@ const (
 
 	// nightly is the part of the backups page that needs the production page's cluster.
 	nightly = "## Back up every night"
+	// quotas is the last part of the production page, which runs on a node of its own.
+	quotas = "## Limit each program"
 )
+
+func TestQuotas(t *testing.T) {
+	t.Parallel()
+	const reference = "docs/reference/quotas.md"
+	s := newSession(t)
+	s.do("", install)
+	s.do("", node0)
+	s.follow(production, section(t, production, quotas))
+	s.follow(reference, read(t, reference))
+}
 
 // The test plays the failures whose output the page shows.
 func TestOperations(t *testing.T) {
@@ -39,7 +51,7 @@ func TestOperations(t *testing.T) {
 	s.do(first, "keyval get -timeout 60s shop/currency || true") // waits for an election
 	restart(first)
 	s.do(first, "keyval put -timeout 60s shop/currency EUR")
-	s.follow(operations, section(t, operations, "## Timeline"))
+	s.follow(operations, section(t, operations, "## See what happened"))
 	// Which members notice a crash, and which serve the writes, differs from run to run.
 	s.do(first, "keyval events -since 15m", "...Outage at ...There was no leader for ...node1 crashed or was killed...",
 		"TIME  SEVERITY  EVENT", "...", "NODE  WRITES  REJECTED  FAILED  WORST P50  WORST P99  MAX DISK  MAX MEMORY...")

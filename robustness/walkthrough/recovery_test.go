@@ -11,7 +11,8 @@ func TestProduction(t *testing.T) { bootInstalled(t, 4).buildProduction() }
 
 // buildProduction follows the production page, and sets up the nightly backup.
 func (s *session) buildProduction() {
-	before, after, _ := strings.Cut(read(s.t, production), "Once `journalctl -u keyval-archive` shows `stored a base`")
+	cluster, _, _ := strings.Cut(read(s.t, production), section(s.t, production, quotas))
+	before, after, _ := strings.Cut(cluster, "Once `journalctl -u keyval-archive` shows `stored a base`")
 	s.follow(production, before)
 	s.await(address(4), "journalctl -u keyval-archive | grep 'stored a base'")
 	// A reader is slower than the archiver's report to all members.

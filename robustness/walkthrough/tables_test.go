@@ -22,7 +22,7 @@ func TestBackendsAreDocumented(t *testing.T) {
 	help := strings.Join(strings.Fields(read(t, serveHelp)), " ")
 	for _, kind := range []struct{ page, heading, says string }{
 		{"docs/log-stores.md", "## Log stores", `storage backend for the Raft log: ([a-z, ]+);`},
-		{"docs/configuration.md", "## Transports", `transport for Raft messages: ([a-z, ]+) \(`},
+		{"docs/reference/flags.md", "## Transports", `transport for Raft messages: ([a-z, ]+) \(`},
 	} {
 		m := regexp.MustCompile(kind.says).FindStringSubmatch(help)
 		if m == nil {

@@ -118,7 +118,7 @@ func TestMetrics(t *testing.T) {
 
 // Authors of alerts rely on the docs page, so it must list exactly the metrics that exist.
 func TestEveryMetricIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/metrics.md")
+	page, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
