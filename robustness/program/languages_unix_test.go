@@ -24,10 +24,10 @@ import (
 	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// The programs of docs/languages.md keep their guarantees when the leader that they use fails.
+// The Python and JavaScript examples keep their guarantees when the leader that they use fails.
 func TestLanguages(t *testing.T) {
 	t.Parallel()
-	for _, l := range []language{{"python3", ".py"}, {"node", ".mjs"}} {
+	for _, l := range []language{{"python", "python3", ".py"}, {"javascript", "node", ".mjs"}} {
 		for name, fault := range map[string]syscall.Signal{"crash": syscall.SIGKILL, "freeze": syscall.SIGSTOP} {
 			t.Run(l.interpreter+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -37,12 +37,14 @@ func TestLanguages(t *testing.T) {
 	}
 }
 
-type language struct{ interpreter, extension string }
+type language struct{ folder, interpreter, extension string }
 
 func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 	harness.NeedProgram(t, l.interpreter)
 	c := startCluster(t, "", 3, fast...)
-	savePrograms(t, c.dir)
+	if err := os.CopyFS(c.dir, os.DirFS("../../examples/"+l.folder)); err != nil {
+		t.Fatal(err)
+	}
 	leader, survivor := c.leader(), c.follower()
 	endpoints := []string{leader.haddr, survivor.haddr}
 
@@ -149,20 +151,6 @@ func (l language) checkLossIsFinal(c *cluster, n *node) {
 	l.start(c, "late", n.haddr).finish(c.t, "still lost")
 }
 
-// savePrograms saves each block of the page under the name in its first line.
-func savePrograms(t *testing.T, dir string) {
-	t.Helper()
-	page, err := os.ReadFile("../../docs/languages.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, block := range regexp.MustCompile("(?s)```(?:python|js)\n(\\S+ (\\S+)\n.*?)```\n").FindAllSubmatch(page, -1) {
-		if err := os.WriteFile(filepath.Join(dir, string(block[2])), block[1], 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // loseWriteResponses returns the URL of a proxy for n that forwards writes, but drops their responses.
 func loseWriteResponses(t *testing.T, n *node) string {
 	t.Helper()
@@ -180,7 +168,7 @@ func loseWriteResponses(t *testing.T, n *node) string {
 	return server.URL
 }
 
-// script is a running program of the page.
+// script is a running example.
 type script struct {
 	*process
 	stdin io.Writer
