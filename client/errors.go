@@ -55,8 +55,8 @@ var (
 	// ErrUnavailable means that no node served the call in time. Nothing was changed. If a node
 	// that is still up gave a reason, the error also wraps that [Error].
 	ErrUnavailable = errors.New("keyval: no node served the call in time")
-	// ErrUnknownOutcome means that a write may have been applied, or may still be. Check
-	// before you repeat it.
+	// ErrUnknownOutcome means that a write may have been applied, or may still be, so a read
+	// does not settle it. Repeat the write only if it is conditional, or harmless to apply twice.
 	ErrUnknownOutcome = errors.New("keyval: the outcome of the write is unknown")
 )
 

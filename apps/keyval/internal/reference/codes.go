@@ -138,7 +138,7 @@ func retry(statuses string) string {
 	case "408", "429", "503":
 		return "yes"
 	case "500", "504":
-		return "**check first**"
+		return "**if idempotent**"
 	}
 	return "no"
 }
@@ -149,8 +149,9 @@ func (g *generator) errorCodes(src *source) {
 		"The column \"retry\" says whether to send the same request again:\n\n" +
 		"- **yes**: the request changed nothing, and may succeed later or at another node. Wait for `Retry-After` if the response has it.\n" +
 		"- **no**: the request changed nothing. Resending it is safe, but will not help until the cause is fixed.\n" +
-		"- **check first**: a write may have been applied, or may still be. Read the key, or resend the write with its " +
-		"[`Idempotency-Key`](../api.md#writes-that-are-safe-to-send-again). The same holds for any error with `\"outcome\":\"unknown\"`.")
+		"- **if idempotent**: a write may have been applied, or may still be, so reading the key does not settle it. " +
+		"Resend it only if it is conditional, or with the [`Idempotency-Key`](../api.md#writes-that-are-safe-to-send-again) " +
+		"of the first attempt. The same holds for any error with `\"outcome\":\"unknown\"`.")
 	described, used := map[string]bool{}, src.literals
 	var rows, refusals [][]string
 	for _, c := range src.constants(`\.[cC]ode[A-Z]`) {
