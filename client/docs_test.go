@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// The program at the top of docs/go-client.md is Example_quickStart, so it compiles.
+// The program at the top of docs/go.md is Example_quickStart, so it compiles.
 func TestQuickStartMatchesDocs(t *testing.T) {
-	page, err := os.ReadFile("../docs/go-client.md")
+	page, err := os.ReadFile("../docs/go.md")
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skip("the module is outside its repository")
 	}
@@ -25,6 +25,6 @@ func TestQuickStartMatchesDocs(t *testing.T) {
 	want := regexp.MustCompile(`(?m)^//.*\n`).ReplaceAllString(string(example), "")
 	want = strings.NewReplacer("package client_test", "package main", "Example_quickStart", "main").Replace(want)
 	if !strings.Contains(string(page), "```go\n"+want+"```") {
-		t.Errorf("docs/go-client.md does not show this program:\n%s", want)
+		t.Errorf("docs/go.md does not show this program:\n%s", want)
 	}
 }

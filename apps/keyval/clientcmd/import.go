@@ -36,7 +36,7 @@ they would become permanent. If an import fails or is interrupted, run the same 
 With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
 It writes up to max_operations keys and 4MiB at one revision, and warns if there are more. It lists the
 keys that it added or changed and those that the file lacks, and prints the command that undoes it. Only
--dry-run shows values. See docs/config-files.md.
+-dry-run shows values. See docs/cli.md.
 
 Without -prefix, import writes every key, in batches, and warns of values that it overwrites. A file's
 syntax is checked in full before anything is stored; standard input is stored as it arrives. The cluster's

@@ -42,10 +42,45 @@ func glob(t *testing.T, pattern string) []string {
 	return names
 }
 
+// unindent lets a page show a part of a function without its indentation.
+func unindent(code string) string {
+	return regexp.MustCompile(`(?m)^[ \t]+`).ReplaceAllString(code, "")
+}
+
+// inGoGuide reports whether the guide links to the file, or shows all that follows its imports.
+func inGoGuide(t *testing.T, name string) bool {
+	t.Helper()
+	_, code, _ := strings.Cut(read(t, name), "\n)\n\n")
+	return slices.Contains(goBlocks(t, "docs/go.md"), code) || strings.Contains(read(t, root+"docs/go.md"), "/examples/"+name+")")
+}
+
+func TestGuidesShowTestedCode(t *testing.T) {
+	for _, c := range []struct{ page, language, files string }{
+		{"docs/go.md", "go", "*.go"},
+		{"docs/languages.md", "python", root + "examples/python/*.py"},
+		{"docs/languages.md", "js", root + "examples/javascript/*.mjs"},
+	} {
+		var sources strings.Builder
+		for _, name := range glob(t, c.files) {
+			sources.WriteString(unindent(read(t, name)))
+		}
+		blocks := regexp.MustCompile("(?ms)^```"+c.language+"\n(.*?)^```$").FindAllStringSubmatch(read(t, root+c.page), -1)
+		if len(blocks) == 0 {
+			t.Errorf("found no block of %s in %s", c.language, c.page)
+		}
+		for _, m := range blocks {
+			// Package client tests the first program.
+			if !strings.HasPrefix(m[1], "package main\n") && !strings.Contains(sources.String(), unindent(m[1])) {
+				t.Errorf("%s shows code that is not in %s:\n%s", c.page, c.files, m[1])
+			}
+		}
+	}
+}
+
 func TestPagesShowThisPackage(t *testing.T) {
-	blocks := goBlocks(t, "docs/recipes.md", "docs/embedding.md")
+	blocks := goBlocks(t, "docs/embedding.md")
 	for _, name := range glob(t, "*.go") {
-		if name == "doc.go" || strings.HasSuffix(name, "_test.go") {
+		if name == "doc.go" || strings.HasSuffix(name, "_test.go") || inGoGuide(t, name) {
 			continue
 		}
 		code := strings.TrimPrefix(read(t, name), "package examples\n\n")
