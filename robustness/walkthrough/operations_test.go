@@ -66,5 +66,7 @@ func TestBackups(t *testing.T) {
 	before, after, _ := strings.Cut(read(t, backups), section(t, backups, nightly))
 	s.follow(backups, before)
 	s.follow(backups, after)
-	s.follow("docs/reference/backups.md", read(t, "docs/reference/backups.md"))
+	for _, name := range []string{"docs/reference/backups.md", "docs/reference/archive.md"} {
+		s.follow(name, read(t, name))
+	}
 }

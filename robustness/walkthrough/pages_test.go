@@ -34,8 +34,6 @@ func TestCommandLineRules(t *testing.T) { walk(t, "docs/reference/cli.md", insta
 
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
-func TestArchive(t *testing.T) { walk(t, "docs/archive.md", install, node0) }
-
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 
 func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }

@@ -26,7 +26,7 @@ import (
 )
 
 // TestKubeadm lets kubeadm build a control plane with three members and replace one. Then it takes a
-// backup and restores it, as docs/control-plane.md describes.
+// backup and restores it, as docs/etcd.md describes.
 func TestKubeadm(t *testing.T) {
 	t.Parallel()
 	c := startKubeadm(t, keyvalImage)

@@ -18,7 +18,7 @@ import (
 
 var megabytes = flag.Int("megabytes", 0, "size of the data that TestMove moves")
 
-// TestMove moves a control plane from etcd to keyval and back, as docs/control-plane.md describes, and
+// TestMove moves a control plane from etcd to keyval and back, as docs/etcd.md describes, and
 // logs for how long it could not write.
 func TestMove(t *testing.T) {
 	if *megabytes == 0 {
