@@ -72,7 +72,7 @@ func TestNoAdviceDestroysADataDirectory(t *testing.T) {
 }
 
 func isUserFacing(name string) bool {
-	return name != "CHANGELOG.md" && !strings.HasSuffix(name, "_test.go") &&
+	return !strings.HasSuffix(name, "_test.go") &&
 		slices.Contains([]string{".go", ".md", ".js", ".json", ".yaml", ".yml", ".sh", ".service", ".env"}, path.Ext(name))
 }
 

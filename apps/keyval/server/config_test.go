@@ -69,7 +69,7 @@ func TestLogKeepsTimestampKey(t *testing.T) {
 	}
 }
 
-// The Kubernetes manifest follows docs/production.md: the memory is four times the quota.
+// The Kubernetes manifest follows docs/production.md: the memory is five times the quota, plus 512 MiB.
 func TestManifestQuotaFitsItsMemory(t *testing.T) {
 	manifest, err := os.ReadFile("../../../deploy/kubernetes/open/statefulset.yaml")
 	if err != nil {
@@ -84,8 +84,8 @@ func TestManifestQuotaFitsItsMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	memory, err := bytesize.Parse(m[2] + "B")
-	if quota := c.Settings.GetQuotaBytes(); err != nil || quota == 0 || 4*quota > uint64(memory) {
-		t.Errorf("got a quota of %d with %d bytes of memory (%v), want at most a quarter", quota, memory, err)
+	if quota := c.Settings.GetQuotaBytes(); err != nil || quota == 0 || 5*quota+512<<20 > uint64(memory) {
+		t.Errorf("got a quota of %d with %d bytes of memory (%v), want five times the quota and 512 MiB", quota, memory, err)
 	}
 }
 
