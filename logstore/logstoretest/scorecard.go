@@ -42,13 +42,17 @@ type ScorecardOptions struct {
 	// Progress, if not nil, receives progress messages, from one goroutine at a time.
 	Progress func(string)
 
-	tmp string
+	tmp   string
+	large chan struct{} // a semaphore for largeAtOnce
 }
 
 // Scorecard checks each store against every rule, simulates power loss, corrupts its
 // files, benchmarks it against the others, and returns the results. Nothing a store does
 // can abort the run. A store that cannot be closed and opened again is checked no further,
 // and [Verdict.Stopped] says why.
+//
+// Most stores need up to 2 GB of memory while they are filled, and some 5 GB. At most two are
+// filled at a time.
 //
 // It works in any program, not only in tests. The stores run in child processes, which
 // re-execute this program with the same arguments, so any code before the call to
@@ -113,6 +117,7 @@ func (o ScorecardOptions) complete() ScorecardOptions {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
+	o.large = make(chan struct{}, largeAtOnce)
 	return o
 }
 
@@ -187,8 +192,12 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 }
 
 // atOnce returns the number of workers. They mostly wait for the disk, a child or its
-// file system.
-func atOnce() int { return max(4, 3*runtime.NumCPU()) }
+// file system, and each needs memory.
+func atOnce() int { return min(max(4, 3*runtime.NumCPU()), 12) }
+
+// largeAtOnce is the number of stores whose large batches and file changes are checked at one
+// time. Each of them takes gigabytes of memory.
+const largeAtOnce = 2
 
 // runTasks runs the tasks in todo in order, several at a time.
 func runTasks(todo []func(), atOnce int) {
@@ -338,6 +347,8 @@ func (j *judgement) crash(i int) {
 }
 
 func (j *judgement) crashOnce() {
+	j.large <- struct{}{}
+	defer func() { <-j.large }()
 	k := j.newKit(j.First, max(j.Cuts, fullCuts))
 	j.once = k.surveyWithRestarts(append(k.largeParts(), k.promiseParts()...))
 }
