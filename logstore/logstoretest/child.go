@@ -39,6 +39,9 @@ type crashOrder struct {
 	Rule     string
 	Volatile bool
 
+	// Batch, if not 0, replaces filesBatch in the rule filesRule.
+	Batch int
+
 	// Speed names the benchmark case to run one turn of.
 	Speed string
 

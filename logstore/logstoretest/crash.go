@@ -78,11 +78,13 @@ const (
 //     have written is lost, though it can still be read and the next sync succeeds.
 //     Syncs of directories are rare, so they are counted separately.
 //   - full disk: no more than n bytes fit.
-//   - large batches: cuts in batches of 1,024 entries and of 8 MiB, and in deletions of
-//     thousands of entries.
+//   - large batches: cuts and disk errors in batches of up to 4,096 entries and nearly 16 MiB,
+//     and cuts in deletions of thousands of entries.
 //   - file changes: the store is filled until it has begun a few new files, with at most
 //     140 MiB. There are cuts and disk errors where it changes files, and in deletions
-//     across files. If the store begins no new file, the test's log says so.
+//     across files. If the store begins no new file, the test's log says so. Otherwise it is
+//     also taken through a dozen files without any fault, in the temporary directory, as in
+//     the rule many-files. With files of 64 MiB, that needs about 1 GiB of disk space.
 //
 // After each fault the store is reopened and must have everything that was acknowledged:
 // each entry's index, term, type, data and extensions, CurrentTerm and the vote. An

@@ -51,11 +51,15 @@ func (c *crashCount) get(op crashfs.Op) int {
 
 // faults returns up to n errors, spread over the counted operations of one kind.
 func (c *crashCount) faults(op crashfs.Op, n int) (all []crashFault) {
-	name := []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync", crashfs.OpSyncDir: "directory sync"}[op]
 	for _, nth := range spread(n, c.get(op)) {
-		all = append(all, crashFault{label: fmt.Sprintf("EIO at %s %d of %d", name, nth, c.get(op)), errno: syscall.EIO, op: op, nth: nth})
+		all = append(all, c.fault(op, nth))
 	}
 	return all
+}
+
+func (c *crashCount) fault(op crashfs.Op, nth int) crashFault {
+	name := []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync", crashfs.OpSyncDir: "directory sync"}[op]
+	return crashFault{label: fmt.Sprintf("EIO at %s %d of %d", name, nth, c.get(op)), errno: syscall.EIO, op: op, nth: nth}
 }
 
 // randomRun returns a run of random operations, from a seed that far from the kit's.

@@ -1,9 +1,13 @@
 package logstoretest
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
@@ -27,21 +31,27 @@ const (
 	sessionBytes = 128 << 20
 )
 
-// largeBatches cuts the power in appends and deletions that a store may have to split.
+// largeBatches cuts the power in appends and deletions that a store may have to split, and
+// injects errors in such an append.
 func (k *crashKit) largeBatches() []error {
-	const most = 1024 // Raft's limit for MaxAppendEntries
-	r, err := k.follow(k.plannedJob(
-		openingPlan(),
-		crashPlan{appending(3, 100)},
-		withCuts(appending(most, 60)),
-		slices.Repeat(crashPlan{appending(most, 60)}, 4),
-		withCuts(deletion(2600, 3+5*most), appending(1, 100), deletion(1, 2590)),
-		withCuts(appending(1, 1<<20), appending(64, 104<<10)), // 8 MiB on average
-	), nil)
+	start, err := k.follow(k.plannedJob(openingPlan(), crashPlan{appending(3, 100)}), nil)
 	if err != nil {
 		return []error{err}
 	}
-	return k.trySome(k.budget()/2, 0, r)
+	// An entry has a quarter more than its size on average, so these have 15 MiB each.
+	fewLarge, manyLarge := appending(61, 199<<10), appending(unevenBatch, 3<<10)
+	r, err := k.follow(start.end.then(withCuts(
+		appending(unevenBatch, 60), appending(maxBatchEntries, 60),
+		deletion(4200, 3+unevenBatch+maxBatchEntries), appending(1, 100), deletion(1, 4190),
+		appending(1, 1<<20), fewLarge,
+	)...).replayed(), nil)
+	if err != nil {
+		return []error{err}
+	}
+	if failures := k.trySome(k.budget()/2, 0, r); len(failures) > 0 {
+		return failures
+	}
+	return k.someFaults(start.end.then(manyLarge), k.budget()/8, 1)
 }
 
 // fileTracker tells when a store begins to put its entries into another file.
@@ -138,7 +148,38 @@ func (k *crashKit) fileChanges() []error {
 		}
 		failures = k.someFaults(job, k.budget()/4, least/6)
 	}
+	if n := len(filled.changes); n > 0 && len(failures) == 0 {
+		const batchesPerFile = 16
+		perFile := len(filled.changes[n-1].before.state().logs) / n
+		return k.manyFiles(min(max(perFile/batchesPerFile, 1), maxFilesBatch))
+	}
 	return failures
+}
+
+// manyFiles checks the rule filesRule with batches that suit the store's files. It uses the
+// machine's disk, because a dozen large files would not fit in the simulated one.
+func (k *crashKit) manyFiles(batch int) []error {
+	dir, err := os.MkdirTemp(k.tmp, "rule")
+	if err != nil {
+		return []error{err}
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // it is temporary
+	k.made++
+	p, err := startCrashProcess(k.child)
+	if err != nil {
+		return []error{err}
+	}
+	report, err := p.execute(crashOrder{Rule: filesRule, Batch: batch, Dir: dir, Limit: k.limit * time.Duration(2+batch/filesBatch)})
+	if err == nil {
+		_ = p.Kill() // the store is closed, or stuck
+	}
+	if report.Err != "" {
+		err = errors.New(strings.ReplaceAll(report.Err, dir, "DIR"))
+	}
+	if err != nil {
+		return []error{fmt.Errorf("without any fault, in a log of a dozen files: %w", err)}
+	}
+	return nil
 }
 
 // budget returns the cost of the checks of one part. A quick run gets less per cut, because
@@ -183,6 +224,11 @@ func (k *crashKit) someFaults(job crashJob, budget, least int) (failures []error
 		return []error{err}
 	}
 	faults := slices.Concat(count.faults(crashfs.OpSyncDir, 3), count.faults(crashfs.OpSync, 6), count.faults(crashfs.OpName, 3), count.faults(crashfs.OpWrite, 3))
+	for _, op := range []crashfs.Op{crashfs.OpSync, crashfs.OpWrite} { // the last piece of a batch has code of its own
+		if last := count.fault(op, count.get(op)); last.nth > 0 && !slices.Contains(faults, last) {
+			faults = append(faults, last)
+		}
+	}
 	for some := range slices.Chunk(faults[:min(n, len(faults))], max(1, sessionBytes/cost)) {
 		if failures = k.withFaults(job, some); len(failures) > 0 {
 			break

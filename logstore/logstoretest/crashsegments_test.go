@@ -51,7 +51,39 @@ func TestCrashCatchesInFileChanges(t *testing.T) {
 	}
 }
 
+// These stores lose or revive entries without any crash. The rule finds that in small files,
+// and the crash kit in files that are too large for the rule.
+func TestManyFilesCatches(t *testing.T) {
+	for _, tc := range []struct {
+		mistake     crashMistake
+		size        int
+		rule, crash bool // whether that fails
+	}{
+		{mistake: honest, size: 1 << 20},
+		{mistake: recyclesFiles, size: 64 << 10, rule: true},
+		{mistake: recyclesFiles, size: 1 << 20, rule: true},
+		{mistake: sortsNumbersAsText, size: 1 << 20, rule: true},
+		{mistake: sortsNumbersAsText, size: 10 << 20, crash: true},
+	} {
+		t.Run(fmt.Sprint(tc.mistake, " ", tc.size), func(t *testing.T) {
+			open := openSegmentsOf(tc.size, tc.mistake)
+			if tc.crash {
+				k := startCrash(t, open)
+				k.cutCount, k.seed = 20, 1
+				if failures := k.fileChanges(); len(failures) != 1 || !strings.Contains(failures[0].Error(), "a dozen files") {
+					t.Errorf("got %v, want one failure with a dozen files", failures)
+				}
+			}
+			if err := checkOrdered(open, crashOrder{Rule: filesRule, Dir: t.TempDir(), Limit: patience}); (err != nil) != tc.rule {
+				t.Errorf("the rule returns %v, want an error: %t", err, tc.rule)
+			}
+		})
+	}
+}
+
 const (
+	recyclesFiles      crashMistake = "reuses a file of the head without clearing it"
+	sortsNumbersAsText crashMistake = "numbers its files, and reads the tenth before the second"
 	leavesOldUnsynced  crashMistake = "does not sync the old file if a batch spans two"
 	leavesNewUnnamed   crashMistake = "syncs the directory only for its first file"
 	refusesEmptyFile   crashMistake = "does not open if a later file is empty"
@@ -63,13 +95,12 @@ const (
 	trustsNewName      crashMistake = "does not sync the directory when it opens with several files"
 )
 
-const segmentSize = 1 << 20
-
-// segments is a log store with a file for each megabyte of entries, named after its first index.
+// segments is a log store with files of a fixed size, each named after its first index.
 // It is not safe for concurrent use.
 type segments struct {
 	mistake crashMistake
 	dir     string
+	size    int
 	meta    struct {
 		First uint64 // lower entries are deleted
 		Keys  map[string][]byte
@@ -128,9 +159,11 @@ func writeAt(path string, off int, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-func openSegments(m crashMistake) logstore.Opener {
+func openSegments(m crashMistake) logstore.Opener { return openSegmentsOf(1<<20, m) }
+
+func openSegmentsOf(size int, m crashMistake) logstore.Opener {
 	return func(dir string, _ logstore.Options) (logstore.Store, error) {
-		s := &segments{mistake: m, dir: dir}
+		s := &segments{mistake: m, dir: dir, size: size}
 		s.meta.Keys = make(map[string][]byte)
 		if b, err := os.ReadFile(filepath.Join(dir, "meta")); err == nil {
 			if err := json.Unmarshal(b, &s.meta); err != nil {
@@ -158,7 +191,8 @@ func openSegments(m crashMistake) logstore.Opener {
 
 func (s *segments) load(path string, last bool) error {
 	g := &segment{path: path}
-	if _, err := fmt.Sscanf(filepath.Base(path), "%d", &g.base); err != nil {
+	name := filepath.Base(path)
+	if _, err := fmt.Sscanf(name[strings.Index(name, "-")+1:], "%d", &g.base); err != nil {
 		return err
 	}
 	b, err := os.ReadFile(path)
@@ -205,6 +239,9 @@ func (s *segments) remove(g *segment) error {
 // removeHead removes the files that have only entries below index.
 func (s *segments) removeHead(index uint64) error {
 	for s.err == nil && len(s.files) > 0 && s.files[0].next() <= index {
+		if s.mistake == recyclesFiles {
+			_ = os.Link(s.files[0].path, filepath.Join(s.dir, "spare")) // unless there is one
+		}
 		_ = s.do(func() error { return s.remove(s.files[0]) }, s.syncDir)
 	}
 	return s.err
@@ -212,7 +249,17 @@ func (s *segments) removeHead(index uint64) error {
 
 func (s *segments) begin(base uint64) error {
 	g := &segment{path: filepath.Join(s.dir, fmt.Sprintf("%020d", base)), base: base}
+	if s.mistake == sortsNumbersAsText {
+		previous := 0
+		if n := len(s.files); n > 0 {
+			_, _ = fmt.Sscanf(filepath.Base(s.files[n-1].path), "%d", &previous)
+		}
+		g.path = filepath.Join(s.dir, fmt.Sprintf("0%d-%d", previous+1, base))
+	}
 	s.files = append(s.files, g)
+	if s.mistake == recyclesFiles && os.Rename(filepath.Join(s.dir, "spare"), g.path) == nil {
+		return s.syncDir()
+	}
 	if err := writeAt(g.path, 0, nil); err != nil || s.mistake == leavesNewUnnamed && len(s.files) > 1 {
 		return err
 	}
@@ -229,15 +276,20 @@ func (s *segments) StoreLogs(logs []*raft.Log) error {
 	}
 	for len(logs) > 0 && s.err == nil {
 		g := s.files[len(s.files)-1]
-		if g.size() >= segmentSize {
+		if g.size() >= s.size {
 			s.err = s.begin(logs[0].Index)
 			continue
 		}
 		var b []byte
-		for ; len(logs) > 0 && g.size()+len(b) < segmentSize; logs = logs[1:] {
+		for ; len(logs) > 0 && g.size()+len(b) < s.size; logs = logs[1:] {
 			b = appendEntry(b, logs[0])
 		}
-		s.err = writeAt(g.path, g.size(), b)
+		var stale []byte
+		if s.mistake == recyclesFiles {
+			stale, _ = os.ReadFile(g.path)
+			stale = stale[min(g.size()+len(b), len(stale)):]
+		}
+		s.err = writeAt(g.path, g.size(), slices.Concat(b, stale))
 		switch g.parse(b); {
 		case len(logs) > 0 && s.mistake == leavesOldUnsynced:
 		case len(logs) > 0 && s.mistake == ignoresOldError:

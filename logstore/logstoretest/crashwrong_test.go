@@ -54,6 +54,9 @@ func TestCrashCatches(t *testing.T) {
 		{goesOn, (*crashKit).diskErrors, "later accepted"},
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
 		{syncsFirstPiece, (*crashKit).largeBatches, "is lost"},
+		{syncsFullPieces, (*crashKit).largeBatches, "is lost"},
+		{ignoresFirstPiece, (*crashKit).largeBatches, "EIO at"},
+		{ignoresLastPiece, (*crashKit).largeBatches, "EIO at"},
 		{splitsDeletions, (*crashKit).largeBatches, "not found"},
 		// A correct diary mistakes damage for the end of the file.
 		{honest, (*crashKit).flippedBits, "is lost"},
@@ -154,6 +157,9 @@ const (
 	recoversLoosely   crashMistake = "does not sync any more once it has found a torn record"
 	tearsVotes        crashMistake = "writes a vote in two records"
 	syncsFirstPiece   crashMistake = "writes a batch in pieces of 256 entries, and syncs only the first"
+	syncsFullPieces   crashMistake = "writes a batch in pieces of 256 entries, and does not sync a shorter one"
+	ignoresFirstPiece crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the first"
+	ignoresLastPiece  crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the last"
 	splitsDeletions   crashMistake = "deletes from the lower end, 1,000 entries at a time"
 	exitsClean        crashMistake = "ends the process as if all was well when a write fails"
 )
@@ -355,13 +361,21 @@ func (d *diary) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l})
 
 func (d *diary) StoreLogs(ls []*raft.Log) error {
 	const piece = 256
-	if d.mistake != syncsFirstPiece || len(ls) <= piece {
+	if !strings.HasPrefix(string(d.mistake), "writes a batch in pieces") || len(ls) <= piece {
 		return d.add(diaryRecord{Logs: ls})
 	}
-	err := d.add(diaryRecord{Logs: ls[:piece]})
-	d.loose = true
 	defer func() { d.loose = false }()
-	return errors.Join(err, d.add(diaryRecord{Logs: ls[piece:]}))
+	for at := 0; at < len(ls); at += piece {
+		logs := ls[at:min(at+piece, len(ls))]
+		d.loose = d.mistake == syncsFirstPiece && at > 0 || d.mistake == syncsFullPieces && len(logs) < piece
+		err := d.add(diaryRecord{Logs: logs})
+		if d.mistake == ignoresFirstPiece && at == 0 || d.mistake == ignoresLastPiece && at+piece >= len(ls) {
+			d.wrong = nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *diary) DeleteRange(low, high uint64) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -129,5 +130,12 @@ func checkOrdered(open logstore.Opener, o crashOrder) error {
 	if i < 0 {
 		return fmt.Errorf("unknown rule %s", o.Rule)
 	}
-	return rules[i].checkWithin(open, o.Dir, o.Volatile, o.Limit/4)
+	r := rules[i]
+	if r.Large {
+		defer debug.FreeOSMemory() // the child may be idle for long
+	}
+	if o.Batch > 0 {
+		r.check = func(l *lab) error { return manyFiles(l, o.Batch) }
+	}
+	return r.checkWithin(open, o.Dir, o.Volatile, o.Limit/4)
 }

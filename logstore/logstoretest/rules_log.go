@@ -142,7 +142,6 @@ func fieldRules() []Rule {
 		{Name: "data-bytes", Description: "data may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: []byte{0}}, &raft.Log{Term: 1, Data: allBytes()}, &raft.Log{Term: 1, Data: []byte("end\n\r\x00\x00")})},
 		{Name: "data-large", Description: "a 1 MiB entry can be read back", Source: "api.go:ApplyLog", check: keepsLarge},
-		{Name: "batch-large", Description: "an 8 MiB batch can be read back", Source: "raft.go:dispatchLogs", check: keepsLargeBatch},
 		{Name: "extensions", Description: "Extensions are preserved and may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
 		{Name: "appended-at", Description: "AppendedAt is preserved", Source: promised, check: keepsAs(sameWithTime,
@@ -163,14 +162,6 @@ func allBytes() []byte {
 
 func keepsLarge(l *lab) error {
 	return keeps(&raft.Log{Term: 1, Data: bytes.Repeat([]byte{0, 0xff, 7, 3}, 1<<18)})(l)
-}
-
-func keepsLargeBatch(l *lab) error {
-	var logs []*raft.Log
-	for i := range 64 {
-		logs = append(logs, &raft.Log{Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 128<<10)})
-	}
-	return keeps(logs...)(l)
 }
 
 // keeps stores the entries together, at 1 and up, and wants them back.

@@ -113,12 +113,8 @@ var wrongLogs = map[string]wrong{
 		}
 	}),
 	"batch-large": stores(func(s *session, logs []*raft.Log, _ uint64) error {
-		size := 0
-		for _, l := range logs {
-			size += len(l.Data)
-		}
-		if size > 4<<20 {
-			return errWrong
+		if len(logs) > 2048 { // splits it, and forgets the last, shorter piece
+			logs = logs[:len(logs)/2048*2048]
 		}
 		return s.StoreLogs(logs)
 	}),

@@ -2,6 +2,7 @@ package logstoretest
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -181,10 +182,26 @@ var wrongOpens = map[string]wrong{
 
 	"many": twist(func(t *twisted) {
 		t.getLog = func(i uint64, l *raft.Log) error {
-			if _, last := t.ends(); i <= last {
-				i &= 1<<16 - 1 // positions of 16 bits
+			if first, last := t.ends(); first <= i && i <= last {
+				i = first + (i-first)&(1<<16-1) // positions of 16 bits
 			}
 			return t.session.GetLog(i, l)
+		}
+	}),
+	"many-files": twist(func(t *twisted) { // from the tenth file on, it misses the earlier ones of a suffix
+		t.storeLogs = func(logs []*raft.Log) error {
+			if len(logs) == filesBatch && t.count("batches")%8 == 0 {
+				if err := extend(t.dir, fmt.Sprint(t.count("files")), 0); err != nil {
+					return err
+				}
+			}
+			return t.session.StoreLogs(logs)
+		}
+		t.deleteRange = func(low, high uint64) error {
+			if first, _ := t.ends(); low > first && t.note("files") >= 10 {
+				low = high
+			}
+			return t.session.DeleteRange(low, high)
 		}
 	}),
 	"entry-largest": readsBack(func(l *raft.Log) { l.Data = l.Data[:len(l.Data)&(1<<24-1)] }), // lengths of 24 bits
