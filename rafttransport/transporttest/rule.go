@@ -112,6 +112,7 @@ const (
 	errOwnCertificates uncheckedError = "the Opener replaces the kit's certificates: pass Config.TLS on unchanged"
 	errNoPlainText     uncheckedError = "the kit cannot find its data in the traffic: turn off compression and encryption for this run"
 	errNoTimeout       uncheckedError = "an unanswered request did not time out, so its response could not be late: shorten the transport's timeout for this run"
+	errLargeFailed     uncheckedError = "a request with an entry of up to 8 MiB failed: raise the transport's limit to 16 MiB or more"
 	errNotDelivered    uncheckedError = "the request that the kit wanted to answer late never arrived: lengthen the transport's timeout for this run"
 )
 

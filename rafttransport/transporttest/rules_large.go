@@ -1,7 +1,6 @@
 package transporttest
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +14,8 @@ import (
 func largeRules() []Rule {
 	const takes = "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "large-batch", Description: "a request with 64 entries of 128 KiB arrives intact", Source: "replication.go:setNewLogs", check: largeBatch},
+		{Name: "large-batch", Description: "a request of 4,096 entries or 16 MiB, the most that a keyval node sends, arrives intact", Source: "replication.go:setNewLogs", check: largeBatch},
+		{Name: "large-entries-stable", Description: "large entries do not change when later requests arrive", Source: "log_cache.go:StoreLogs", check: largeEntriesStable},
 		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Source: promised, check: snapshotRefused},
 		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Source: takes, check: snapshot(64<<20, plain)},
 		{Name: "large-entry", Description: "an entry of 50 MiB arrives intact, or its request fails", Source: "raft.go:appendEntries", waits: true, check: largeEntry},
@@ -23,24 +23,77 @@ func largeRules() []Rule {
 	}
 }
 
+// The limits of a keyval node's request with several entries.
+const (
+	maxRequestEntries = 4096
+	maxRequestBytes   = 16 << 20
+	entryOverhead     = 100 // what a node counts for an entry besides its data
+)
+
+// largeBatch reaches both limits in a call and in a pipeline. The other counts are primes, so a
+// transport that splits the request is left with a shorter piece.
 func largeBatch(l *lab) error {
-	a, b, err := l.pair(answer)
+	a, b, err := l.pair(l.answerStamped)
 	if err != nil {
 		return err
 	}
-	req := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1}
-	for i := range uint64(64) {
-		data := bytes.Repeat([]byte{byte(i), 0xff, 7, 3}, 32<<10)
-		req.Entries = append(req.Entries, &raft.Log{Index: i + 2, Term: 1, Data: data})
-	}
-	if err := a.ask(b, req, new(raft.AppendEntriesResponse), nil); err != nil {
-		return err
-	}
-	got := b.requests()[0].(*raft.AppendEntriesRequest)
-	if !slices.EqualFunc(got.Entries, req.Entries, func(a, b *raft.Log) bool { return a.Index == b.Index && bytes.Equal(a.Data, b.Data) }) {
-		return errors.New("the received entries differ from those sent")
+	for i, batch := range []struct {
+		count, bytes int
+		piped        bool
+	}{
+		{maxRequestEntries, maxRequestBytes, false},
+		{4093, 1 << 19, false},
+		{61, maxRequestBytes, true},
+		{maxRequestEntries, 1 << 19, true},
+	} {
+		size := batch.bytes/batch.count - entryOverhead
+		req := stampedEntries(uint64(i+2), 0)
+		req.Entries = nil
+		for data := range slices.Chunk(stamp(req.Term, 0, batch.count*size), size) {
+			req.Entries = append(req.Entries, &raft.Log{Index: req.PrevLogEntry + 1 + uint64(len(req.Entries)), Term: req.Term, Data: data})
+		}
+		err := l.twice(func() error {
+			if batch.piped {
+				return a.pipeStamped(b, []*raft.AppendEntriesRequest{req}, nil)
+			}
+			_, err := a.askStamped(b, req)
+			return err
+		})
+		if err != nil || l.lacks.Load() {
+			return err
+		}
+		got := last(b.requests()).(*raft.AppendEntriesRequest)
+		if !slices.EqualFunc(got.Entries, req.Entries, sameEntry) {
+			return fmt.Errorf("the %d received entries differ from the %d of %d bytes that were sent", len(got.Entries), batch.count, size)
+		}
+		b.forget()
 	}
 	return nil
+}
+
+// twice tries once more after a failure, because a large request may time out on a busy machine.
+func (l *lab) twice(try func() error) error {
+	began := time.Now()
+	err := try()
+	if err != nil && !errors.Is(err, errMixedUp) && time.Since(began) < l.patience/3 {
+		return try()
+	}
+	return err
+}
+
+// largeEntriesStable sends enough entries above each size to go around a ring of buffers that
+// only such entries use. The largest come first, so that no buffer is replaced by a larger one.
+func largeEntriesStable(l *lab) error {
+	var sizes []int
+	for _, some := range []struct{ count, kib int }{{2, 8 << 10}, {3, 4 << 10}, {12, 1 << 10}, {16, 256}, {32, 64}, {64, 8}} {
+		sizes = append(sizes, slices.Repeat([]int{some.kib<<10 + 1}, some.count)...)
+	}
+	err := l.twice(func() error { return l.entriesStable(sizes) })
+	if err != nil && !errors.Is(err, errMixedUp) { // the rule large-batch is about that
+		l.skip(errLargeFailed)
+		return nil
+	}
+	return err
 }
 
 // largestEntryMiB bounds the entries of a keyval node: a request body of 48 MiB, after 1 MiB of other

@@ -29,9 +29,19 @@ type lateCase struct {
 	// next sends a stamped request.
 	next func(a, b *node, term uint64) error
 
+	// repeats is how often next is called after the late response.
+	repeats uint64
+
 	// unread leaves a snapshot unread until the late response.
 	unread bool
 }
+
+// A late response may wait in a pool until all other slots have been used. A snapshot or a
+// pipeline may take a new connection, so there are fewer of those.
+const (
+	laterCalls       = 260
+	laterConnections = 20
+)
 
 func askKind(k kind) func(a, b *node, term uint64) error {
 	return func(a, b *node, term uint64) error {
@@ -47,7 +57,7 @@ func afterDeadline(l *lab) error {
 	}
 	var cases []lateCase
 	for _, k := range stampedKinds(probe.Transport) {
-		c := lateCase{name: k.name, next: askKind(k), abandon: func(a, b *node, _ <-chan struct{}, later *rechecks) error {
+		c := lateCase{name: k.name, next: askKind(k), repeats: laterCalls, abandon: func(a, b *node, _ <-chan struct{}, later *rechecks) error {
 			resp, err := a.askStamped(b, k.request(heldTerm))
 			if err == nil {
 				return errors.New("got no error for an unanswered request")
@@ -55,11 +65,12 @@ func afterDeadline(l *lab) error {
 			later.add(unchanged("the response of a failed call, which Raft reuses,", resp))
 			return nil
 		}}
-		cases = append(cases, c)
 		if k.name == snapshotKind {
-			c.name, c.unread = "unread snapshot", true
+			c.repeats = laterConnections
 			cases = append(cases, c)
+			c.name, c.unread = "unread snapshot", true
 		}
+		cases = append(cases, c)
 	}
 	return l.checkLate(cases)
 }
@@ -83,13 +94,17 @@ func pipelineAfterDeadline(l *lab) error {
 	}
 	call := askKind(kind{request: func(term uint64) any { return stampedEntries(term, 100) }})
 	pipeline := func(a, b *node, term uint64) error {
-		return a.pipeStamped(b, []*raft.AppendEntriesRequest{stampedEntries(term, 100)}, nil)
+		var reqs []*raft.AppendEntriesRequest
+		for i := range uint64(laterCalls / laterConnections) {
+			reqs = append(reqs, stampedEntries(term+1000*i, 100))
+		}
+		return a.pipeStamped(b, reqs, nil)
 	}
 	return l.checkLate([]lateCase{
-		{name: "a call after a timeout", abandon: timesOut, next: call},
-		{name: "a pipeline after a timeout", abandon: timesOut, next: pipeline},
-		{name: "a call after Close", abandon: closes, next: call},
-		{name: "a pipeline after Close", abandon: closes, next: pipeline},
+		{name: "a call after a timeout", abandon: timesOut, next: call, repeats: laterCalls},
+		{name: "a pipeline after a timeout", abandon: timesOut, next: pipeline, repeats: laterConnections},
+		{name: "a call after Close", abandon: closes, next: call, repeats: laterCalls},
+		{name: "a pipeline after Close", abandon: closes, next: pipeline, repeats: laterConnections},
 	})
 }
 
@@ -141,7 +156,7 @@ func (r *lateResponder) hold(rpc raft.RPC) {
 
 // check sends the late response while the next request waits for its own, and more requests after that.
 func (c lateCase) check(l *lab) error {
-	const nextTerm, requests = 100, 20
+	const nextTerm = 100
 	late := &lateResponder{lab: l, unread: c.unread, arrived: make(chan struct{}), release: make(chan struct{})}
 	release := sync.OnceFunc(func() { close(late.release) })
 	handle := func(rpc raft.RPC) {
@@ -185,7 +200,7 @@ func (c lateCase) check(l *lab) error {
 	next := meanwhile(func() { _ = c.next(a, b, nextTerm) })
 	release()
 	l.await(next)
-	for term := uint64(nextTerm + 1); term <= nextTerm+requests && l.mixedUp.Load() == nil; term++ {
+	for term := uint64(nextTerm + 1); term <= nextTerm+c.repeats && l.mixedUp.Load() == nil; term++ {
 		if err := l.retry(func() error { return c.next(a, b, term) }); err != nil {
 			return fmt.Errorf("after the late response: %w", err)
 		}

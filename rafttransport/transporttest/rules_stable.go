@@ -70,13 +70,18 @@ func sameEntry(a, b *raft.Log) bool {
 // entriesStable sends several sizes, since a transport may reuse only some buffers, and enough
 // small requests to go around a ring of them.
 func entriesStable(l *lab) error {
-	sizes := slices.Concat(slices.Repeat([]int{100}, 140), slices.Repeat([]int{8 << 10}, 10), slices.Repeat([]int{300 << 10}, 3))
+	return l.entriesStable(slices.Concat(slices.Repeat([]int{100}, 140), slices.Repeat([]int{8 << 10}, 10), slices.Repeat([]int{300 << 10}, 3)))
+}
+
+// entriesStable sends an entry of each size in a call, and again in a pipeline.
+func (l *lab) entriesStable(sizes []int) error {
+	count := uint64(len(sizes))
 	request := func(term uint64) *raft.AppendEntriesRequest {
-		return stampedEntries(term, sizes[term%uint64(len(sizes))])
+		return stampedEntries(term, sizes[term%count])
 	}
 	var later rechecks
 	a, b, err := l.pair(func(rpc raft.RPC) {
-		if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 {
+		if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 && req.Term < 3*count {
 			term, kept := req.Term, slices.Clone(req.Entries)
 			later.add(func() error {
 				if !slices.EqualFunc(kept, request(term).Entries, sameEntry) {
@@ -91,7 +96,6 @@ func entriesStable(l *lab) error {
 		return err
 	}
 	var piped []*raft.AppendEntriesRequest
-	count := uint64(len(sizes))
 	for i := range count {
 		if _, err := a.askStamped(b, request(count+i)); err != nil {
 			return err

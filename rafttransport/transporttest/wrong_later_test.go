@@ -18,10 +18,11 @@ import (
 // wrongLater break the rules about later exchanges, late responses and large entries.
 var wrongLater = map[string]wrong{
 	"entries-stable": recycles(true, func(req any) {
-		if req, ok := req.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 {
+		if req, ok := req.(*raft.AppendEntriesRequest); ok && len(req.Entries) == 1 && len(req.Entries[0].Data) < 1<<10 {
 			clear(req.Entries[0].Data)
 		}
 	}),
+	"large-entries-stable": ring(4, 1<<20),
 	"request-stable": recycles(false, func(req any) {
 		if req, ok := req.(*raft.RequestPreVoteRequest); ok {
 			clear(req.Addr)
@@ -77,7 +78,7 @@ var wrongLater = map[string]wrong{
 			return err
 		}
 	}),
-	"after-deadline":          answersLate[raft.RequestVoteRequest](),
+	"after-deadline":          answersLate[raft.RequestVoteRequest](0),
 	"pipeline-after-deadline": reusesPipeline(true),
 	"large-entry": loses(func(r *raft.AppendEntriesRequest) {
 		r.Entries = changed(r.Entries, func(l *raft.Log) { l.Data = l.Data[:len(l.Data)%(32<<20)] })
@@ -131,12 +132,30 @@ func recycles(answered bool, spoil func(req any)) wrong {
 	})
 }
 
+// ring copies the entries of at least some size into n buffers in turn.
+func ring(n, least int) wrong {
+	return twist(func(t *twisted) {
+		var mu sync.Mutex
+		buffers := make([][]byte, n)
+		t.receive = func(rpc *raft.RPC) {
+			mu.Lock()
+			defer mu.Unlock()
+			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 && len(req.Entries[0].Data) >= least {
+				req.Entries[0].Data = append(buffers[0][:0], req.Entries[0].Data...)
+				buffers = append(buffers[1:], req.Entries[0].Data)
+			}
+		}
+	})
+}
+
 func timedOut(err error) bool { return err != nil && contains(err, "no answer within") }
 
-// answersLate answers the call after a timeout with the term of the request that timed out.
-func answersLate[Request any]() wrong {
+// answersLate answers a call after a timeout with the term of the request that timed out. The
+// calls in between get their own responses, as if they used the other slots of a pool.
+func answersLate[Request any](between int64) wrong {
 	return twist(func(t *twisted) {
 		var late atomic.Uint64
+		var calls atomic.Int64
 		t.send = func(c call) error {
 			err := c.send()
 			if _, ok := c.req.(*Request); !ok {
@@ -144,6 +163,9 @@ func answersLate[Request any]() wrong {
 			}
 			if timedOut(err) {
 				late.Store(termOf(c.req))
+				calls.Store(0)
+			} else if calls.Add(1) <= between {
+				return err
 			} else if term := late.Swap(0); term != 0 && err == nil {
 				reflect.ValueOf(c.resp).Elem().FieldByName("Term").SetUint(term)
 			}
@@ -209,9 +231,10 @@ func TestLateResponses(t *testing.T) {
 		wrong wrong
 		says  string
 	}{
-		"entries":         {afterDeadline, answersLate[raft.AppendEntriesRequest](), "AppendEntriesRequest 100 got"},
-		"pre-vote":        {afterDeadline, answersLate[raft.RequestPreVoteRequest](), "RequestPreVoteRequest 100 got"},
-		"snapshot":        {afterDeadline, answersLate[raft.InstallSnapshotRequest](), "InstallSnapshotRequest 100 got"},
+		"entries":         {afterDeadline, answersLate[raft.AppendEntriesRequest](0), "AppendEntriesRequest 100 got"},
+		"pool":            {afterDeadline, answersLate[raft.AppendEntriesRequest](256), "AppendEntriesRequest 356 got"},
+		"pre-vote":        {afterDeadline, answersLate[raft.RequestPreVoteRequest](0), "RequestPreVoteRequest 100 got"},
+		"snapshot":        {afterDeadline, answersLate[raft.InstallSnapshotRequest](0), "InstallSnapshotRequest 100 got"},
 		"failed call":     {afterDeadline, overwrites, "the response of a failed call"},
 		"no recovery":     {afterDeadline, staysBroken, "after the late response"},
 		"no timeout":      {afterDeadline, wrongCalls["deadline"], string(errNoTimeout)},

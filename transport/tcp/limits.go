@@ -92,7 +92,7 @@ type requests struct {
 
 const (
 	// maxValues bounds the values in a request, because each may decode to a hundred
-	// times its encoded size. The largest request Raft sends has 1,024 entries of 7
+	// times its encoded size. The largest request a node sends has 4,096 entries of 7
 	// fields.
 	maxValues = 1 << 17
 
