@@ -36,6 +36,8 @@ func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 
+func TestLogStoreDetails(t *testing.T) { walk(t, "docs/reference/log-stores.md", install) }
+
 func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }
 
 func TestCLUSTERING(t *testing.T) { walk(t, "CLUSTERING.md", install) }

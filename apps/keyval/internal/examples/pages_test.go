@@ -77,8 +77,10 @@ func TestGuidesShowTestedCode(t *testing.T) {
 	}
 }
 
+// The pages show the files of this package that the Go guide lacks. Their other code is from the
+// modules in examples, which compile and test it.
 func TestPagesShowThisPackage(t *testing.T) {
-	blocks := goBlocks(t, "docs/embedding.md")
+	blocks := goBlocks(t, "docs/custom-backends.md", "docs/reference/backends.md", "bench/README.md")
 	for _, name := range glob(t, "*.go") {
 		if name == "doc.go" || strings.HasSuffix(name, "_test.go") || inGoGuide(t, name) {
 			continue
@@ -90,18 +92,14 @@ func TestPagesShowThisPackage(t *testing.T) {
 			t.Errorf("no page shows the current version of %s", name)
 		}
 	}
-	for _, block := range blocks {
-		t.Errorf("no file has this code:\n%s", block)
+	if !slices.Contains(blocks, read(t, root+"examples/custom-backend/bench_test.go")) {
+		t.Error("no page shows the current version of the example's benchmarks")
 	}
-}
-
-// The modules in examples compile and test their own code.
-func TestCustomBackendsShowsTheExamples(t *testing.T) {
 	var sources []string
 	for _, name := range slices.Concat(glob(t, root+"examples/*/*.go"), glob(t, root+"examples/*/*/*.go")) {
 		sources = append(sources, read(t, name))
 	}
-	for _, block := range goBlocks(t, "docs/custom-backends.md") {
+	for _, block := range blocks {
 		if !slices.ContainsFunc(sources, func(code string) bool { return strings.Contains(code, block) }) {
 			t.Errorf("no file in examples has this code:\n%s", block)
 		}
