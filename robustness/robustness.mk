@@ -14,11 +14,13 @@ note-commit:
 
 # Cuts the power at CUTS points for every durable log store, with and without the guard, and
 # flips as many bits under the guarded ones. Needs Linux with FUSE. Then the tests that normally
-# use one log store run with each of them.
+# use one log store run with each of them. TestCrashInConversion rewrites the log after every
+# append, so only make test-long takes it through file changes, with a smaller log.
 certify: ## test the log stores under power cuts and corruption, and run all tests with each: CUTS=1000
 	@$(GO) test -tags long -count=1 -v -run '^TestTornWrite$$' ./logstore/logstoretest/internal/crashfs | grep -q '^--- PASS' || \
 		{ echo 'NOT CHECKED: the simulated disk does not work here; it needs Linux, /dev/fuse, and root or fusermount' >&2; exit 1; }
-	cd storage && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' .
+	cd storage && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' \
+		-skip '^TestCrashInConversion$$/./file_changes' .
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
 	cd sqlitestore && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
 	cd apps/keyval-sqlite && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .

@@ -66,11 +66,17 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 
 func (scrubbing) IsMonotonic() bool { return true }
 
+// fewerCuts lowers the default for a test whose store often rewrites itself. make certify has more time.
+func fewerCuts(t *testing.T) {
+	t.Helper()
+	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
+		t.Setenv(logstoretest.CrashCutsEnv, "32")
+	}
+}
+
 // TestCrashInScrub cuts the power and fills the disk while every durable store erases deleted entries.
 func TestCrashInScrub(t *testing.T) {
-	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
-		t.Setenv(logstoretest.CrashCutsEnv, "32") // make certify has more time
-	}
+	fewerCuts(t)
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
 			logstoretest.Crash(t, wrappedBy(tc.open, func(s logstore.Store) logstore.Store { return scrubbing{s} }), logstoretest.SafeRestart)

@@ -100,6 +100,7 @@ func checkNoChecksums(s logstore.Store) error {
 // TestCrashInConversion simulates power loss, disk errors and a full disk while the guard
 // is turned off.
 func TestCrashInConversion(t *testing.T) {
+	fewerCuts(t)
 	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
 		t.Run(tc.name, func(t *testing.T) {
 			logstoretest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), logstoretest.AtomicVote)

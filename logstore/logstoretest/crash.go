@@ -39,8 +39,8 @@ const (
 // Environment variables that configure Crash.
 const (
 	// CrashCutsEnv sets the number of power cuts per call to Crash; the default is 100.
-	// The numbers of the other faults scale with it, and so does the size to which a store
-	// is filled, up to the default.
+	// The numbers of the other faults scale with it. So do the checks of large batches and of
+	// file changes, and the size to which a store is filled, but only up to the default.
 	CrashCutsEnv = "KEYVAL_CRASH_CUTS"
 
 	// CrashSeedEnv sets the seed, which every failure prints. It reproduces the

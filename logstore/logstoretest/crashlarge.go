@@ -183,8 +183,11 @@ func (k *crashKit) manyFiles(batch int) []error {
 }
 
 // budget returns the cost of the checks of one part. A quick run gets less per cut, because
-// filling the store takes time too.
-func (k *crashKit) budget() int { return max(k.cutCount-5, k.cutCount/2, 1) * bytesPerCut }
+// filling the store takes time too. More than fullCuts buy nothing: a thousand would take hours.
+func (k *crashKit) budget() int {
+	cuts := min(k.cutCount, fullCuts)
+	return max(cuts-5, cuts/2, 1) * bytesPerCut
+}
 
 func checkCost(i *crashfs.Image) int { return int(i.Used()) + checkOverhead }
 
