@@ -109,7 +109,7 @@ func (s *session) run(c command) error {
 		return s.once(c, true)
 	case verb == "make":
 		return s.checkMake(rest)
-	case verb == "cd" && strings.HasSuffix(rest, runBenchmarks):
+	case verb == "(cd" && strings.HasSuffix(rest, runBenchmarks):
 		return s.checkBenchmarks(strings.TrimSuffix(rest, runBenchmarks))
 	case strings.HasPrefix(c.text, "go install "):
 		return s.install(c)
@@ -373,7 +373,7 @@ func (s *session) checkClone(text string) error {
 	return nil
 }
 
-const runBenchmarks = " && go test -bench ."
+const runBenchmarks = " && go test -bench .)"
 
 // checkBenchmarks checks that dir has benchmarks without a build tag. They take minutes, so it does
 // not run them; examples/custom-backend runs a part.
