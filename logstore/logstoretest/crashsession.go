@@ -35,7 +35,12 @@ type crashSession struct {
 	disks int
 	disk  *crashfs.Disk // the last one
 	on    *crashProcess
+	fails int // orders that failed
 }
+
+// failsPerChild is the number of failed orders after which a child is replaced. A store that
+// fails to open may keep its memory, which added up to 9 GB for one engine.
+const failsPerChild = 4
 
 // session runs do with a new session.
 func (k *crashKit) session(do func(*crashSession) error) error {
@@ -85,9 +90,22 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(cras
 		stop := receive(report)
 		send = crashAnswer{Stop: stop}
 		if report.Event == crashDone {
-			return last, s.on.Send(send)
+			return last, errors.Join(s.on.Send(send), s.retire(report))
 		}
 	}
+}
+
+// retire ends the child if done reports one failure too many.
+func (s *crashSession) retire(done crashReport) error {
+	if done.Err == "" {
+		return nil
+	}
+	if s.fails++; s.fails%failsPerChild != 0 {
+		return nil
+	}
+	child := s.on
+	s.on = nil
+	return child.end()
 }
 
 // bytesPerLimit is the size of a disk for which a store gets its time limit once more.

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
 // TestCrash is the control: the kit reports nothing for a correct store.
@@ -428,3 +430,27 @@ func (d *diary) GetUint64(key []byte) (uint64, error) {
 }
 
 func (d *diary) Close() error { return d.file.Close() }
+
+// What a store leaks when it fails to open must not add up in one process.
+func TestCrashReplacesChildAfterFailures(t *testing.T) {
+	opens := 0 // in this process
+	k := startCrash(t, func(dir string, o logstore.Options) (logstore.Store, error) {
+		if strings.HasPrefix(filepath.Base(dir), "disk") { // on the simulated disk
+			opens++
+			return nil, fmt.Errorf("leak %d", opens)
+		}
+		return openDiary(honest)(dir, o)
+	})
+	err := k.session(func(s *crashSession) error {
+		for i := range 3 * failsPerChild {
+			report, err := s.order(crashfs.NewDisk(), crashOrder{Want: "any"}, func(crashReport) bool { return false })
+			if want := fmt.Sprint("leak ", i%failsPerChild+1); err != nil || !strings.Contains(report.Err, want) {
+				t.Errorf("order %d: got %q, %v, want %q", i, report.Err, err, want)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
