@@ -38,7 +38,7 @@ CASES ?= 5000
 corruption: ## damage a node's files, and write the table in docs/reference/faults.md: CASES=5000 or all
 	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./robustness/corruption
 
-# Takes up to half an hour on two processors, and with badger up to 20 GB of memory.
+# Takes half an hour of processor time, and several gigabytes of memory.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
 	cd robustness/external/stores && $(GO) run . -speed 0 -dir "$$CLONE/bin/scorecard/stores"
 	cd robustness/external/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
