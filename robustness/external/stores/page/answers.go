@@ -113,8 +113,7 @@ func storeAnswers() []answer {
 			[]string{"batch-large"},
 			"it refuses a transaction of 16 MiB, so a store on it would have to split large batches",
 			"as above",
-		},
-		{
+		}, {
 			"badger",
 			[]string{"full disk"},
 			"on a full disk it retries forever, and neither writes nor `Close` return",
