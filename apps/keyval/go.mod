@@ -5,12 +5,12 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/core v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/logstore v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/storage v0.0.0-20270104110056-583806e6d49b
-	github.com/forkbikash/keyval/transport v0.0.0-20270104112155-d569601aba74
+	github.com/forkbikash/keyval/client v0.0.0-20270104135038-58ea5163d8e7
+	github.com/forkbikash/keyval/core v0.0.0-20270104135038-58ea5163d8e7
+	github.com/forkbikash/keyval/logstore v0.0.0-20270104135038-58ea5163d8e7
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104135038-58ea5163d8e7
+	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7
+	github.com/forkbikash/keyval/transport v0.0.0-20270104135038-58ea5163d8e7
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
