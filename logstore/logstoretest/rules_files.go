@@ -19,6 +19,9 @@ const (
 	maxFilesBatch = 1024
 
 	filesEntrySize = 4 << 10
+
+	// minPerFile is the number of batches that a file must hold for stale records to show.
+	minPerFile = 4
 )
 
 // A filler appends batches of one size, so that the stale records of a recycled file line up
@@ -26,6 +29,7 @@ const (
 type filler struct {
 	dir        string
 	batch      int // entries
+	perFile    int // batches, as estimated by fill
 	next, term uint64
 	logs       []*raft.Log // what the store should have
 	files      map[string]bool
@@ -34,30 +38,13 @@ type filler struct {
 // manyFiles fills a store through a dozen changes of files. It then deletes at both ends, and
 // reopens the store each time that it has begun another file, which may be a recycled one.
 func manyFiles(l *lab, batch int) error {
-	const (
-		dozen       = 12
-		firstWithin = 80 // batches, after which the store is taken to have one file
-		allWithin   = 256
-	)
 	fresh, err := l.another()
 	if err != nil {
 		return err
 	}
 	// Files that are named after an index get a longer name after the first.
 	f := &filler{dir: fresh.dir, batch: batch, next: 999_999, term: 1}
-	perFile := 4 // batches
 	holds := func(s logstore.Store) error { return hasCore(s, f.logs...) }
-	fill := func(s logstore.Store) error {
-		first, err := f.appendPast(s, 1, firstWithin)
-		if err != nil || first == firstWithin {
-			return err
-		}
-		rest, err := f.appendPast(s, dozen-1, allWithin-first)
-		if perFile = (first + rest) / dozen; first+rest == allWithin { // there were fewer changes
-			perFile = max(perFile, first)
-		}
-		return err
-	}
 	// round deletes the entries between two points of the log, which are given in quarters.
 	round := func(from, to, changes int) func(logstore.Store) error {
 		return func(s logstore.Store) error {
@@ -66,7 +53,7 @@ func manyFiles(l *lab, batch int) error {
 			}
 			err := f.delete(s, len(f.logs)*from/4, len(f.logs)*to/4)
 			if err == nil {
-				_, err = f.appendPast(s, changes, (changes+1)*perFile+1)
+				_, err = f.appendPast(s, changes, (changes+1)*f.perFile+1)
 			}
 			if err != nil {
 				return err
@@ -74,13 +61,34 @@ func manyFiles(l *lab, batch int) error {
 			return holds(s)
 		}
 	}
-	if err := fresh.steps(fill, round(2, 4, 1), round(0, 2, 1), round(0, 3, 2), round(0, 4, 1), holds); err != nil {
+	if err := fresh.steps(f.fill, round(2, 4, 1), round(0, 2, 1), round(0, 3, 2), round(0, 4, 1), holds); err != nil {
 		return fmt.Errorf("%w (check the order in which files are read, and that a reused file is cleared)", err)
 	}
-	if perFile < 4 && batch > 4 { // a batch may have overwritten all of a recycled file
+	// A batch that is large against a file may have overwritten all stale records of a recycled one.
+	if f.perFile < minPerFile && batch > 4 {
 		return manyFiles(l, max(batch/16, 1))
 	}
 	return nil
+}
+
+// fill appends through a dozen changes of files, and estimates how many batches a file holds.
+func (f *filler) fill(s logstore.Store) error {
+	const (
+		dozen       = 12
+		firstWithin = 80 // batches, after which the store is taken to have one file
+		allWithin   = 256
+	)
+	first, err := f.appendPast(s, 1, firstWithin)
+	if err != nil || first == firstWithin {
+		f.perFile = minPerFile
+		return err
+	}
+	rest, err := f.appendPast(s, dozen-1, allWithin-first)
+	f.perFile = (first + rest) / dozen
+	if first+rest == allWithin { // there were fewer changes
+		f.perFile = max(f.perFile, first)
+	}
+	return err
 }
 
 // appendPast appends until the store has begun new files that many times, and once more, so that
