@@ -85,7 +85,7 @@ func (p published) headline() (string, error) {
 	} {
 		text += "| " + h.label + " |"
 		for _, c := range h.columns {
-			s := p.files[h.from].sample(selection{h.what, h.parts + " " + c.parts}, h.unit)
+			s := p.files[h.from].cell(h.row, c)
 			if len(s) == 0 {
 				return "", fmt.Errorf("%s lacks the result %q for %s", h.from, h.label, c.head)
 			}

@@ -149,9 +149,8 @@ var tables = []table{
 // text returns the table in Markdown. It omits a column that was not measured, and fails for one
 // that was measured in part.
 func (t table) text(f *results) (string, error) {
-	sampleAt := func(r row, c column) sample { return f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit) }
 	columns := slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool {
-		return !slices.ContainsFunc(t.rows, func(r row) bool { return len(sampleAt(r, c)) > 0 })
+		return !slices.ContainsFunc(t.rows, func(r row) bool { return len(f.cell(r, c)) > 0 })
 	})
 	if len(columns) == 0 {
 		return "", fmt.Errorf("%s has no results for its table", t.from)
@@ -164,7 +163,7 @@ func (t table) text(f *results) (string, error) {
 	for i, r := range slices.Concat(t.rows, t.optional) {
 		line, measured := "| "+r.labelIn(f)+" |", false
 		for _, c := range columns {
-			switch s := sampleAt(r, c); {
+			switch s := f.cell(r, c); {
 			case len(s) > 0:
 				line, measured = line+" "+s.String()+" |", true
 			case i < len(t.rows):
@@ -178,6 +177,11 @@ func (t table) text(f *results) (string, error) {
 		}
 	}
 	return strings.Join(lines, "\n") + "\n", nil
+}
+
+// cell returns the results for one row and column of a table.
+func (f *results) cell(r row, c column) sample {
+	return f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit)
 }
 
 // labelIn returns the label with the number of keys that f has.
