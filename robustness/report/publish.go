@@ -104,8 +104,7 @@ func table(all []Tally) string {
 	}
 	fmt.Fprintf(&b, "| %s | how often | promises broken | commit |\n|---|---|---|---|\n", period)
 	row := func(what, howOften string, broken int) {
-		tested := slices.Compact(slices.Sorted(slices.Values(commits[what])))
-		fmt.Fprintf(&b, "| %s | %s | %d | %s |\n", what, howOften, broken, cmp.Or(strings.Join(tested, ", "), "unknown"))
+		fmt.Fprintf(&b, "| %s | %s | %d | %s |\n", what, howOften, broken, cmp.Or(strings.Join(distinct(commits[what]), ", "), "unknown"))
 	}
 	if lived.Clusters > 0 {
 		row(realRow, lived.text(), lived.Broken)
@@ -125,6 +124,11 @@ func table(all []Tally) string {
 func (l Totals) text() string {
 	return fmt.Sprintf("%s, for %s hours, with %s faults and %s calls answered",
 		thousands(l.Clusters), humanize.FormatFloat("#,###.#", l.Hours), thousands(l.Faults), thousands(l.Calls))
+}
+
+// distinct returns the commits in sorted order, each once.
+func distinct(commits []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(commits)))
 }
 
 func thousands(n int) string { return humanize.Comma(int64(n)) }
@@ -230,9 +234,7 @@ func tallyOf(dir string) (Tally, []Run, error) {
 		}
 		t.Tried[what] = sum
 	}
-	slices.Sort(t.Commits)
-	t.Commits = slices.Compact(t.Commits)
-	t.TriedAt = slices.Compact(slices.Sorted(strings.FieldsSeq(string(triedAt))))
+	t.Commits, t.TriedAt = distinct(t.Commits), distinct(strings.Fields(string(triedAt)))
 	return t, runs, nil
 }
 
