@@ -124,12 +124,15 @@ func (c *comparer) entryAt(ctx context.Context, index uint64, head api.LogEntry)
 	return log.Previous, err
 }
 
-// departs reports whether the names show that a span is no part of the history that has others. A note counts
-// across a gap too, unless it is from a timeline that was given up.
+// departs reports whether the archive's file names show that s is not in the history to which the spans in own
+// belong. A note that the cluster lacks s shows this even if there is a gap between them.
 func (c *comparer) departs(s *span, own []*span) bool {
-	return slices.ContainsFunc(own, s.differsFrom) || slices.ContainsFunc(s.lackedBy, func(t *timeline) bool {
-		return t.cluster == c.cluster && !c.isAbandoned(t)
-	})
+	return slices.ContainsFunc(own, s.differsFrom) || c.isLackedBy(s, c.cluster)
+}
+
+// isLackedBy reports whether a timeline of a cluster has noted that it lacks a span, and was not given up.
+func (c *comparer) isLackedBy(s *span, cluster string) bool {
+	return slices.ContainsFunc(s.lackedBy, func(t *timeline) bool { return t.cluster == cluster && !c.isAbandoned(t) })
 }
 
 // isLast reports whether no span of the same cluster continues one, if only after a gap.
@@ -167,7 +170,7 @@ func (c *comparer) lacks(ctx context.Context, s *span, foreign bool) (lacks bool
 // cluster, so that a recovery is not taken to have restored it.
 func (c *comparer) endOf(s *span) api.EarlierCluster {
 	end := s.report()
-	if slices.ContainsFunc(s.lackedBy, func(t *timeline) bool { return t.cluster == s.timeline.cluster && !c.isAbandoned(t) }) {
+	if c.isLackedBy(s, s.timeline.cluster) {
 		end.ClusterID = c.cluster
 	}
 	return end
