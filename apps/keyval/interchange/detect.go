@@ -124,8 +124,8 @@ func readingOfINI(r reading, err error) (reading, error) {
 	return r, nil
 }
 
-// hclReading reads the assignments of a file such as terraform.tfvars, as far as they are also those of
-// a .env file.
+// hclReading reads a file such as terraform.tfvars. It accepts only assignments that a .env file could
+// also have.
 func hclReading(known hints) reading {
 	r := envReading(known)
 	read := r.read
