@@ -70,14 +70,21 @@ func sameEntry(a, b *raft.Log) bool {
 // entriesStable sends several sizes, since a transport may reuse only some buffers, and enough
 // small requests to go around a ring of them.
 func entriesStable(l *lab) error {
-	return l.entriesStable(slices.Concat(slices.Repeat([]int{100}, 140), slices.Repeat([]int{8 << 10}, 10), slices.Repeat([]int{300 << 10}, 3)))
+	return l.entriesStable(slices.Concat(slices.Repeat([]int{100}, laterCalls), slices.Repeat([]int{8 << 10}, 10), slices.Repeat([]int{300 << 10}, 3)))
 }
 
-// entriesStable sends an entry of each size in a call, and again in a pipeline.
+// entriesStable sends an entry of each size in a call, and again in a pipeline. In half of the
+// requests, small entries follow it.
 func (l *lab) entriesStable(sizes []int) error {
 	count := uint64(len(sizes))
 	request := func(term uint64) *raft.AppendEntriesRequest {
-		return stampedEntries(term, sizes[term%count])
+		req := stampedEntries(term, sizes[term%count])
+		if term%4 < 2 { // a transport may decode a batch in another way
+			for i := range uint64(9) {
+				req.Entries = append(req.Entries, &raft.Log{Index: term + 2 + i, Term: term, Data: stamp(term, 2+i, 50)})
+			}
+		}
+		return req
 	}
 	var later rechecks
 	a, b, err := l.pair(func(rpc raft.RPC) {

@@ -201,6 +201,28 @@ func reusesPipeline(timeout bool) wrong {
 	})
 }
 
+// A buffer is found even if only some requests use it, or only seldom.
+func TestReusedBuffers(t *testing.T) {
+	for name, wrong := range map[string]wrong{
+		"a ring, in calls and pipelines": ring(512, 1),
+		"only for batches": recycles(true, func(req any) {
+			if req, ok := req.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 1 {
+				clear(req.Entries[1].Data)
+			}
+		}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				err := Rule{check: entriesStable}.within(patience, names(), wrong(new(memtransport.Network)))
+				if err == nil || !contains(err, "copy them out of the receive buffer") {
+					t.Errorf("got %v, want advice to copy the entries", err)
+				}
+				time.Sleep(2 * forever)
+			})
+		})
+	}
+}
+
 // Each case of the rules about late responses catches a fault of its own.
 func TestLateResponses(t *testing.T) {
 	overwrites := twist(func(t *twisted) { // decodes the late response into the failed call's struct
