@@ -19,6 +19,9 @@ const (
 	// fullSize is enough for two segments of 64 MiB, as raft-wal and etcd have.
 	fullSize = 140 << 20
 
+	// roundBatch leaves no shorter piece in a store that splits batches by a round number, such as 1,000.
+	roundBatch = 4000
+
 	// minFile is the size from which a file is taken to hold entries, and not only metadata.
 	minFile = 16 << 10
 
@@ -43,7 +46,7 @@ func (k *crashKit) largeBatches() []error {
 	r, err := k.follow(start.end.then(withCuts(
 		appending(unevenBatch, 60), appending(maxBatchEntries, 60),
 		deletion(4200, 3+unevenBatch+maxBatchEntries), appending(1, 100), deletion(1, 4190),
-		appending(1, 1<<20), fewLarge,
+		appending(roundBatch, 60), appending(1, 1<<20), fewLarge,
 	)...).replayed(), nil)
 	if err != nil {
 		return []error{err}

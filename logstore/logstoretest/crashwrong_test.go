@@ -57,6 +57,7 @@ func TestCrashCatches(t *testing.T) {
 		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
 		{syncsFirstPiece, (*crashKit).largeBatches, "is lost"},
 		{syncsFullPieces, (*crashKit).largeBatches, "is lost"},
+		{syncsLastPiece, (*crashKit).largeBatches, "is lost"},
 		{ignoresFirstPiece, (*crashKit).largeBatches, "EIO at"},
 		{ignoresLastPiece, (*crashKit).largeBatches, "EIO at"},
 		{splitsDeletions, (*crashKit).largeBatches, "not found"},
@@ -160,6 +161,7 @@ const (
 	tearsVotes        crashMistake = "writes a vote in two records"
 	syncsFirstPiece   crashMistake = "writes a batch in pieces of 256 entries, and syncs only the first"
 	syncsFullPieces   crashMistake = "writes a batch in pieces of 256 entries, and does not sync a shorter one"
+	syncsLastPiece    crashMistake = "writes a batch in pieces of 1,000 entries, and syncs only with a shorter one"
 	ignoresFirstPiece crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the first"
 	ignoresLastPiece  crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the last"
 	splitsDeletions   crashMistake = "deletes from the lower end, 1,000 entries at a time"
@@ -362,14 +364,18 @@ func (d *diary) GetLog(index uint64, l *raft.Log) error {
 func (d *diary) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
 func (d *diary) StoreLogs(ls []*raft.Log) error {
-	const piece = 256
+	piece := 256
+	if d.mistake == syncsLastPiece {
+		piece = 1000
+	}
 	if !strings.HasPrefix(string(d.mistake), "writes a batch in pieces") || len(ls) <= piece {
 		return d.add(diaryRecord{Logs: ls})
 	}
 	defer func() { d.loose = false }()
 	for at := 0; at < len(ls); at += piece {
 		logs := ls[at:min(at+piece, len(ls))]
-		d.loose = d.mistake == syncsFirstPiece && at > 0 || d.mistake == syncsFullPieces && len(logs) < piece
+		d.loose = d.mistake == syncsFirstPiece && at > 0 || d.mistake == syncsFullPieces && len(logs) < piece ||
+			d.mistake == syncsLastPiece && len(ls)%piece == 0
 		err := d.add(diaryRecord{Logs: logs})
 		if d.mistake == ignoresFirstPiece && at == 0 || d.mistake == ignoresLastPiece && at+piece >= len(ls) {
 			d.wrong = nil
