@@ -25,8 +25,9 @@ type Registration struct {
 //
 // It yields each time that it has stored the key: at first, and after the key was deleted or changed,
 // or its lease was lost. An error does not end the sequence: unless the caller leaves the loop,
-// Register tries again a second later, and yields again once the key is known to be stored. If another registration takes over the key, Register yields
-// an error, and stores the key again when that one has ended.
+// Register tries again a second later, and yields again once the key is known to be stored. If
+// another registration takes over the key, Register yields an error, and stores the key again when
+// that one has ended.
 //
 // It needs permission to read and write the key.
 func Register(ctx context.Context, c *client.Client, key string, value []byte, ttl time.Duration) iter.Seq2[Registration, error] {
