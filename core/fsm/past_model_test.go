@@ -546,6 +546,9 @@ func (m *pastModel) applyAnnounced() {
 	if m.announced = nil; a == nil {
 		return
 	}
+	if m.IntN(2) == 0 { // keys that the dry run has skipped are gone
+		m.apply(command.RevokeLease(m.lease, 0))
+	}
 	was, seen := m.states[m.quiet.Revision()], m.states[a.revert.GetExpectedRevision()]
 	now := m.states[m.apply(command.Revert(a.revert)).Revision]
 	for _, key := range pastKeys {
