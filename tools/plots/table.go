@@ -180,8 +180,8 @@ func (t table) text(f *results) (string, error) {
 }
 
 // cell returns the results for one row and column of a table.
-func (f *results) cell(r row, c column) sample {
-	return f.sample(selection{r.what, r.parts + " " + c.parts}, r.unit)
+func (rs *results) cell(r row, c column) sample {
+	return rs.sample(selection{r.what, r.parts + " " + c.parts}, r.unit)
 }
 
 // labelIn returns the label with the number of keys that f has.
