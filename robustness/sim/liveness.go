@@ -32,6 +32,10 @@ const (
 	leaseTTL      = 3 * time.Second
 	maxStale      = 500 * time.Millisecond
 	counterKey    = "counter"
+
+	// overtakenSync is the shortest sync with which a leader may give way: it does so after 750 ms
+	// in one append, which may wait for its own sync and for two of the guard's mark.
+	overtakenSync = 250 * time.Millisecond
 )
 
 // probes are the clients of a run with Config.Slow. They report what takes too long.
@@ -234,6 +238,12 @@ func (w *watch) readStale() {
 func (w *watch) stop() {
 	w.cancel()
 	w.working.Wait()
+	// A sync that has begun on slow storage stays slow when the others become fast. If it is the
+	// leader's, that is a reason for one more election, which must not excuse an earlier one.
+	e := w.episode
+	if p := w.leader(); p != nil && e.sync >= overtakenSync && p.node.Term()-w.term == e.elections {
+		e.elections++
+	}
 }
 
 // finish waits until the cluster has recovered from the episode, and counts its elections.
