@@ -131,6 +131,35 @@ func TestSlowLink(t *testing.T) {
 	})
 }
 
+// A snapshot that has queued on a thin link keeps its receiver busy only while the link is thin.
+func TestThinLinkRecovers(t *testing.T) {
+	bubble(t, func(t *testing.T, net *lab) {
+		a, b, c := net.open("a"), net.open("b"), net.open("c")
+		net.SetLink("a", "b", memtransport.Link{BytesPerSecond: 4 << 10})
+		data := strings.Repeat("x", 900<<10)
+		req := &raft.InstallSnapshotRequest{Term: 1, Size: int64(len(data))}
+		if err := a.InstallSnapshot("b", "b", req, new(raft.InstallSnapshotResponse), strings.NewReader(data)); err == nil {
+			t.Fatal("the snapshot passed the thin link in time")
+		}
+		net.SetLink("c", "b", memtransport.Link{})
+		if _, err := c.vote("b", 2); err == nil {
+			t.Error("b answered while the link was still thin")
+		}
+
+		net.SetLink(memtransport.Any, "b", memtransport.Link{})
+		if _, err := c.vote("b", 3); err != nil {
+			t.Fatalf("after the link recovered: %v", err)
+		}
+		if !slices.Equal(b.data, []string{data}) {
+			t.Errorf("b got %d snapshots, want the whole one", len(b.data))
+		}
+		net.SetLink("a", "b", memtransport.Link{BytesPerSecond: 4 << 10})
+		if _, err := a.vote("b", 4); err != nil {
+			t.Errorf("a new limit has kept the old queue: %v", err)
+		}
+	})
+}
+
 func TestDrop(t *testing.T) {
 	bubble(t, func(t *testing.T, net *lab) {
 		a, b := net.open("a"), net.open("b")

@@ -76,6 +76,11 @@ func (n *Network) SetLink(from, to string, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.links.set(pair{from, to}, l)
+	for p, w := range n.wires {
+		if n.links.get(p).BytesPerSecond == 0 {
+			w.lift()
+		}
+	}
 }
 
 func (n *Network) cut(p pair) cut {
@@ -207,7 +212,7 @@ type Link struct {
 	Jitter time.Duration
 
 	// BytesPerSecond limits the bandwidth, with messages queuing behind each other; 0
-	// means no limit.
+	// means no limit. When the limit is removed, the queued parts of snapshots arrive at once.
 	BytesPerSecond int
 
 	// Drop is the probability that a message is lost.
@@ -246,6 +251,8 @@ type wire struct {
 	mu   sync.Mutex
 	rand *rand.Rand
 	free time.Time // when the link becomes idle
+
+	lifted chan struct{} // closed when the limit on the bandwidth is removed; nil if nothing has queued
 }
 
 func newWire(seed uint64, p pair) *wire {
@@ -267,7 +274,7 @@ type passage struct {
 // message, so that changing a link does not affect the fate of later messages.
 func (w *wire) draw(l Link, m Message, size int) passage {
 	faulty := l.Only == nil || l.Only(m)
-	queued := w.pass(l, size)
+	queued, _ := w.pass(l, size)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	hits := func(share float64) bool { return w.rand.Float64() < share && faulty }
@@ -285,10 +292,11 @@ func (w *wire) draw(l Link, m Message, size int) passage {
 	return p
 }
 
-// pass returns how long it takes to transmit size bytes, including queuing.
-func (w *wire) pass(l Link, size int) time.Duration {
+// pass returns how long it takes to transmit size bytes, including queuing, and a channel that is
+// closed when that no longer holds.
+func (w *wire) pass(l Link, size int) (queued time.Duration, lifted <-chan struct{}) {
 	if l.BytesPerSecond == 0 {
-		return 0
+		return 0, nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -297,5 +305,18 @@ func (w *wire) pass(l Link, size int) time.Duration {
 		w.free = now
 	}
 	w.free = w.free.Add(time.Duration(float64(size) / float64(l.BytesPerSecond) * float64(time.Second)))
-	return w.free.Sub(now)
+	if w.lifted == nil {
+		w.lifted = make(chan struct{})
+	}
+	return w.free.Sub(now), w.lifted
+}
+
+// lift empties the queue.
+func (w *wire) lift() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lifted != nil {
+		close(w.lifted)
+	}
+	w.free, w.lifted = time.Time{}, nil
 }

@@ -72,7 +72,8 @@ func (r *request) feed(ctx context.Context, delay time.Duration, data io.Reader,
 func (r *request) push(ctx context.Context, c chunk, delay time.Duration) bool {
 	n := r.sender.network
 	l, w := n.between(r.link())
-	c.at = time.Now().Add(delay + w.pass(l, len(c.data)))
+	queued, lifted := w.pass(l, len(c.data))
+	c.at, c.lifted = time.Now().Add(delay+queued), lifted
 	chunks := r.body.chunks
 	if n.isCut(r.link()) {
 		chunks = nil
@@ -95,8 +96,9 @@ type body struct {
 }
 
 type chunk struct {
-	data []byte
-	at   time.Time // when it arrives
+	data   []byte
+	at     time.Time       // when it arrives
+	lifted <-chan struct{} // closed if it arrives sooner; see [wire.pass]
 }
 
 // bodyOf returns a body whose chunks have all arrived.
@@ -133,14 +135,14 @@ func (b *body) next() error {
 			return fmt.Errorf("the sender gave up %d bytes before the end of the snapshot: %w", b.left, io.ErrUnexpectedEOF)
 		}
 		b.rest = c.data
-		return b.until(c.at)
+		return b.await(c)
 	case <-b.reader.Done():
 		return errCutOff
 	}
 }
 
-func (b *body) until(at time.Time) error {
-	wait := time.Until(at)
+func (b *body) await(c chunk) error {
+	wait := time.Until(c.at)
 	if wait <= 0 {
 		return nil
 	}
@@ -148,6 +150,8 @@ func (b *body) until(at time.Time) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
+		return nil
+	case <-c.lifted:
 		return nil
 	case <-b.reader.Done():
 		return errCutOff
