@@ -88,6 +88,40 @@ func TestLogin(t *testing.T) {
 	o.does(2, "ann is no longer logged in", "get", "-login", kept, "app/1")
 }
 
+// A user with two clusters is told when later commands act on the other one.
+func TestLoginWarnsOfOtherCluster(t *testing.T) {
+	t.Parallel()
+	o, other := startOwn(t, 1), startOwn(t, 1)
+	other.dir = o.dir // the same user
+	here, there := o.nodes[0].haddr, other.nodes[0].haddr
+	check := func(variable, want string, args ...string) {
+		t.Helper()
+		got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + variable}, args...).result(t)
+		if warned := strings.Contains(got.stderr, " act on "); got.code != 0 || warned != (want != "") || !strings.Contains(got.stderr, want) {
+			t.Errorf("KEYVAL_ENDPOINTS=%s keyval %s: got %+v, want the warning %q", variable, strings.Join(args, " "), got, want)
+		}
+	}
+	logInToBoth := func() {
+		other.logIn(other.nodes[0])
+		o.logIn(o.nodes[0])
+	}
+
+	logInToBoth()
+	login := []string{"login", "-token-file", filepath.Join(o.dir, "root.token"), here}
+	check(there, "act on "+there+" until you unset KEYVAL_ENDPOINTS", login...)
+	check(here, "", login...)
+	check("", "", login...)
+
+	check("", "now act on https://"+there, "logout")
+	check("", "", "logout")
+	logInToBoth()
+	check("", "", "logout", "-endpoints", there)
+	logInToBoth()
+	check(here, "", "logout")
+	logInToBoth()
+	check("", "now act on https://"+there, "secure", "-off")
+}
+
 // A login at one member is valid for any other members, in the form that keyval members prints.
 func TestLoginIsValidAtEveryMember(t *testing.T) {
 	t.Parallel()

@@ -123,6 +123,9 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 	if err := s.keepLogin(ctx, l); err != nil {
 		return err
 	}
+	if named := s.getenv(cmdline.EndpointsVariable); named != "" && logins.Find([]client.Login{l}, s.endpoints) == nil {
+		s.note("warning: other commands act on %s until you unset %s", named, cmdline.EndpointsVariable)
+	}
 	return s.printLogin(l)
 }
 
@@ -136,6 +139,17 @@ func (s *session) keepLogin(ctx context.Context, l client.Login) error {
 		if old.Token != l.Token {
 			_ = s.end(ctx, old) // best effort: the token may have expired, or its cluster may be gone
 		}
+	}
+	return nil
+}
+
+// removeLogin removes the saved login l. It warns if that makes another cluster the default.
+func (s *session) removeLogin(l client.Login) error {
+	if err := logins.Remove(s.loginFile, l); err != nil {
+		return err
+	}
+	if len(s.logins) > 1 && s.logins[0].Token == l.Token && s.getenv(cmdline.EndpointsVariable) == "" {
+		s.note("warning: commands without -endpoints now act on %s, where you are still logged in", s.logins[1].Endpoints[0])
 	}
 	return nil
 }
@@ -288,7 +302,7 @@ func logoutCommand() *command {
 			}
 			s.login = nil
 			ended := s.end(ctx, *l)
-			if err := logins.Remove(s.loginFile, *l); err != nil {
+			if err := s.removeLogin(*l); err != nil {
 				return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.Join(errors.New(cause(err)), ended)}
 			}
 			if ended != nil {

@@ -223,7 +223,7 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	}
 	s.login = nil
 	if l := logins.Find(s.logins, s.endpoints); l != nil {
-		if err := logins.Remove(s.loginFile, *l); err != nil {
+		if err := s.removeLogin(*l); err != nil {
 			return err
 		}
 	}
