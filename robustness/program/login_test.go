@@ -107,8 +107,9 @@ func TestLoginWarnsOfOtherCluster(t *testing.T) {
 	}
 
 	logInToBoth()
-	login := []string{"login", "-token-file", filepath.Join(o.dir, "root.token"), here}
-	check(there, "act on "+there+" until you unset KEYVAL_ENDPOINTS", login...)
+	login := []string{"login", "-token-file", filepath.Join(o.dir, "root.token"), "-endpoints", here}
+	overridden := "act on " + there + " until you unset KEYVAL_ENDPOINTS"
+	check(there, overridden, login...)
 	check(here, "", login...)
 	check("", "", login...)
 
@@ -119,7 +120,12 @@ func TestLoginWarnsOfOtherCluster(t *testing.T) {
 	logInToBoth()
 	check(here, "", "logout")
 	logInToBoth()
+	if got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_TOKEN=" + o.root.String()}, "logout").result(t); strings.Contains(got.stderr, " act on ") {
+		t.Errorf("logout with KEYVAL_TOKEN, which overrides all logins: %+v", got)
+	}
+	logInToBoth()
 	check("", "now act on https://"+there, "secure", "-off")
+	check(there, overridden, "secure", "-endpoints", here)
 }
 
 // A login at one member is valid for any other members, in the form that keyval members prints.

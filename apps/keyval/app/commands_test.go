@@ -164,8 +164,8 @@ func TestLogoutDoesNotAdviseLogout(t *testing.T) {
 	if _, err := logins.Save(file, client.Login{Endpoints: []string{"https://" + node.HTTPAddr}, ClusterID: "earlier", User: "alice", Token: "stale"}); err != nil {
 		t.Fatal(err)
 	}
-	if got := invoke(nil, "whoami", "-login", file); !strings.Contains(got.stderr, "keyval logout") {
-		t.Errorf("whoami: got %+v, want the advice to log out", got)
+	if got := invoke(nil, "whoami", "-login", file); !strings.Contains(got.stderr, "keyval logout -endpoints https://"+node.HTTPAddr) {
+		t.Errorf("whoami: got %+v, want the advice to log out of that cluster", got)
 	}
 	if got := invoke(nil, "logout", "-login", file); !strings.Contains(got.stderr, "plain HTTP") || strings.Contains(got.stderr, "keyval logout") {
 		t.Errorf("logout: got %+v, want the cause without that advice", got)

@@ -401,7 +401,7 @@ func (d *nodeDialer) explainTLSError(addr string, err error) (words string, comm
 	case other:
 		return "its certificate is not from the CA with that fingerprint, so nothing was sent: the cluster has rotated its CA, or the node belongs to another cluster or is an impostor", true
 	case d.login && isPlain:
-		return "it serves plain HTTP, where logging in is neither needed nor possible" + logoutAdvice, true
+		return "it serves plain HTTP, where logging in is neither needed nor possible" + logoutAdvice + "https://" + addr, true
 	}
 	words, commandLine = certs.ExplainError(err)
 	if !d.token && errors.As(err, new(x509.UnknownAuthorityError)) {

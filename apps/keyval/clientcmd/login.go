@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -123,10 +124,20 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 	if err := s.keepLogin(ctx, l); err != nil {
 		return err
 	}
-	if named := s.getenv(cmdline.EndpointsVariable); named != "" && logins.Find([]client.Login{l}, s.endpoints) == nil {
-		s.note("warning: other commands act on %s until you unset %s", named, cmdline.EndpointsVariable)
-	}
+	s.warnIfOverridden(l)
 	return s.printLogin(l)
+}
+
+// warnIfOverridden warns if the environment sends later commands elsewhere than the new login l would.
+func (s *session) warnIfOverridden(l client.Login) {
+	text := s.getenv(cmdline.EndpointsVariable)
+	var named []string
+	if text == "" || endpoints(&named)(overHTTPS(text)) != nil {
+		return
+	}
+	if !slices.ContainsFunc(named, func(e string) bool { return slices.Contains(l.Endpoints, e) }) {
+		s.note("warning: other commands act on %s until you unset %s", text, cmdline.EndpointsVariable)
+	}
 }
 
 // keepLogin saves l in place of earlier logins to the same cluster, and revokes their tokens.
@@ -148,7 +159,8 @@ func (s *session) removeLogin(l client.Login) error {
 	if err := logins.Remove(s.loginFile, l); err != nil {
 		return err
 	}
-	if len(s.logins) > 1 && s.logins[0].Token == l.Token && s.getenv(cmdline.EndpointsVariable) == "" {
+	overridden := s.getenv(cmdline.EndpointsVariable) != "" || s.getenv(cmdline.TokenVariable) != ""
+	if len(s.logins) > 1 && s.logins[0].Token == l.Token && !overridden {
 		s.note("warning: commands without -endpoints now act on %s, where you are still logged in", s.logins[1].Endpoints[0])
 	}
 	return nil
@@ -316,8 +328,8 @@ func logoutCommand() *command {
 // codeNoLogin is the error code for logging out with a token that did not come from a login.
 const codeNoLogin = "no_login"
 
-// logoutAdvice ends the description of a node that no longer accepts logins.
-const logoutAdvice = ": remove the saved login with keyval logout"
+// logoutAdvice and the node's URL end the description of a node that no longer accepts logins.
+const logoutAdvice = ": remove the saved login with keyval logout -endpoints "
 
 // end revokes the token that l got by logging in. A token that is already invalid is not an error.
 func (s *session) end(ctx context.Context, l client.Login) error {
@@ -335,7 +347,10 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 	if l.Ends != nil {
 		until = "until " + date(l.Ends)
 	}
-	why := strings.ReplaceAll(cause(failure(ctx, err)), logoutAdvice, "")
+	why := cause(failure(ctx, err))
+	for _, e := range l.Endpoints {
+		why = strings.ReplaceAll(why, logoutAdvice+e, "")
+	}
 	return cmdline.ExitError{
 		Code: cmdline.ExitFailure,
 		Err:  fmt.Errorf("the login was removed locally, but its token stays valid %s because revoking it failed: %s", until, why),

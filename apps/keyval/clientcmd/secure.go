@@ -113,6 +113,7 @@ func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 		if err != nil {
 			return err
 		}
+		s.warnIfOverridden(l)
 		if as, err = s.connectAs(l); err != nil {
 			return err
 		}
