@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104174827-414911409a06
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104194101-e235ac7afc49
 	github.com/forkbikash/keyval/bench v0.0.0-20270104174827-414911409a06
 	github.com/forkbikash/keyval/logstore v0.0.0-20270104174827-414911409a06
 	github.com/gofrs/flock v0.13.2
@@ -47,7 +47,7 @@ require (
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20270104174827-414911409a06 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20270104174827-414911409a06 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104174827-414911409a06 // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104194101-e235ac7afc49 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7 // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270104174830-7f055316e45b // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104174827-414911409a06
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104174827-414911409a06
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104194101-e235ac7afc49
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104194101-e235ac7afc49
 	github.com/hashicorp/raft v1.7.3
 )
 

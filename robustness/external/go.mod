@@ -11,9 +11,9 @@ require (
 	github.com/coredns/caddy v1.1.4
 	github.com/coredns/coredns v1.15.0
 	github.com/dgraph-io/badger/v4 v4.9.6
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104174827-414911409a06
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104194101-e235ac7afc49
 	github.com/forkbikash/keyval/logstore v0.0.0-20270104174827-414911409a06
-	github.com/forkbikash/keyval/robustness v0.0.0-20270104174827-414911409a06
+	github.com/forkbikash/keyval/robustness v0.0.0-20270104194101-e235ac7afc49
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270104110056-583806e6d49b
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7
 	github.com/hashicorp/raft v1.7.3
