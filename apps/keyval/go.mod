@@ -10,7 +10,7 @@ require (
 	github.com/forkbikash/keyval/logstore v0.0.0-20270104174827-414911409a06
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104194101-e235ac7afc49
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7
-	github.com/forkbikash/keyval/transport v0.0.0-20270104174830-7f055316e45b
+	github.com/forkbikash/keyval/transport v0.0.0-20270104201236-27544da194fd
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

@@ -49,7 +49,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20270104174827-414911409a06 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104194101-e235ac7afc49 // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270104174830-7f055316e45b // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270104201236-27544da194fd // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7
-	github.com/forkbikash/keyval/transport v0.0.0-20270104174830-7f055316e45b
+	github.com/forkbikash/keyval/transport v0.0.0-20270104201236-27544da194fd
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
