@@ -106,6 +106,19 @@ func (s *State) Upload() Upload {
 	return Upload{s.staged.id, s.staged.size, s.staged.sum, s.restored, s.staged}
 }
 
+// UploadLimit returns the size of the largest backup that an ordinary restore should accept, or 0 for any.
+// It is the quota, unless that was not set explicitly: a new cluster's quota is only derived from its
+// memory, and must not keep it from replacing a lost one. A part beyond the quota must be staged as exact.
+func (s *State) UploadLimit() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	c := s.cluster
+	if c.limits.quota == 0 || c.minVersion < version10 || c.explicit&settingBit(settingField("quota_bytes")) != 0 {
+		return c.limits.quota
+	}
+	return max(c.limits.quota, defaultQuota)
+}
+
 // RestoredBy reports whether c names this upload. c may be nil.
 func (u Upload) RestoredBy(c *pb.RestoreBackup) bool {
 	return u.Size > 0 && c.GetId() == u.ID && c.GetSize() == u.Size

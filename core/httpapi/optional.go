@@ -33,6 +33,8 @@ type optional struct {
 		Upload() fsm.Upload
 		Footprint() uint64
 	}
+	// Without it, the quota limits every upload.
+	room   interface{ UploadLimit() uint64 }
 	hidden compactions // nil for a node without the setting hide_compacted
 
 	// Without these, the requests that need them are refused.
@@ -86,7 +88,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	switch {
 	case source != nil:
 		o.rules, o.freshness, o.encryption, o.times, o.uploads = source, source, source, source, source
-		o.hidden = source
+		o.hidden, o.room = source, source
 	case !hasRules && checker != nil && checker.Rules != nil:
 		rules := &checkerRules{node: n, checker: checker}
 		o.rules, o.freshness = rules, rules
@@ -95,6 +97,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.freshness, n)
 	setIfImplemented(&o.encryption, n)
 	setIfImplemented(&o.uploads, n)
+	setIfImplemented(&o.room, n)
 	setIfImplemented(&o.hidden, n)
 	setIfImplemented(&o.newest, n)
 	setIfImplemented(&o.snapshots, n)

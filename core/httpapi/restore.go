@@ -59,9 +59,17 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 			return nil // the state machine rejects a part that leaves a gap
 		}
 		size := p.offset + uint64(len(body)) // the backup expands to at least as much
+		if h.quotaYieldsTo(size) {
+			c.GetStageBackup().Exact = true
+		}
 		_, err := h.checkMemory(h.restores.limits.get(p.id, func() []memberMemory { return h.memberMemory(ctx) }), size, size)
 		return err
 	}}, nil
+}
+
+// quotaYieldsTo reports whether an upload of the given size exceeds the quota, but is accepted anyway.
+func (h *Handler) quotaYieldsTo(size uint64) bool {
+	return h.optional.room != nil && size <= h.optional.room.UploadLimit() && size > h.node.Status().QuotaBytes
 }
 
 // accessRestoreTimeout is the least timeout of a restore that replaces the access rules. That may revoke the
@@ -146,7 +154,7 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 		return err
 	}
 	s := h.node.Status()
-	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes {
+	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !h.quotaYieldsTo(req.Size) {
 		return refusedCommand(fsm.ErrFull)
 	}
 	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize))

@@ -19,6 +19,9 @@ const uploadTimeout = 5 * time.Minute
 // Upload is [fsm.State.Upload] for this node's state.
 func (n *Node) Upload() fsm.Upload { return n.state().Upload() }
 
+// UploadLimit is [fsm.State.UploadLimit] for this node's state.
+func (n *Node) UploadLimit() uint64 { return n.state().UploadLimit() }
+
 // Footprint is [fsm.State.Footprint] for this node's state.
 func (n *Node) Footprint() uint64 { return n.state().Footprint() }
 

@@ -16,6 +16,8 @@ type Setting struct {
 	Version uint32
 	// Default applies until the setting is changed to a value in [Min, Max].
 	Default, Min, Max uint64
+	// Founding, unless 0, is the value that the program gives a new cluster instead of Default.
+	Founding uint64
 	// OtherDefault names the clusters that start with another value, if any.
 	OtherDefault string
 	// Usage describes the setting in the command line's help, where {max} stands for Max.
@@ -36,7 +38,7 @@ func Named(name string) Setting {
 // The numbers of a released setting are permanent: members of two releases would otherwise diverge.
 var all = []Setting{
 	{
-		Name: "quota_bytes", Version: 1, Default: 4 << 30, Max: math.MaxUint64,
+		Name: "quota_bytes", Version: 1, Default: 4 << 30, Max: math.MaxUint64, OtherDefault: "less if the first node has little memory",
 		Usage: "limit on the total size of keys, values and leases; at the limit, writes that add data are refused; 0 for no limit",
 	},
 	{
@@ -68,7 +70,7 @@ var all = []Setting{
 		Usage: "size of the journal, which keeps older changes for keyval history and revert; at most {max}; 0 turns it off",
 	},
 	{
-		Name: "hide_compacted", Version: 10, Default: 0, Max: 1, OtherDefault: "1 with etcd's flags",
+		Name: "hide_compacted", Version: 10, Default: 0, Max: 1, Founding: 1,
 		Usage: "1 lets only root read or revert to the versions from before a compaction by an etcd client",
 	},
 	{

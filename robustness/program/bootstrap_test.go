@@ -3,9 +3,12 @@
 package program_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -81,27 +84,54 @@ func TestBootstrapReportsMissingNodes(t *testing.T) {
 	c.oneCluster()
 }
 
-// A start without the flag leaves the same state as a founder that is killed before it sets the quota.
-func TestInterruptedFounderSetsInitialQuota(t *testing.T) {
+func TestFoundingSettings(t *testing.T) {
 	t.Parallel()
+	const configured, unchanged = `"quota_bytes":1073741824`, `"quota_bytes":4294967296`
+	// The last release founds a cluster without settings, like a founder that is killed before it sets them.
 	for _, test := range []struct {
-		name string
-		used bool
-		want uint64
-	}{{"interrupted", false, 1 << 30}, {"in use", true, 4 << 30}} {
+		name, release, format string
+		interrupted, used     bool
+		quota                 string
+		hides                 bool
+	}{
+		{name: "new", quota: configured, hides: true},
+		{name: "held at format 9", format: "9", quota: configured},
+		{name: "existing and empty", release: lastRelease, quota: unchanged},
+		{name: "interrupted", release: lastRelease, interrupted: true, quota: configured, hides: true},
+		{name: "in use", release: lastRelease, interrupted: true, used: true, quota: unchanged},
+	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			n := newCluster(t, "wal").found()
-			if test.used {
-				n.put("user1", "batman")
-			}
-			for _, quota := range []string{"1GiB", "2GiB"} {
+			n := newCluster(t, "wal").node()
+			if test.release != "" {
+				n.program = buildRelease(t, test.release)
+				n.start()
+				n.awaitReady()
+				if test.used {
+					n.put("user1", "batman")
+				}
 				kill9(n)
+				n.program = binary
+			}
+			if test.interrupted {
+				path := filepath.Join(n.dir, "keyval.json")
+				marker, err := os.ReadFile(path)
+				if err == nil {
+					err = os.WriteFile(path, bytes.Replace(marker, []byte(`"member": true`), []byte(`"member": false`), 1), 0o600)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			n.env = []string{"KEYVAL_MAX_FORMAT=" + test.format}
+			for _, quota := range []string{"1GiB", "2GiB"} {
 				n.start("-initial-quota", quota)
 				n.awaitReady()
-				if got := n.mustStatus().Usage.QuotaBytes; got != test.want {
-					t.Errorf("after a start with %s, the quota is %d, want %d", quota, got, test.want)
+				got := n.ask(http.MethodGet, "/settings", "").body
+				if !strings.Contains(got, test.quota) || strings.Contains(got, `"hide_compacted":1`) != test.hides {
+					t.Errorf("after a start with %s: got %s, want %s and hide_compacted %t", quota, got, test.quota, test.hides)
 				}
+				kill9(n)
 			}
 		})
 	}

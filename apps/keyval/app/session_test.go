@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -166,6 +167,7 @@ func serveInMemory(t *testing.T) server.Config {
 	cfg := defaults()
 	cfg.ID, cfg.Dir, cfg.LogStore.Name = "node0", "", plugs.InMemory
 	cfg.HTTPAddr, cfg.RaftAddr = freeAddr(t), freeAddr(t)
+	cfg.Settings = &commandpb.Settings{QuotaBytes: new(uint64(4 << 30))} // the default depends on the machine
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(ctx, cfg, plugs.Builtin(), io.Discard, io.Discard) }()

@@ -142,7 +142,7 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 
 // evaluate is the dry run. It fails if the restore would.
 func (r *restorer) evaluate(ctx context.Context, self api.Self) error {
-	if err := r.checkAccepted(self); err != nil {
+	if err := r.checkAccepted(ctx, self); err != nil {
 		return err
 	}
 	if err := r.check(ctx, &r.replacement); err != nil {

@@ -168,14 +168,14 @@ func errExceedsQuota(size int64) error {
 
 // checkAccepted returns the reason for which the cluster would reject the backup, or nil. It repeats
 // the cluster's own checks, because its dry run knows only the sizes, and older releases have none.
-func (r *restorer) checkAccepted(self api.Self) error {
+func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
 	switch {
 	case self.Enforced && !root && r.options.Access:
 		return errAccessNeedsRoot("restore")
 	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
 		return errors.New("a restore requires the backup permission; nothing was changed")
-	case r.limits.exceededBy(r.backup) && !r.options.Exact && !r.options.ExceedQuota:
+	case r.limits.exceededBy(r.backup) && !r.upgraded(ctx):
 		return errExceedsQuota(r.backup.Bytes)
 	}
 	return nil

@@ -29,7 +29,7 @@ Settings:
 func settingsHelp() string {
 	var b strings.Builder
 	for _, of := range setting.All() {
-		usage, initial := strings.ReplaceAll(of.Usage, "{max}", typedSetting(of.Name, of.Max)), typedSetting(of.Name, of.Default)
+		usage, initial := strings.ReplaceAll(of.Usage, "{max}", typedSetting(of.Name, of.Max)), typedSetting(of.Name, cmp.Or(of.Founding, of.Default))
 		if of.OtherDefault != "" {
 			initial += ", or " + of.OtherDefault
 		}

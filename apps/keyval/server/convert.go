@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
@@ -88,7 +89,9 @@ func (s *server) openConversion(ctx context.Context, files *datadir.EtcdFiles) (
 		return nil, err
 	}
 	s.onClose(c.close)
-	return c, c.prepare(ctx, s.foundingSettings())
+	settings := s.cfg.foundingDefaults(sizing.Limit())
+	proto.Merge(settings, s.cfg.Settings)
+	return c, c.prepare(ctx, settings)
 }
 
 func (c *conversion) close() error {

@@ -130,7 +130,7 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 		{
 			Name: "initial-quota", Arg: "SIZE",
 			Usage: "limit on all keys and values in a cluster that this node creates; later, change quota_bytes with keyval settings",
-			Shown: "4GiB",
+			Shown: "what fits in memory, up to 4GiB",
 			Parse: f.initialQuota,
 		},
 		{

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
@@ -22,7 +21,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
@@ -340,12 +338,17 @@ func (s *server) await(ctx context.Context, cond func() bool) bool {
 	}
 }
 
-// markMember records in the data directory that the node is a member, and which ports use TLS.
-func (id *identity) markMember(encrypted []string) error {
-	if id.dir == nil {
+// markMember records in the data directory which ports use TLS, and that the node is a member. A founder
+// records the latter in [server.configure].
+func (s *server) markMember() error {
+	dir := s.id.dir
+	if dir == nil {
 		return nil
 	}
-	return errors.Join(id.dir.SetMember(true), id.dir.SetEncrypted(encrypted...))
+	if err := dir.SetEncrypted(s.cfg.encrypted()...); err != nil || s.isFounder() {
+		return err
+	}
+	return dir.SetMember(true)
 }
 
 func (s *server) transportConfig() rafttransport.Config {
@@ -381,46 +384,4 @@ func (s *server) nodeConfig() node.Config {
 		c.OnProposal, c.OnStored = s.traces.Proposal, s.traces.Stored
 	}
 	return c
-}
-
-// configure applies the configured settings to a cluster that this node founds. No requests are
-// served until it returns.
-func (s *server) configure(ctx context.Context) error {
-	settings := s.foundingSettings()
-	if s.cfg.holdsBelow(etcdFormat) {
-		settings = s.cfg.Settings
-	}
-	if settings == nil || s.conversion != nil || !s.id.founding && !s.foundingInterrupted(ctx) {
-		return nil
-	}
-	if !s.await(ctx, s.node.CaughtUp) {
-		return ctx.Err()
-	}
-	r, err := s.node.Propose(ctx, command.Configure(settings))
-	if err == nil {
-		err = r.Err
-	}
-	if err != nil {
-		return fmt.Errorf("configure the new cluster: %w", err)
-	}
-	return nil
-}
-
-// foundingInterrupted reports whether a restarted node may have stopped before it configured its
-// cluster: it is the only member, nothing was written, and the configured settings were never set.
-func (s *server) foundingInterrupted(ctx context.Context) bool {
-	if !s.id.stateful || len(s.node.Cluster().Members) != 1 {
-		return false
-	}
-	unused := func() bool {
-		unset := s.node.Revision() == 0
-		s.foundingSettings().ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
-			unset = unset && s.node.HasDefault(string(f.Name()))
-			return unset
-		})
-		return unset
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.catchUpTimeout())
-	defer cancel()
-	return s.await(ctx, func() bool { return s.node.CaughtUp() || !unused() }) && unused()
 }

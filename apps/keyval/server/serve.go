@@ -394,7 +394,7 @@ func (s *server) openNode(context.Context) error {
 	if err := s.security.UseNode(n, s.audit.trail); err != nil {
 		return err
 	}
-	return s.id.markMember(s.cfg.encrypted())
+	return s.markMember()
 }
 
 // serveAPI serves the metrics, and opens the gate.

@@ -1,14 +1,16 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -17,15 +19,63 @@ import (
 	"github.com/forkbikash/keyval/core/tick"
 )
 
-// foundingSettings returns the settings of a cluster that the node founds, or nil for the defaults.
-// Operators of etcd expect a compaction to end access to the versions before it.
-func (s *server) foundingSettings() *commandpb.Settings {
-	if !s.cfg.EtcdLayout {
-		return s.cfg.Settings
+// foundingDefaults returns the settings in which a cluster that a node with the given memory founds
+// differs from the replicated defaults, which can never change. [Config.Settings] override them.
+func (c Config) foundingDefaults(memory uint64) *commandpb.Settings {
+	all := &commandpb.Settings{HideCompacted: new(setting.Named("hide_compacted").Founding)}
+	if !c.EtcdLayout && memory != 0 {
+		all.QuotaBytes = new(min(sizing.Quota(memory), setting.Named("quota_bytes").Default))
 	}
-	all := &commandpb.Settings{HideCompacted: proto.Uint64(1)}
-	proto.Merge(all, s.cfg.Settings)
 	return all
+}
+
+// foundingCommands returns the commands that configure an empty cluster. Only the operator's settings count
+// as explicit.
+func (c Config) foundingCommands() []*commandpb.Command {
+	defaults := c.foundingDefaults(sizing.Limit())
+	if c.holdsBelow(etcdFormat) {
+		defaults.HideCompacted = nil
+	}
+	if c.Settings == nil {
+		return []*commandpb.Command{command.ConfigureDefaults(defaults)}
+	}
+	return []*commandpb.Command{command.Configure(c.Settings), command.ConfigureDefaults(defaults)}
+}
+
+// isFounder reports whether the node is founding an empty cluster, or was stopped while it did so.
+func (s *server) isFounder() bool {
+	if s.conversion != nil {
+		return false
+	}
+	if s.id.founding || s.id.dir == nil {
+		return s.id.founding
+	}
+	m := s.id.dir.Marker()
+	return s.id.stateful && !m.Member && !m.Joining && len(s.node.Cluster().Members) == 1
+}
+
+// configure applies the founding settings to a cluster that this node founds. No requests are served, and
+// no nodes admitted, until it returns. Only then does the marker call the node a member, so that a restart
+// can tell an interrupted founding from an existing cluster that is still empty.
+func (s *server) configure(ctx context.Context) error {
+	if !s.isFounder() {
+		return nil
+	}
+	if !s.await(ctx, s.node.CaughtUp) {
+		return ctx.Err()
+	}
+	if s.node.Revision() == 0 {
+		for _, c := range s.cfg.foundingCommands() {
+			r, err := s.node.Propose(ctx, c)
+			if err = cmp.Or(err, r.Err); err != nil {
+				return fmt.Errorf("configure the new cluster: %w", err)
+			}
+		}
+	}
+	if s.id.dir == nil {
+		return nil
+	}
+	return s.id.dir.SetMember(true)
 }
 
 // compactedReadable is [api.Diagnostics.CompactedReadable].

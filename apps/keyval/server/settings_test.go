@@ -8,11 +8,33 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 )
+
+func TestFoundingDefaults(t *testing.T) {
+	const mebibyte = 1 << 20
+	quota := func(bytes uint64) *commandpb.Settings { return &commandpb.Settings{QuotaBytes: &bytes} }
+	for _, tt := range []struct {
+		name   string
+		cfg    Config
+		memory uint64
+		want   *commandpb.Settings
+	}{
+		{"small node", Config{}, 1024 * mebibyte, quota(102 * mebibyte)},
+		{"large node", Config{}, 1 << 40, quota(4 << 30)},
+		{"unknown memory", Config{}, 0, &commandpb.Settings{}},
+		{"etcd's flags", Config{EtcdLayout: true}, 1024 * mebibyte, &commandpb.Settings{}},
+	} {
+		tt.want.HideCompacted = new(uint64(1))
+		if got := tt.cfg.foundingDefaults(tt.memory); !proto.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
 
 // withKeeper runs test in virtual time, on a cluster of one node.
 func withKeeper(t *testing.T, test func(*testing.T, flagKeeper)) {

@@ -23,11 +23,17 @@ func ForRestore(quota uint64) uint64 { return restoreFactor*quota + restoreBase 
 // memory is unknown; both fit.
 func Fits(quota, memory uint64) bool { return memory == 0 || quota <= memory/operationFactor }
 
-// Remedy says what to do about a quota that does not fit. It suggests the largest one that [ForRestore]
-// allows. If the memory is too small for that rule, it also says how much a restore needs.
-func Remedy(memory uint64) string {
+// Quota returns the largest quota that [ForRestore] allows, in whole mebibytes. If the memory is too small
+// for that rule, it returns a tenth of the memory.
+func Quota(memory uint64) uint64 {
 	const mebibyte = 1 << 20
-	quota := max(1, (memory-min(restoreBase, memory/2))/restoreFactor/mebibyte) * mebibyte
+	return max(1, (memory-min(restoreBase, memory/2))/restoreFactor/mebibyte) * mebibyte
+}
+
+// Remedy says what to do about a quota that does not fit. It suggests [Quota], and says how much a restore
+// needs if that is more than the memory.
+func Remedy(memory uint64) string {
+	quota := Quota(memory)
 	remedy := "lower it with keyval settings quota_bytes=" + bytesize.Exact(int64(quota)) + ", or add memory"
 	if needed := ForRestore(quota); needed > memory {
 		remedy += "; even with that quota, a restore may need " + bytesize.Exact(int64(needed))
