@@ -47,6 +47,8 @@ type call struct {
 	query url.Values
 	fresh bool // it waits for the newest revision that the client has seen
 
+	byDefault bool // the caller of a read named no level
+
 	refusals refusals        // of its attempts so far
 	inUse    context.Context // ends the current attempt if its node is abandoned; nil if it must stay there
 }
@@ -81,6 +83,9 @@ func (c *call) fields() mux.Fields {
 		if one.value != "" {
 			f = f.With(one.name, one.value)
 		}
+	}
+	if c.byDefault {
+		f = f.With(api.HeaderConsistency, api.DefaultConsistency)
 	}
 	return f
 }

@@ -13,8 +13,8 @@
 // Concurrent calls are multiplexed over one connection per node. For throughput, share one
 // client among goroutines and let them read and write concurrently.
 //
-// Every response carries the revision of the store that it reflects. A client reads its own
-// writes and its reads are monotonic, whichever node answers: see [ReadOption].
+// Every response carries the revision of the store that it reflects. A read sees every write that
+// was acknowledged before it, whichever node answers: see [ReadOption].
 //
 // A client's state belongs to one cluster. If a different cluster answers at the same address,
 // or the cluster was restored to an older state, the client resets that state automatically. A

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// ReadOption configures a read. By default, a node answers from its local state, unless it is
-// configured otherwise, after waiting until that state includes everything this client has
-// seen.
+// ReadOption configures a read. By default, a read is [Linearizable]. A node that runs with
+// -consistency=stale answers it from its local state instead, once that includes everything this
+// client has seen.
 type ReadOption func(query url.Values)
 
 const (
@@ -50,7 +50,7 @@ func Stale(maxAge time.Duration) ReadOption {
 }
 
 // MinRevision makes the read see at least the given revision, such as that of another client's
-// write.
+// write. Without a level, the read is otherwise stale.
 func MinRevision(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set(paramMinRevision, strconv.FormatUint(revision, 10)) }
 }
@@ -91,7 +91,8 @@ func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 	case q.Has(paramRevision):
 		q.Set(paramMinRevision, q.Get(paramRevision)) // the node may not have it yet
 	case level == "":
-		r.fresh = true
+		r.fresh, r.byDefault = true, true
+		Linearizable()(q)
 	}
 	r.minRevision = parseRevision(q.Get(paramMinRevision))
 	r.buildPath()

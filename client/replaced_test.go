@@ -86,7 +86,7 @@ func TestClusterIsReplaced(t *testing.T) {
 		call   func(ctx context.Context, c *client.Client) error
 		served string // empty if it is refused
 	}{
-		{"a read", get(), "GET /key/k"},
+		{"a read", get(), "GET /key/k?consistency=linearizable"},
 		{"a linearizable read", get(client.Linearizable()), "GET /key/k?consistency=linearizable"},
 		{"a read of an old revision", get(client.AtRevision(2)), ""},
 		{"a read of another's write", get(client.MinRevision(2)), ""},
@@ -139,7 +139,7 @@ func TestClusterIsRestored(t *testing.T) {
 		if _, err := c.Get(t.Context(), "k", client.MinRevision(8)); !errors.Is(err, client.ErrReplaced) {
 			t.Errorf("a read of another's write: %v", err)
 		}
-		if _, err := c.Get(t.Context(), "k"); err != nil || !slices.Equal(*served, []string{"GET /key/k?min_revision=3"}) {
+		if _, err := c.Get(t.Context(), "k"); err != nil || !slices.Equal(*served, []string{"GET /key/k?consistency=linearizable&min_revision=3"}) {
 			t.Errorf("got %v, and the cluster served %q", err, *served)
 		}
 		if took := time.Since(began); took > time.Second {

@@ -31,19 +31,19 @@ func TestRequests(t *testing.T) {
 		}
 	}
 	for want, call := range map[string]func(c *client.Client) error{
-		"GET /key/k?min_revision=7":                 get(),
-		"GET /key/k?consistency=linearizable":       get(client.Linearizable()),
-		"GET /key/k?consistency=stale&max_stale=2s": get(client.Stale(2 * time.Second)),
-		"GET /key/k?consistency=stale":              get(client.Stale(0)),
-		"GET /key/k?min_revision=9":                 get(client.MinRevision(9)),
-		"GET /key/k?min_revision=3&rev=3":           get(client.AtRevision(3)),
-		"PUT /key/a%2F..%2F%FF%3F \x00v":            put("a/../\xff?", "\x00v"),
-		`PUT /key/k v If-Match:"12"`:                put("k", "v", client.IfUnchanged(12)),
-		"PUT /key/k v If-Match:*":                   put("k", "v", client.IfPresent()),
-		"PUT /key/k  If-None-Match:*":               put("k", "", client.IfAbsent()),
-		"PUT /key/k?lease=4 v If-Match:*":           put("k", "v", client.WithLease("4"), client.IfPresent()),
-		"GET /keys?min_revision=7&prefix=":          func(c *client.Client) error { return list(c, client.Prefix("")) },
-		"GET /keys?from=a&keys_only=true&limit=2&min_revision=7&to=": func(c *client.Client) error {
+		"GET /key/k?consistency=linearizable&min_revision=7 Keyval-Consistency:default": get(),
+		"GET /key/k?consistency=linearizable":                                           get(client.Linearizable()),
+		"GET /key/k?consistency=stale&max_stale=2s":                                     get(client.Stale(2 * time.Second)),
+		"GET /key/k?consistency=stale":                                                  get(client.Stale(0)),
+		"GET /key/k?min_revision=9":                                                     get(client.MinRevision(9)),
+		"GET /key/k?min_revision=3&rev=3":                                               get(client.AtRevision(3)),
+		"PUT /key/a%2F..%2F%FF%3F \x00v":                                                put("a/../\xff?", "\x00v"),
+		`PUT /key/k v If-Match:"12"`:                                                    put("k", "v", client.IfUnchanged(12)),
+		"PUT /key/k v If-Match:*":                                                       put("k", "v", client.IfPresent()),
+		"PUT /key/k  If-None-Match:*":                                                   put("k", "", client.IfAbsent()),
+		"PUT /key/k?lease=4 v If-Match:*":                                               put("k", "v", client.WithLease("4"), client.IfPresent()),
+		"GET /keys?consistency=linearizable&min_revision=7&prefix= Keyval-Consistency:default": func(c *client.Client) error { return list(c, client.Prefix("")) },
+		"GET /keys?consistency=linearizable&from=a&keys_only=true&limit=2&min_revision=7&to= Keyval-Consistency:default": func(c *client.Client) error {
 			return list(c, client.Between("a", ""), client.KeysOnly(), client.PageSize(2))
 		},
 		"DELETE /key/k ": func(c *client.Client) error {
@@ -85,7 +85,7 @@ func TestRequests(t *testing.T) {
 				if r.Method != http.MethodGet {
 					got += " " + bodyOf(r)
 				}
-				for _, name := range []string{"If-Match", "If-None-Match"} {
+				for _, name := range []string{"If-Match", "If-None-Match", "Keyval-Consistency"} {
 					if v := r.Header.Get(name); v != "" {
 						got += " " + name + ":" + v
 					}

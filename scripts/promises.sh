@@ -14,6 +14,8 @@ broken=0
 
 # These are the newest versions that the program writes and reads, so they increase.
 allowed='\(command.Version\|datadir.Format\): value changed'
+# The zero value names no level, so that the default can differ from stale.
+allowed="$allowed\|node.Read\(Stale\|Leader\|Linearizable\|Strong\): value changed"
 # This is a main package for tests, which no program can import. It is now in robustness/program.
 allowed="$allowed\|apps/keyval/process/faultystores: removed"
 

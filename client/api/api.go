@@ -15,8 +15,12 @@ const (
 	// HeaderCluster is the id of the responding node's cluster. In a request it names the
 	// intended cluster, and nodes of other clusters refuse the request.
 	HeaderCluster = "Keyval-Cluster"
-	// HeaderConsistency is the level that a read was served at.
+	// HeaderConsistency is the level that a read was served at. In a request, its only value is
+	// DefaultConsistency.
 	HeaderConsistency = "Keyval-Consistency"
+	// DefaultConsistency says that the level in a read's query is only the client's default. A node
+	// whose own default is stale then serves a stale read.
+	DefaultConsistency = "default"
 	// HeaderStale is the maximum age of a stale read, in milliseconds: the read includes every
 	// write acknowledged before then. The header is absent if the node does not know the age.
 	HeaderStale = "Keyval-Stale-Ms"

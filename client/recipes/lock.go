@@ -191,8 +191,7 @@ func (l *Lock) await(ctx context.Context, prefix string, wait bool) (first uint6
 	}
 }
 
-// predecessor returns the key before l in the queue, if any. A stale read is enough, because
-// new keys always come after l.
+// predecessor returns the key before l in the queue, if any.
 func (l *Lock) predecessor(ctx context.Context, prefix string) (key string, revision uint64, err error) {
 	key, revision, err = l.predecessorIn(ctx, prefix, client.NewestBefore(l.token+1), client.PageSize(2))
 	var refused *client.Error

@@ -109,5 +109,5 @@ func TestLinearizableReadWaitsForNewLeader(t *testing.T) {
 		}
 		return 0, nil
 	}
-	n.want(t, Options{}, "GET", "/key/a?consistency=linearizable", http.StatusOK, 0)
+	n.want(t, Options{}, "GET", "/key/a", http.StatusOK, 0)
 }

@@ -77,7 +77,9 @@ type Options struct {
 	Version string  // shown by GET /status
 	MaxBody int     // body limit in bytes; default 4 MiB, and always enough for the largest value
 
-	Consistency node.Consistency // for reads that specify none; default node.ReadStale
+	// Consistency is the level of reads that name none. By default they are linearizable, or stale if
+	// they have max_stale or min_revision.
+	Consistency node.Consistency
 
 	RequestTimeout time.Duration // of a read, write or removal, here or forwarded; default 10 s
 	JoinTimeout    time.Duration // of a join, which may wait for a snapshot to be sent; default 60 s

@@ -216,7 +216,7 @@ func (h *Handler) parsePast(kind pastKind) func(*http.Request, string) (pastQuer
 		if q.parsePage(p); kind == pastDiff && !q.since.given {
 			p.fail("a diff needs a time to compare with: give since or since_revision")
 		}
-		o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+		o, err = h.readOptions(r)
 		return q, o, cmp.Or(p.err, err)
 	}
 }

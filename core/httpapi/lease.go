@@ -67,7 +67,7 @@ func (h *Handler) parseGetLease(r *http.Request, arg string) (id uint64, o node.
 	if id, err = parseLease(arg); err != nil {
 		return 0, o, err
 	}
-	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o, err = h.readOptions(r)
 	return id, o, err
 }
 

@@ -38,7 +38,7 @@ func (h *Handler) parseGetKeys(r *http.Request, _ string) (l listing, o node.Rea
 	if l, err = parseListing(r.URL.RawQuery); err != nil {
 		return l, o, err
 	}
-	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o, err = h.readOptions(r)
 	o.MinRevision = max(o.MinRevision, l.atLeast)
 	return l, o, err
 }

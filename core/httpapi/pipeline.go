@@ -248,8 +248,11 @@ func read[A any](
 			return err
 		}
 		age, here, err := h.awaitRead(w, r, o)
-		if !here || err != nil {
-			return err
+		if err != nil {
+			return h.suggestStale(r, err)
+		}
+		if !here {
+			return nil
 		}
 		if err := w.caller.Recheck(); err != nil {
 			return err

@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +52,7 @@ func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.Re
 			return k, o, p.err
 		}
 	}
-	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o, err = h.readOptions(r)
 	return k, o, err
 }
 
@@ -324,7 +326,7 @@ func (h *Handler) setStateHeaders(w *response, info readInfo) {
 
 // parseRead is the parse step of a read that has only the common parameters.
 func (h *Handler) parseRead(r *http.Request, arg string) (string, node.ReadOptions, error) {
-	o, err := parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o, err := h.readOptions(r)
 	return arg, o, err
 }
 
@@ -344,9 +346,19 @@ func withLevel(r *http.Request, level node.Consistency) *http.Request {
 	return &same
 }
 
-// parseReadOptions parses a query that is known to be well-formed.
+// readOptions returns what the read r must see.
+func (h *Handler) readOptions(r *http.Request) (node.ReadOptions, error) {
+	o, err := parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	if h.opts.Consistency == node.ReadStale && r.Header.Get(api.HeaderConsistency) == api.DefaultConsistency {
+		o.Consistency = node.ReadStale
+	}
+	return o, err
+}
+
+// parseReadOptions parses a query that is known to be well-formed. If neither it nor defaultLevel names
+// a level, the read is linearizable, unless the query says how stale it may be.
 func parseReadOptions(query string, defaultLevel node.Consistency) (node.ReadOptions, error) {
-	o := node.ReadOptions{Consistency: defaultLevel}
+	o := node.ReadOptions{Consistency: cmp.Or(defaultLevel, node.ReadLinearizable)}
 	if query == "" {
 		return o, nil
 	}
@@ -360,6 +372,9 @@ func parseReadOptions(query string, defaultLevel node.Consistency) (node.ReadOpt
 				return o, badRequest(codeInvalidParameter, "duplicate query parameter %s with different values: give only one", name)
 			}
 		}
+	}
+	if defaultLevel == 0 && (values.Has("max_stale") || values.Has("min_revision")) {
+		o.Consistency = node.ReadStale
 	}
 	var err error
 	if v, ok := values["consistency"]; ok {
@@ -417,6 +432,22 @@ func readFailure(err error) error {
 		status: http.StatusServiceUnavailable, code: code, retry: true,
 		detail: err.Error() + ": try again soon, or ask another node",
 	}
+}
+
+// noQuorumCodes are the problems of a read that has reached no leader with a quorum.
+var noQuorumCodes = []string{codeNoLeader, codeNotLeader, codeLeaderUnreachable, codeLeaderAddressUnknown, codeReadTimeout}
+
+// suggestStale adds the stale level to the error of a read that lacks a quorum, if this node would serve it.
+func (h *Handler) suggestStale(r *http.Request, err error) error {
+	f := *asFailure(err)
+	if !slices.Contains(noQuorumCodes, f.code) || forwarded(r) {
+		return err
+	}
+	if _, refused := h.node.ReadBarrier(r.Context(), node.ReadOptions{Consistency: node.ReadStale}); refused != nil {
+		return err
+	}
+	f.detail += ". To read this node's own copy, which may be outdated, use ?consistency=stale"
+	return &f
 }
 
 // getReadIndex returns the read index, which a follower must apply before it serves a linearizable

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -38,7 +40,7 @@ func TestGetKey(t *testing.T) {
 		"value not UTF-8":   {"/key/bin", `{"bin":"gA=="}`, map[string]string{api.HeaderEncoding: "base64", api.HeaderKeyEncoding: ""}},
 		"neither is UTF-8":  {"/key/%FF", `{"/w==":"/g=="}`, map[string]string{api.HeaderEncoding: "base64", api.HeaderKeyEncoding: "base64"}},
 		"common to answers": {"/key/user1", `{"user1":"batman"}`, map[string]string{"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}},
-		"says how fresh":    {"/key/user1", `{"user1":"batman"}`, map[string]string{api.HeaderRevision: "9", api.HeaderTerm: "7", api.HeaderNode: "n1", api.HeaderConsistency: "stale", api.HeaderStale: "0"}},
+		"says how fresh":    {"/key/user1?consistency=stale", `{"user1":"batman"}`, map[string]string{api.HeaderRevision: "9", api.HeaderTerm: "7", api.HeaderNode: "n1", api.HeaderConsistency: "stale", api.HeaderStale: "0"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := call(h, "GET", c.target, "")
@@ -259,14 +261,18 @@ func TestReadOptions(t *testing.T) {
 		want    node.ReadOptions
 		problem string
 	}{
-		{"", node.ReadStale, node.ReadOptions{}, ""},
+		{"", 0, node.ReadOptions{Consistency: node.ReadLinearizable}, ""},
+		{"raw", 0, node.ReadOptions{Consistency: node.ReadLinearizable}, ""},
+		{"", node.ReadStale, node.ReadOptions{Consistency: node.ReadStale}, ""},
 		{"", node.ReadStrong, node.ReadOptions{Consistency: node.ReadStrong}, ""},
-		{"consistency=stale", node.ReadStrong, node.ReadOptions{}, ""},
+		{"consistency=stale", node.ReadStrong, node.ReadOptions{Consistency: node.ReadStale}, ""},
 		{"consistency=leader", node.ReadStale, node.ReadOptions{Consistency: node.ReadLeader}, ""},
 		{"consisten%63y=strong", node.ReadStale, node.ReadOptions{Consistency: node.ReadStrong}, ""},
-		{"consistency=linearizable&min_revision=7", node.ReadStale, node.ReadOptions{Consistency: node.ReadLinearizable, MinRevision: 7}, ""},
-		{"max_stale=1m30s", node.ReadStale, node.ReadOptions{MaxStale: 90 * time.Second}, ""},
-		{"min_revision=18446744073709551615", node.ReadStale, node.ReadOptions{MinRevision: 1<<64 - 1}, ""},
+		{"consistency=linearizable&min_revision=0", 0, node.ReadOptions{Consistency: node.ReadLinearizable}, ""},
+		{"max_stale=1m30s", 0, node.ReadOptions{Consistency: node.ReadStale, MaxStale: 90 * time.Second}, ""},
+		{"min_revision=18446744073709551615", 0, node.ReadOptions{Consistency: node.ReadStale, MinRevision: 1<<64 - 1}, ""},
+		{"min_revision=0", 0, node.ReadOptions{Consistency: node.ReadStale}, ""},
+		{"min_revision=0", node.ReadLinearizable, node.ReadOptions{Consistency: node.ReadLinearizable}, ""},
 
 		{"consistency=", 0, node.ReadOptions{}, codeUnsupportedConsistency},
 		{"consistency=perfect", 0, node.ReadOptions{}, codeUnsupportedConsistency},
@@ -317,7 +323,7 @@ func TestStaleHeader(t *testing.T) {
 	}{{0, "0"}, {1999 * time.Microsecond, "1"}, {time.Hour, "3600000"}, {node.UnknownAge, ""}} {
 		n := withKeys(map[string]string{"a": "1"})
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return c.age, nil }
-		w := call(New(n, Options{}), "GET", "/key/a", "")
+		w := call(New(n, Options{}), "GET", "/key/a?consistency=stale", "")
 		if got := w.Header().Get(api.HeaderStale); got != c.want || w.Code != http.StatusOK {
 			t.Errorf("%v: got %q and %d, want %q", c.age, got, w.Code, c.want)
 		}
@@ -378,6 +384,63 @@ func TestReadFailuresWithoutQuorum(t *testing.T) {
 	}
 }
 
+// The error of a read names the stale level if only that would work.
+func TestReadWithoutQuorumSuggestsStale(t *testing.T) {
+	for _, c := range []struct {
+		err, staleErr error
+		want          bool
+	}{
+		{node.ErrNoLeader, nil, true},
+		{context.DeadlineExceeded, nil, true},
+		{&leaderlink.NotServedError{Reason: leaderlink.Unreachable, Cause: io.EOF}, nil, true},
+		{node.ErrNoLeader, node.ErrNotCaughtUp, false},
+		{node.ErrClosed, nil, false},
+	} {
+		n := withKeys(map[string]string{"a": "1"})
+		n.barrier = func(_ context.Context, o node.ReadOptions) (time.Duration, error) {
+			if o.Consistency == node.ReadStale {
+				return 0, c.staleErr
+			}
+			return 0, c.err
+		}
+		w := call(New(n, Options{}), "GET", "/key/a", "")
+		if got := strings.Contains(w.Body.String(), "?consistency=stale"); got != c.want || w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%v, and %v for a stale read: got %d %s, want 503 and a suggestion: %t", c.err, c.staleErr, w.Code, w.Body, c.want)
+		}
+	}
+}
+
+// Only a node whose default is stale replaces the default level of a client, in a request or a batch.
+func TestClientDefaultLevel(t *testing.T) {
+	const marked = "\n" + api.HeaderConsistency + ": " + api.DefaultConsistency
+	for _, c := range []struct {
+		flag          node.Consistency
+		query, header string
+		want          node.Consistency
+	}{
+		{0, "", "", node.ReadLinearizable},
+		{0, "?min_revision=0", "", node.ReadStale},
+		{0, "?consistency=linearizable&min_revision=0", marked, node.ReadLinearizable},
+		{node.ReadLinearizable, "?min_revision=0", "", node.ReadLinearizable},
+		{node.ReadLeader, "?consistency=linearizable", marked, node.ReadLinearizable},
+		{node.ReadStale, "", "", node.ReadStale},
+		{node.ReadStale, "?consistency=linearizable", "", node.ReadLinearizable},
+		{node.ReadStale, "?consistency=linearizable", marked, node.ReadStale},
+		{node.ReadStale, "?consistency=linearizable&min_revision=0", marked, node.ReadStale},
+	} {
+		h := New(withKeys(map[string]string{"a": "1"}), Options{Consistency: c.flag})
+		headers := "Accept: " + api.TypeBytes + c.header
+		if got := send(h, "GET", "/key/a"+c.query, headers, "").Header().Get(api.HeaderConsistency); got != c.want.String() {
+			t.Errorf("%+v: a request was served at %q", c, got)
+		}
+		read := mux.Operation{Method: "GET", Target: "/key/a" + c.query, Fields: mux.Fields("\n" + headers)}
+		r, err := openStream(t, serveHandler(t, h)).Do(t.Context(), &read, time.Time{})
+		if got := r.Fields.Header().Get(api.HeaderConsistency); err != nil || got != c.want.String() {
+			t.Errorf("%+v: an operation was served at %q, %v", c, got, err)
+		}
+	}
+}
+
 type leaderless struct{ Node }
 
 func (leaderless) Leader() (node.Peer, bool) { return node.Peer{}, false }
@@ -432,6 +495,9 @@ func TestFollowerAsksForTheReadIndex(t *testing.T) {
 	leader, follower, _, url := pair(t, Reject)
 	follower.keys["a"] = node.Read{Value: []byte("1"), Found: true}
 	follower.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
+		if o.Consistency == node.ReadStale {
+			return 0, nil
+		}
 		to, _ := follower.Leader()
 		index, err := o.AskLeader(ctx, to)
 		if err == nil && index != 41 {

@@ -472,7 +472,7 @@ func parameterAdvice(name string) string {
 	case "acquire", "release":
 		return "for a lock, write the key with ?lease=ID and the header If-None-Match: *, and revoke the lease to release it"
 	case "consistent", "quorum":
-		return "for a read that sees all acknowledged writes, use ?consistency=linearizable"
+		return "for a read that sees all acknowledged writes, use ?consistency=linearizable, which is the default"
 	}
 	return "leave it out"
 }

@@ -60,7 +60,7 @@ func (h *Handler) parseGetTokens(r *http.Request, _ string) (allUsers bool, o no
 	if allUsers = p.flag("all"); p.err != nil {
 		return false, o, p.err
 	}
-	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o, err = h.readOptions(r)
 	return allUsers, o, err
 }
 

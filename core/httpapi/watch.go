@@ -47,7 +47,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	if err := h.service.CheckStalled(); err != nil {
+	if err := h.service.CheckCutOff(); err != nil {
 		return h.watchFailure(err)
 	}
 	// The client may have seen a later revision on another node.
@@ -56,7 +56,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 		after = *q.since
 	}
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
-	_, err = h.leader.ReadBarrier(ctx, node.ReadOptions{MinRevision: after.Revision})
+	_, err = h.leader.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadStale, MinRevision: after.Revision})
 	cancel()
 	var lost *failure // the first event for an EventSource
 	if err != nil {
@@ -124,6 +124,11 @@ func (h *Handler) watchFailure(err error) *failure {
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeShuttingDown, retry: true,
 			detail: err.Error() + ": resume at another node from the last event's id",
+		}
+	case errors.Is(err, node.ErrNoLeader):
+		return &failure{
+			status: http.StatusServiceUnavailable, code: codeNoLeader, retry: true,
+			detail: err.Error() + ", so this node may be missing changes: resume at another node from the last event's id",
 		}
 	case errors.Is(err, watch.ErrOverShare):
 		return &failure{
@@ -212,7 +217,7 @@ func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q wat
 	defer cancel()
 	ctx, revoke := context.WithCancelCause(ctx)
 	defer revoke(nil)
-	defer w.streamCaller().AfterRevokedOrStalled(service.ToRead(q.keys), revoke)()
+	defer w.streamCaller().AfterRevokedOrCutOff(service.ToRead(q.keys), revoke)()
 	err := watched.Follow(ctx, p, q.wait)
 	if lost := lostAccess(ctx); lost != nil {
 		return h.watchFailure(lost)
@@ -358,7 +363,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 
 // run sends events until the watch ends, and then the reason.
 func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
-	defer s.from.AfterRevokedOrStalled(service.ToRead(s.keys), cancel)()
+	defer s.from.AfterRevokedOrCutOff(service.ToRead(s.keys), cancel)()
 	err := s.begin()
 	for err == nil {
 		err = s.watch.Follow(ctx, s, progressEvery)

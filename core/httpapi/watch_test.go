@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,11 +40,22 @@ func (f *fakeNode) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Eve
 type fedNode struct {
 	deeper
 	*feedtest.Feed // its methods win
+	cutOff         atomic.Bool
+}
+
+func (n *fedNode) CaughtUp() bool            { return true }
+func (n *fedNode) CheckAccessCurrent() error { return nil }
+
+func (n *fedNode) CheckLeader() error {
+	if n.cutOff.Load() {
+		return node.ErrNoLeader
+	}
+	return nil
 }
 
 type deeper struct{ *fakeNode }
 
-func newFed() *fedNode { return &fedNode{deeper{newFake("n1")}, feedtest.New()} }
+func newFed() *fedNode { return &fedNode{deeper: deeper{newFake("n1")}, Feed: feedtest.New()} }
 
 // watched is a server in a bubble of virtual time.
 type watched struct {
@@ -395,6 +407,26 @@ func TestShutdownEndsWatches(t *testing.T) {
 		}
 		w := call(s.handler, "GET", "/watch?prefix=a", "")
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeShuttingDown)
+	})
+}
+
+func TestLeaderlessNodeEndsWatches(t *testing.T) {
+	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+		stream := s.watch(t, "prefix=a", "")
+		stream.want(progress("0", 0))
+		time.AfterFunc(time.Second, func() { s.cutOff.Store(true) })
+		w := call(s.handler, "GET", "/watch?prefix=a&wait=5m", "")
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeNoLeader)
+		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, codeNoLeader) {
+			t.Errorf("got %+v, %v, want the error %s", m, err, codeNoLeader)
+		}
+		w = call(s.handler, "GET", "/watch?prefix=a", "")
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeNoLeader)
+
+		s.cutOff.Store(false)
+		again := s.watch(t, "prefix=a", "")
+		again.want(progress("0", 0))
+		_, _ = stream.body.Close(), again.body.Close()
 	})
 }
 

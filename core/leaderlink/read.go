@@ -36,8 +36,11 @@ const (
 // is then a [*RestoredError].
 func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
 	o.AskLeader = l.readIndex
+	if o.Consistency == node.ReadLinearizable {
+		return 0, l.linearize(ctx, o)
+	}
 	if o.MinRevision <= l.node.Revision() {
-		return l.barrier(ctx, o)
+		return l.node.ReadBarrier(ctx, o)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var verifying sync.WaitGroup
@@ -48,7 +51,7 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 			cancel(err)
 		}
 	})
-	age, err = l.barrier(ctx, o)
+	age, err = l.node.ReadBarrier(ctx, o)
 	var restored *RestoredError
 	if err != nil && errors.As(context.Cause(ctx), &restored) {
 		return 0, restored
@@ -56,21 +59,23 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 	return age, err
 }
 
-// barrier is the node's ReadBarrier, except that a linearizable read waits for an election.
-func (l *Link) barrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
-	if o.Consistency != node.ReadLinearizable {
-		return l.node.ReadBarrier(ctx, o)
-	}
-	err = l.reads.Do(ctx, func() (again bool, err error) {
-		age, err = l.node.ReadBarrier(ctx, o)
+// linearize is the barrier of a linearizable read, which waits for an election. Such a read sees every
+// revision that any response has contained, so it never waits for o.MinRevision.
+func (l *Link) linearize(ctx context.Context, o node.ReadOptions) error {
+	revision := o.MinRevision
+	o.MinRevision = 0
+	err := l.reads.Do(ctx, func() (again bool, err error) {
+		_, err = l.node.ReadBarrier(ctx, o)
 		_, notServed := errors.AsType[*NotServedError](err)
 		return notServed || errors.Is(err, node.ErrNoLeader), err
 	})
-	return age, err
+	if newest := l.node.Revision(); err == nil && newest < revision {
+		return &RestoredError{revision, newest}
+	}
+	return err
 }
 
-// verifyRevision checks that the cluster has a revision that this node has not reached. A
-// linearizable read sees every revision that any response has contained.
+// verifyRevision checks that the cluster has a revision that this node has not reached.
 func (l *Link) verifyRevision(ctx context.Context, revision uint64) error {
 	for wait := verifyAfter; ; wait = verifyRetry {
 		select {
@@ -78,14 +83,10 @@ func (l *Link) verifyRevision(ctx context.Context, revision uint64) error {
 		case <-ctx.Done():
 			return nil
 		}
-		_, err := l.node.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable, AskLeader: l.readIndex})
-		if err != nil {
-			continue
+		err := l.linearize(ctx, node.ReadOptions{Consistency: node.ReadLinearizable, MinRevision: revision, AskLeader: l.readIndex})
+		if _, restored := errors.AsType[*RestoredError](err); err == nil || restored {
+			return err
 		}
-		if newest := l.node.Revision(); newest < revision {
-			return &RestoredError{revision, newest}
-		}
-		return nil
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -61,6 +62,19 @@ func (n *Node) LeaderChange() LeaderChange {
 		return LeaderChange{Next: c.Next}
 	}
 	return c
+}
+
+// leaderlessAfter is how long a node is without a leader before clients stop waiting for its changes. It
+// outlasts an ordinary election, because all of them then reconnect.
+const leaderlessAfter = 3 * time.Second
+
+// CheckLeader returns an error that wraps [ErrNoLeader] if this node lost its leader over 3 seconds ago
+// and has found no other. The cluster may be making changes without it. It does not block.
+func (n *Node) CheckLeader() error {
+	if c := n.LeaderChange(); c.Leader == "" && !c.At.IsZero() && time.Since(c.At) > leaderlessAfter {
+		return fmt.Errorf("%w for %v", ErrNoLeader, time.Since(c.At).Round(time.Second))
+	}
+	return nil
 }
 
 // witness derives events from Raft's observations and from the outcomes of requests. Its lock keeps them

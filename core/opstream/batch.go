@@ -2,6 +2,7 @@ package opstream
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,9 @@ type batches struct {
 }
 
 func newBatches() *batches {
-	return &batches{linearizable: plainReads{options: node.ReadOptions{Consistency: node.ReadLinearizable}}}
+	g := new(batches)
+	g.stale.options.Consistency, g.linearizable.options.Consistency = node.ReadStale, node.ReadLinearizable
+	return g
 }
 
 // userOp is an operation, its user, and its fields without those that hold the user and the tag.
@@ -45,10 +48,11 @@ type userOp struct {
 
 // take adds o if it is plain, and reports whether it did. The API serves other operations.
 func (g *batches) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bool {
-	if o.Method == http.MethodGet {
-		return g.stale.take(o, l, defaultLevel) || g.linearizable.take(o, l, defaultLevel)
+	if o.Method != http.MethodGet {
+		return g.writes.take(o, l)
 	}
-	return g.writes.take(o, l)
+	key, options, ok := parsePlainRead(o, l, defaultLevel)
+	return ok && (g.stale.take(o, key, options) || g.linearizable.take(o, key, options))
 }
 
 // flush serves each batch in g that is full, or every batch if all is true.
@@ -162,30 +166,46 @@ type plainReads struct {
 	options node.ReadOptions // satisfies all reads in the batch
 }
 
-const acceptBytes = "\nAccept: " + api.TypeBytes
+const (
+	acceptBytes  = "\nAccept: " + api.TypeBytes
+	levelDefault = "\n" + api.HeaderConsistency + ": " + api.DefaultConsistency
+)
 
-// take adds o if it belongs in this batch.
-func (p *plainReads) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bool {
-	if o.Method != http.MethodGet || string(o.fields) != acceptBytes || len(o.Body) > 0 {
-		return false
-	}
+// parsePlainRead returns the key and the options of o, as the HTTP handler would. It reports false
+// unless o has one of the forms that the Go client sends.
+func parsePlainRead(o userOp, l fsm.Limits, defaultLevel node.Consistency) (key string, options node.ReadOptions, ok bool) {
+	byDefault := string(o.fields) == acceptBytes+levelDefault
 	path, query, _ := strings.Cut(o.Target, "?")
-	key, ok := plainKey(path, l)
-	level, revision := defaultLevel, uint64(0)
-	if query == "consistency=linearizable" {
-		level = node.ReadLinearizable
-	} else if query != "" {
-		text, only := strings.CutPrefix(query, "min_revision=")
+	key, ok = plainKey(path, l)
+	ok = ok && len(o.Body) == 0 && (byDefault || string(o.fields) == acceptBytes)
+	options.Consistency = cmp.Or(defaultLevel, node.ReadLinearizable)
+	named, revision, _ := strings.Cut(query, "&")
+	switch {
+	case named == "consistency=linearizable":
+		options.Consistency = node.ReadLinearizable
+	case query != "":
+		options.Consistency, revision = cmp.Or(defaultLevel, node.ReadStale), query
+	}
+	if byDefault && defaultLevel == node.ReadStale {
+		options.Consistency = node.ReadStale
+	}
+	if revision != "" {
+		text, only := strings.CutPrefix(revision, "min_revision=")
 		var err error
-		revision, err = strconv.ParseUint(text, 10, 64)
+		options.MinRevision, err = strconv.ParseUint(text, 10, 64)
 		ok = ok && only && err == nil
 	}
-	if !ok || level != p.options.Consistency {
+	return key, options, ok
+}
+
+// take adds o, a plain read of key, if it has the level of this batch.
+func (p *plainReads) take(o userOp, key string, options node.ReadOptions) bool {
+	if options.Consistency != p.options.Consistency {
 		return false
 	}
 	p.add(o.Operation)
 	p.keys, p.users = append(p.keys, key), append(p.users, o.user)
-	p.options.MinRevision = max(p.options.MinRevision, revision)
+	p.options.MinRevision = max(p.options.MinRevision, options.MinRevision)
 	return true
 }
 

@@ -171,7 +171,7 @@ type Config struct {
 	Node Node
 	// ReadBarrier is the node's, for reads that may have to wait for the leader.
 	ReadBarrier func(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
-	Consistency node.Consistency // for reads that specify none
+	Consistency node.Consistency // for reads that name none; see httpapi.Options
 	Timeout     time.Duration    // of writes
 
 	// Congested is [node.Node.Congested]. It may be nil.

@@ -19,7 +19,7 @@ const sweepEvery = 250 * time.Millisecond
 // revoker ends the long-lived calls of all APIs, such as watches, streams and downloads, when
 // their clients lose access. One timer runs while any is open. A tick costs the same for any
 // number of them, unless the rules have changed, a token has expired, or the node has become
-// stale or stalled: only then are all of them checked. Those of nodes are checked at each tick.
+// stale or cut off: only then are all of them checked. Those of nodes are checked at each tick.
 type revoker struct {
 	s *Service
 
@@ -36,7 +36,7 @@ type revocable struct {
 	from  *streamAuth
 	may   func(*access.User) error
 	needs access.Requirement // if may is nil
-	waits bool               // for changes of this node's state
+	stuck func() error       // why it would wait in vain for changes; nil if it waits for none
 
 	mu  sync.Mutex
 	end func(why error) // nil once it was called, or the call is over
@@ -58,7 +58,21 @@ func (c *Caller) AfterRevoked(may func(*access.User) error, end func(why error))
 // AfterRevokedOrStalled is [Caller.AfterRevoked] for a call that waits for changes, such as a watch. It
 // also calls end with the error of [Service.CheckStalled], so that the client moves to another node.
 func (c *Caller) AfterRevokedOrStalled(may func(*access.User) error, end func(why error)) (stop func()) {
-	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, waits: true, end: end})
+	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, stuck: c.s.CheckStalled, end: end})
+}
+
+// AfterRevokedOrCutOff is like [Caller.AfterRevokedOrStalled], with the error of [Service.CheckCutOff].
+func (c *Caller) AfterRevokedOrCutOff(may func(*access.User) error, end func(why error)) (stop func()) {
+	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, stuck: c.s.CheckCutOff, end: end})
+}
+
+// CheckCutOff returns the error of [Service.CheckStalled], or else that of [node.Node.CheckLeader].
+func (s *Service) CheckCutOff() error {
+	err := s.CheckStalled()
+	if n, ok := s.cfg.Freshness.(interface{ CheckLeader() error }); ok && err == nil {
+		return n.CheckLeader()
+	}
+	return err
 }
 
 // CheckStalled is [node.Node.CheckStalled]. It returns nil if the node lacks that method.
@@ -110,7 +124,7 @@ func (r *revoker) remove(call *revocable) {
 // sweep is one tick.
 func (r *revoker) sweep() {
 	stale := r.s.tooStale()
-	for _, call := range r.due(stale != nil || r.s.CheckStalled() != nil) {
+	for _, call := range r.due(stale != nil || r.s.CheckCutOff() != nil) {
 		if call.from.needsVerification() && r.s.rules().Enforced() {
 			go r.check(call, stale) // a password takes long to check
 		} else {
@@ -139,8 +153,8 @@ func (r *revoker) due(stale bool) []*revocable {
 // check ends a call if its client has lost access, or would wait in vain.
 func (r *revoker) check(call *revocable, stale error) {
 	why := r.verdict(call, stale)
-	if why == nil && call.waits {
-		why = r.s.CheckStalled()
+	if why == nil && call.stuck != nil {
+		why = call.stuck()
 	}
 	if why == nil {
 		return

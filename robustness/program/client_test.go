@@ -140,9 +140,9 @@ func (n *node) put(key, value string) {
 	await(n.c.t, fmt.Sprintf("a write of %s at %s", key, n.id), func() error { return n.tryPut(key, value) })
 }
 
-// has returns an error unless key has the given value at the node.
+// has returns an error unless key has the given value in the node's own state.
 func (n *node) has(key, value string) error {
-	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key), "")
+	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key)+"?consistency=stale", "")
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (n *node) keys() (map[string]string, error) {
 
 // lacks returns an error unless key is absent at the node.
 func (n *node) lacks(key string) error {
-	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key), "")
+	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key)+"?consistency=stale", "")
 	if err != nil {
 		return err
 	}

@@ -3,25 +3,27 @@
 package program_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 
 // An acknowledged write is immediately visible at every node, at each read level that promises it, and
 // at any level if the read names the write's revision.
 func TestAcknowledgedWritesAreVisible(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 2)
-	c.join(c.nodes[0], "-consistency=linearizable").awaitReady()
-	c.leader()
+	c := startCluster(t, "", 3)
 	for i, query := range []string{
-		"?consistency=leader", "?consistency=linearizable", "?consistency=strong", "?consistency=stale&min_revision=",
+		"", "?consistency=leader", "?consistency=linearizable", "?consistency=strong", "?min_revision=",
 	} {
 		for _, n := range c.nodes {
 			value := fmt.Sprint(n.id, i)
@@ -46,7 +48,7 @@ func TestAcknowledgedWritesAreVisible(t *testing.T) {
 	await(t, "a read that does not say its level", func() error {
 		a, err := last.do(http.MethodGet, "/key/user1", "")
 		if got := a.header.Get(api.HeaderConsistency); a.status == http.StatusOK && got != "linearizable" {
-			t.Errorf("a node with -consistency=linearizable served a %s read", got)
+			t.Errorf("got a %s read, want a linearizable one", got)
 		}
 		return errors.Join(err, a.is(http.StatusOK, ""))
 	})
@@ -57,4 +59,96 @@ func TestAcknowledgedWritesAreVisible(t *testing.T) {
 		}
 		return errors.Join(err, a.is(http.StatusOK, ""))
 	})
+}
+
+// joinBehindLink adds a member, and returns a function that cuts the way to its Raft port.
+func (c *cluster) joinBehindLink(flags ...string) (n *node, cut func()) {
+	c.t.Helper()
+	leader := c.leader()
+	n = c.node(flags...)
+	link, err := slowlink.Listen(n.raddr, slowlink.Config{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	cut = func() { _ = link.Close() } // a second call fails
+	c.t.Cleanup(cut)
+	n.start("-raddr-adv", link.Addr(), "-join", leader.haddr)
+	n.awaitReady()
+	return n, cut
+}
+
+// A node that is cut off serves old values only if the read or the node asks for that.
+func TestReadsAtCutOffNode(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"default": nil, "stale": {"-consistency=stale"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 2, fast...)
+			n, cut := c.joinBehindLink(flags...)
+			c.nodes[0].put("color", "old")
+			c.awaitKey("color", "old", n)
+			cut()
+			c.nodes[0].put("color", "new")
+			await(t, "the node to lose its leader", func() error {
+				return n.ask(http.MethodGet, "/key/color?consistency=linearizable", "").is(http.StatusServiceUnavailable, "no_leader")
+			})
+
+			kv, err := client.New([]string{n.haddr}, client.Options{Timeout: 2 * time.Second})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer kv.Close()
+			a := n.ask(http.MethodGet, "/key/color?raw", "")
+			v, err := kv.Get(t.Context(), "color")
+			switch {
+			case flags != nil && (a.body != "old" || string(v.Value) != "old"):
+				t.Errorf("got %v over HTTP, and %q, %v in Go, want the old value", a, v.Value, err)
+			case flags == nil && (a.status != http.StatusServiceUnavailable || !strings.Contains(a.body, "?consistency=stale") || !errors.Is(err, client.ErrUnavailable)):
+				t.Errorf("got %v over HTTP, and %q, %v in Go, want errors", a, v.Value, err)
+			}
+			if a := n.ask(http.MethodGet, "/key/color?raw&min_revision=1", ""); a.body != "old" {
+				t.Errorf("with min_revision: got %v, want the old value", a)
+			}
+			if r := run(t, "status", "-endpoints", n.haddr); !strings.Contains(r.stdout, n.id) {
+				t.Errorf("keyval status: got %+v, want the node's status", r)
+			}
+		})
+	}
+}
+
+// A watch leaves a node that is cut off, and gets the change that the node has missed.
+func TestWatchLeavesCutOffNode(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 2, fast...)
+	_, cut := c.joinBehindLink()
+	c.nodes[0].put("color", "old")
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	kv, values := c.client(), make(chan string, 2*len(c.nodes))
+	expect := func(want string) {
+		t.Helper()
+		select {
+		case got := <-values:
+			if got != want {
+				t.Fatalf("a watch got %q, want %q", got, want)
+			}
+		case <-ctx.Done():
+			t.Fatalf("a watch lacks %q", want)
+		}
+	}
+	for range c.nodes { // each goes to the next node
+		go func() {
+			for e, err := range kv.Watch(ctx, client.Key("color"), client.AfterRevision(0)) {
+				if err == nil {
+					values <- string(e.Value)
+				}
+			}
+		}()
+		expect("old")
+	}
+	cut()
+	c.nodes[0].put("color", "new")
+	for range c.nodes {
+		expect("new")
+	}
 }

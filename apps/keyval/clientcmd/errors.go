@@ -138,6 +138,7 @@ var commandAdvice = [][2]string{
 	{"(POST /users)", "(keyval user add)"},
 	{"from POST /login. To revoke other tokens, use DELETE /tokens/ID", "from keyval login; to revoke other tokens, use keyval token revoke"},
 	{". Read without min_revision", ""},
+	{". To read this node's own copy, which may be outdated, use ?consistency=stale", ""}, // see adviseOnRead
 	{". This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response", ""},
 	{"it was restored from an older state, or is not the cluster that had that revision", "it does not exist yet, or is from before a restore or from another cluster"},
 	// Only a stale read can be behind, and the client makes that wait for the revision.

@@ -171,7 +171,7 @@ func (a *Archive) AddSettings(ctx context.Context, ask *Client, x *Examination) 
 		if m.Status == nil {
 			continue
 		}
-		settings, err := decode[api.Settings](ask.get(ctx, m.URL, "/settings"))
+		settings, err := decode[api.Settings](ask.get(ctx, m.URL, "/settings?consistency=stale"))
 		if err != nil {
 			a.missing = append(a.missing, Unknown{m.ID, "settings", FailureReason(err)})
 			continue

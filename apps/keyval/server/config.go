@@ -145,7 +145,7 @@ type Config struct {
 	MaxFormat uint32
 
 	Forward     httpapi.Forward
-	Consistency node.Consistency // default for reads that specify none
+	Consistency node.Consistency // of reads that name none; see httpapi.Options
 	Raft        node.Timing      // all fields are set; a LogCache of 0 disables the cache
 
 	// MaxWatches bounds the node's concurrent watches. 0 means the default, 300,000.

@@ -173,8 +173,8 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 		},
 		{
 			Name: "consistency", Arg: "LEVEL",
-			Usage:   "default read consistency: stale, leader, linearizable or strong",
-			Default: node.ReadStale.String(), Words: cmdline.ConsistencyLevels(),
+			Usage: "consistency of reads that name none: stale, leader, linearizable or strong",
+			Shown: node.ReadLinearizable.String(), Words: cmdline.ConsistencyLevels(),
 			Parse: cmdline.Consistency(&f.cfg.Consistency),
 		},
 	}

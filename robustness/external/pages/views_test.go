@@ -194,6 +194,16 @@ func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
 	c.Kill(1)
 	c.Kill(2)
 	offered(false)
+	for p := range writes { // it reads the node's own state
+		p.eval("location.reload()")
+		p.sees("8080")
+	}
+	keys := open(t, page(c, 0, "keys/"))
+	keys.sees("8080")
+	keys.until("the node has refused two watches",
+		"performance.getEntriesByType('resource').filter((e) => e.name.includes('/watch') && e.responseStatus === 503).length >= 2")
+	keys.sees("8080")
+	keys.lacks("resume at another node")
 	if err := c.Restart(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}

@@ -85,6 +85,25 @@ async function read(response) {
   }
 }
 
+const noQuorumCodes = ['no_leader', 'not_leader', 'leader_unreachable', 'leader_address_unknown', 'read_timeout']
+
+/**
+ * Reports whether a request failed because the node has reached no leader with a quorum.
+ * @param {unknown} err
+ */
+export const lacksQuorum = (err) => err instanceof Problem && noQuorumCodes.includes(err.code)
+
+/**
+ * Reads the latest state, or the node's own if there is no quorum. The health banner then says that it may be stale.
+ * @param {string} path with its query
+ * @param {{timeout?: number, signal?: AbortSignal}} options
+ * @returns {Promise<any>} the parsed response
+ */
+export const readState = (path, options) => call(path, options).catch((err) => {
+  if (!lacksQuorum(err)) throw err
+  return call(`${path}${path.includes('?') ? '&' : '?'}consistency=stale`, options)
+})
+
 /**
  * @param {string} path with its query
  * @param {{method?: string, body?: unknown, timeout?: number, signal?: AbortSignal, discard?: boolean, message?: string, readOnly?: boolean}} [options]

@@ -1,6 +1,6 @@
 // @ts-check
 // The leases view: locks and elections with their holders, and leases with their keys.
-import { call, messageOf, sleep } from './api.js'
+import { call, messageOf, readState, sleep } from './api.js'
 import { addressOf } from './browse.js'
 import { oneLine, shortName, unescape } from './bytes.js'
 import { el, show } from './dom.js'
@@ -54,7 +54,7 @@ export function open(main) {
     while (!signal.aborted) {
       try {
         const [all, ...queued] = await Promise.all([
-          call('/leases?consistency=leader', { signal }).catch(() => call('/leases', { signal })), // only the leader knows the remaining time
+          call('/leases?consistency=leader', { signal }).catch(() => call('/leases?consistency=stale', { signal })), // only the leader knows the remaining time
           ...Object.values(queues).map((prefix) => readQueues(prefix, signal)),
         ])
         last = { leases: all.leases, held: holders(queued) }
@@ -81,7 +81,7 @@ export function open(main) {
  * @param {AbortSignal} signal
  * @returns {Promise<Item[]>}
  */
-const readKeys = (id, signal) => call(`/leases/${id}`, { signal }).then((lease) => (lease.keys ?? []).map(itemOf), () => [])
+const readKeys = (id, signal) => readState(`/leases/${id}`, { signal }).then((lease) => (lease.keys ?? []).map(itemOf), () => [])
 
 /**
  * Reads the keys under a prefix that the user may read.
@@ -90,7 +90,7 @@ const readKeys = (id, signal) => call(`/leases/${id}`, { signal }).then((lease) 
  * @returns {Promise<Item[]>}
  */
 async function readQueues(prefix, signal) {
-  const pages = await Promise.all(readableIn(prefix).map((range) => call(`/keys?${query(range)}&limit=${maxShown}`, { signal })))
+  const pages = await Promise.all(readableIn(prefix).map((range) => readState(`/keys?${query(range)}&limit=${maxShown}`, { signal })))
   return pages.flatMap((page) => page.items.map(itemOf))
 }
 

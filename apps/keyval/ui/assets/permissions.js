@@ -1,6 +1,6 @@
 // @ts-check
 // The current user's permissions. The node enforces them; the page uses them to offer only what will succeed.
-import { call } from './api.js'
+import { call, readState } from './api.js'
 import { escape, fromText, fromWire, name } from './bytes.js'
 import { el } from './dom.js'
 import { contains, intersect, prefixEnd, union, withPrefix } from './ranges.js'
@@ -27,7 +27,7 @@ export async function loadUser(signal) {
       user = { name: self.name ?? '' }
     } else {
       user = { name: self.name ?? '', rights: self.rights ?? [], permissions: self.name === user.name ? user.permissions : undefined }
-      const loaded = await Promise.all(roles.map((role) => call(`/roles/${escape(fromText(role))}`, { signal, timeout: 5000 })))
+      const loaded = await Promise.all(roles.map((role) => readState(`/roles/${escape(fromText(role))}`, { signal, timeout: 5000 })))
       user.permissions = loaded.flatMap((role) => role.permissions.map(permissionOf))
     }
   } catch {

@@ -1,7 +1,7 @@
 // @ts-check
 // Reads and writes keys. Names go in queries and bodies, never in paths, where a browser would normalize
 // a key such as "..".
-import { call, Problem } from './api.js'
+import { call, lacksQuorum, Problem, readState, sleep } from './api.js'
 import { escape, fromWire, toBase64 } from './bytes.js'
 import { prefixEnd, query } from './ranges.js'
 
@@ -29,7 +29,7 @@ export const itemOf = (wire) => ({
  * @returns {Promise<{entries: Entry[], more: boolean}>}
  */
 export async function listFolder(prefix, limit, signal) {
-  const page = await call(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}&keys_only=true`, { signal })
+  const page = await readState(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}&keys_only=true`, { signal })
   return { entries: page.items.map(entryOf), more: Boolean(page.cursor) }
 }
 
@@ -43,7 +43,7 @@ const entryOf = (wire) => ({ folder: wire.version === 0, key: fromWire(wire.key,
  * @param {AbortSignal} signal
  * @returns {Promise<Item[]>}
  */
-export const listValues = async (range, limit, signal) => (await call(`/keys?${query(range)}&limit=${limit}`, { signal })).items.map(itemOf)
+export const listValues = async (range, limit, signal) => (await readState(`/keys?${query(range)}&limit=${limit}`, { signal })).items.map(itemOf)
 
 /**
  * @param {Range} range
@@ -52,7 +52,7 @@ export const listValues = async (range, limit, signal) => (await call(`/keys?${q
  * @returns {Promise<{keys: Entry[], more: boolean}>}
  */
 async function listNames(range, limit, signal) {
-  const page = await call(`/keys?${query(range)}&limit=${limit}&keys_only=true`, { signal })
+  const page = await readState(`/keys?${query(range)}&limit=${limit}&keys_only=true`, { signal })
   return { keys: page.items.map(entryOf), more: Boolean(page.cursor) }
 }
 
@@ -119,7 +119,7 @@ export async function search(ranges, matches, limits, signal) {
  * @param {AbortSignal} signal
  * @returns {Promise<{count: number, revision: number}>}
  */
-export const countKeys = (range, signal) => call(`/keys?${query(range)}&count_only=true`, { signal })
+export const countKeys = (range, signal) => readState(`/keys?${query(range)}&count_only=true`, { signal })
 
 /**
  * @param {Bytes} key
@@ -127,7 +127,7 @@ export const countKeys = (range, signal) => call(`/keys?${query(range)}&count_on
  * @returns {Promise<{item: Item | undefined, revision: number}>}
  */
 export async function get(key, signal) {
-  const page = await call(`/keys?from=${escape(key)}&to=${escape(`${key}\0`)}&limit=1`, { signal })
+  const page = await readState(`/keys?from=${escape(key)}&to=${escape(`${key}\0`)}&limit=1`, { signal })
   return { item: page.items.map(itemOf)[0], revision: page.revision }
 }
 
@@ -143,7 +143,9 @@ export async function waitForChange(keys, since, signal) {
     return response.events.length > 0
   } catch (err) {
     if (err instanceof Problem && err.status === 410) return true // compacted, so there were changes
-    throw err
+    if (!lacksQuorum(err)) throw err
+    await sleep(1000, signal) // the node refuses watches until it has a leader again
+    return false
   }
 }
 

@@ -1,6 +1,6 @@
 // @ts-check
 // The sizes and write rates of the prefixes in a folder, and their quotas, as keyval usage and keyval quota list show them.
-import { call, messageOf, sleep } from './api.js'
+import { messageOf, readState, sleep } from './api.js'
 import { addressOf } from './browse.js'
 import { escape, fromWire, shortName } from './bytes.js'
 import { el, show } from './dom.js'
@@ -29,7 +29,7 @@ export function showUsage(panel, prefix) {
   const stop = new AbortController()
   const { signal } = stop
   /** @param {string} path @param {string} what @returns {Promise<any>} the response, or a note */
-  const load = (path, what) => call(path, { signal }).catch((err) => `Cannot show the ${what}: ${messageOf(err)}.`)
+  const load = (path, what) => readState(path, { signal }).catch((err) => `Cannot show the ${what}: ${messageOf(err)}.`)
   const run = async () => {
     for (await sleep(prefix ? typingDelay : 0, signal); !signal.aborted; await sleep(refreshInterval, signal)) {
       const [report, quotas, status] = await Promise.all([load(`/usage?prefix=${escape(prefix)}`, 'usage'), load('/quotas', 'quotas'), load('/status', 'status')])
