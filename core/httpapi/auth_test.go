@@ -415,8 +415,8 @@ func TestWhoMayMakeEachCall(t *testing.T) {
 		{"root", "POST", "/roles/c/revoke", `{"right":"backup"}`},
 		{"ben", "GET", "/tokens", ""},
 		{"root", "GET", "/tokens?all", ""},
-		{"ben", "POST", "/tokens", `{"ttl":60}`},
-		{"anna", "POST", "/tokens", `{"kind":"join"}`},
+		{"root", "POST", "/tokens", `{"ttl":60}`}, // the others have API tokens
+		{"root", "POST", "/tokens", `{"kind":"join"}`},
 		{"root", "POST", "/tokens", `{"user":"carl"}`},
 		{"ben", "DELETE", "/tokens/999", ""},
 		{"ben", "GET", "/login", ""},

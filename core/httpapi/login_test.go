@@ -81,7 +81,7 @@ func TestLoginWithToken(t *testing.T) {
 	}
 }
 
-func TestTokenCannotOutlastItsCreator(t *testing.T) {
+func TestAPITokenCreatesNoToken(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "secret")
 	create := func(path, by, body string) string {
@@ -93,25 +93,27 @@ func TestTokenCannotOutlastItsCreator(t *testing.T) {
 		return "Authorization: Bearer " + made.Secret
 	}
 	const login = `{"name":"anna","password":"secret","ttl":6000}`
-	expiring := create("/tokens", s.bearer["anna"], `{"ttl":3000}`)
+	token, password := s.bearer["anna"], basic("anna", "secret")
+	withToken := `{"token":"` + strings.TrimPrefix(token, "Authorization: Bearer ") + `","ttl":60}`
+	resp, _ := askAs(t, s.elsewhere, "POST", "/login", "", withToken)
 	for name, c := range map[string]struct {
 		by, path, body string
 		status         int
 	}{
-		"no expiry":             {expiring, "/tokens", `{}`, 403},
-		"longer":                {expiring, "/tokens", `{"ttl":3001}`, 403},
-		"default of join":       {expiring, "/tokens", `{"kind":"join"}`, 403},
-		"shorter":               {expiring, "/tokens", `{"ttl":60}`, 200},
-		"shorter join":          {expiring, "/tokens", `{"kind":"join","ttl":60}`, 200},
-		"login with a password": {expiring, "/login", login, 200},
-		"by a permanent token":  {s.bearer["anna"], "/tokens", `{}`, 200},
+		"API token":             {token, "/tokens", `{}`, 403},
+		"for its own user":      {token, "/tokens", `{"user":"anna"}`, 403},
+		"join token":            {token, "/tokens", `{"kind":"join"}`, 403},
+		"shorter than its own":  {create("/tokens", password, `{"ttl":3000}`), "/tokens", `{"ttl":60}`, 403},
+		"from a cookie":         {loginOf(t, resp), "/tokens", `{}`, 403},
+		"login with the token":  {token, "/login", withToken, 200},
+		"login with a password": {token, "/login", login, 200},
 		"by a login":            {create("/login", "", login), "/tokens", `{}`, 200},
-		"by a password":         {basic("anna", "secret"), "/tokens", `{}`, 200},
+		"by a password":         {password, "/tokens", `{"kind":"join"}`, 200},
 		"by root":               {create("/tokens", s.bearer["root"], `{"ttl":3000}`), "/tokens", `{}`, 200},
 	} {
 		for _, at := range []*httptest.Server{s.atLeader, s.elsewhere} {
 			resp, body := askAs(t, at, "POST", c.path, c.by, c.body)
-			if resp.StatusCode != c.status || c.status == 403 && !strings.Contains(body, "ask for a shorter ttl") {
+			if resp.StatusCode != c.status || c.status == 403 && !strings.Contains(body, "an API token cannot create tokens") {
 				t.Errorf("%s: got %d %s, want %d", name, resp.StatusCode, body, c.status)
 			}
 		}

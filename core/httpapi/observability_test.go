@@ -234,7 +234,6 @@ func (s *secured) audited(t *testing.T) (atLeader, elsewhere *lines) {
 func TestAudit(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "anna's secret")
-	leader, follower := s.audited(t)
 	for _, test := range []struct{ as, method, target, body, want string }{
 		{"anna", "PUT", "/key/a", "1", ""},
 		{"anna", "GET", "/users/anna", "", ""},
@@ -250,7 +249,7 @@ func TestAudit(t *testing.T) {
 		{"root", "PUT", "/users/carl/password", `{"password":"carl's secret"}`, `changed root PUT /users/carl/password 200`},
 		{"root", "PUT", "/users/carl/roles/a", "", `changed root PUT /users/carl/roles/a 200`},
 		{"root", "POST", "/roles/a/grant", `{"right":"backup"}`, `changed root POST /roles/a/grant 200  {"right":"backup"}`},
-		{"anna", "POST", "/tokens", `{"name":"night","ttl":60}`, `changed anna POST /tokens 200  {"name":"night","ttl":60}`},
+		{"root", "POST", "/tokens", `{"name":"night","ttl":60}`, `changed root POST /tokens 200  {"name":"night","ttl":60}`},
 		{"anna", "PATCH", "/settings", `{"max_operations":7}`, `changed anna PATCH /settings 200  {"max_operations":7}`},
 		{"anna", "POST", "/revert?key=a9", `{"to_revision":1,"dry_run":true}`, ""},
 		{"anna", "POST", "/revert?key=a9", `{"to_revision":1}`, `changed anna POST /revert?key=a9 200  {"to_revision":1}`},
@@ -266,6 +265,7 @@ func TestAudit(t *testing.T) {
 		{"nobody", "POST", "/login", `{"name":"anna","password":"another secret"}`, `login_failed anna POST /login 401 unauthorized`},
 		{"nobody", "POST", "/login", `{"name":"anna's secret","password":"x"}`, `login_failed  POST /login 401 unauthorized`},
 	} {
+		leader, follower := s.audited(t) // a trail omits a client's refusals beyond five per second
 		for where, at := range map[string]struct {
 			server    *httptest.Server
 			its, none *lines

@@ -207,10 +207,10 @@ func (c *Caller) logIn(ctx context.Context, name, password string) (u *access.Us
 }
 
 // LogIn checks a name and a password, and returns the caller as that user, until the user is deleted
-// or the password changes. For a forwarded call, the forwarding node has already checked them.
+// or the password changes. The forwarding node has already checked them if it names that user without a token.
 func (c *Caller) LogIn(ctx context.Context, name, password string) (*Caller, error) {
 	if c.origin.Forwarded {
-		if from, err := c.sender(); err != nil || from.user != nil {
+		if from, err := c.sender(); err != nil || from.user != nil && from.user.Name() == name && from.credential.Token == 0 {
 			return c, err
 		}
 	}

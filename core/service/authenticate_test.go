@@ -125,3 +125,24 @@ func TestEnforcingNeedsRootWhoCanLogIn(t *testing.T) {
 		})
 	}
 }
+
+// A follower may forward a login as the client that has sent it, which proves no password.
+func TestForwardedLoginNeedsThePassword(t *testing.T) {
+	f := newFixture(t, true, false)
+	f.s.cfg.Timeout = time.Minute
+	root, _ := f.Access().User("root")
+	for name, c := range map[string]struct {
+		checked access.Credential
+		user    string
+		want    error
+	}{
+		"password":     {root.PasswordCredential(), "root", nil},
+		"API token":    {access.TokenCredential(f.Access().Tokens()[0]), "root", credentials.ErrInvalid},
+		"another user": {root.PasswordCredential(), "anna", credentials.ErrInvalid},
+	} {
+		from := client{isNode: true, presented: Credentials{Forwarded: true, OnBehalfOf: f.rootID, Checked: formatCredential(c.checked)}}
+		if _, err := f.request(t, from).LogIn(t.Context(), c.user, "guess"); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}

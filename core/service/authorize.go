@@ -210,25 +210,22 @@ func (c *Caller) TokenOwner(ctx context.Context, name string, kind commandpb.Tok
 	return owner, nil
 }
 
-// checkLifetime refuses a new token t that would outlast the API token that creates it. Root is exempt,
-// because it could set a password instead. The state machine does not check this: logs have such tokens.
-func checkLifetime(rules *access.Rules, by access.Credential, t *commandpb.Token) error {
+// mayCreateToken refuses an API token, whose holder could keep access beyond its revocation with the new
+// token. Root is exempt, because it could set a password instead. The state machine does not check this:
+// logs have such tokens.
+func mayCreateToken(rules *access.Rules, by access.Credential) error {
 	creator, found := rules.Token(by.Token)
 	if !found && by.Token != 0 {
 		return access.ErrRevoked
 	}
-	ends := creator.GetEndsMs()
-	if creator.GetKind() != commandpb.Token_KIND_PROGRAM || ends == 0 {
+	if creator.GetKind() != commandpb.Token_KIND_PROGRAM {
 		return nil
 	}
 	if u, known := rules.UserByID(creator.GetUser()); known && u.IsRoot() {
 		return nil
 	}
-	if t.GetEndsMs() != 0 && t.GetEndsMs() <= ends {
-		return nil
-	}
-	return &Error{Forbidden, fmt.Sprintf("the new token would outlast the one that creates it, which expires in %d seconds: ask for a shorter ttl, "+
-		"use a login instead of this token, or have a user with the role root create it", max(0, ends-t.GetCreatedMs())/1000)}
+	return &Error{Forbidden, "an API token cannot create tokens, which would stay valid when it is revoked: " +
+		"log in with a password, or have a user with the role root create the token"}
 }
 
 // MayEnforce refuses to enable access control if that would lock out nodes or users. If plainText is

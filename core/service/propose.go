@@ -46,8 +46,8 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 			return r, err
 		}
 	}
-	if t := p.Command.GetChangeAccess().GetAddToken(); t != nil {
-		if err := checkLifetime(c.s.rules(), credential, t); err != nil {
+	if p.Command.GetChangeAccess().GetAddToken() != nil {
+		if err := mayCreateToken(c.s.rules(), credential); err != nil {
 			return r, err
 		}
 	}

@@ -63,19 +63,20 @@ func (m *matrix) derivedTokens() (all []holding, end func()) {
 		return c
 	}
 	session := a.issue(userCredentials[3])
-	add(a.tokenFrom(add(a.tokenFrom(session), ends)), ends)
+	add(a.tokenFrom(session), ends)
 	add(a.tokenFrom(a.issue(userCredentials[5])), ends)
 
 	adminPassword := admin.issue(userCredentials[0])
 	adminPassword.name = "password of an administrator"
 	add(other.tokenFrom(adminPassword), ends)
+	add(other.tokenFrom(admin.tokenFrom(adminPassword)), ends)
 
 	var made api.Token
 	m.require(json.Unmarshal([]byte(m.admin(http.MethodPost, "/tokens", api.NewToken{User: a.name})), &made))
 	given := m.newCredential("token that root gave", secretAbilities)
 	given.prefix = a.name + "/"
 	given.setToken(made.Secret)
-	add(a.tokenFrom(add(given, stays)), stays)
+	add(given, stays)
 
 	// The thief logs out, and changes the password where that revokes no token.
 	m.admin(http.MethodDelete, "/tokens/"+session.tokenID, nil)

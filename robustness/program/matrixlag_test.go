@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,7 +65,13 @@ var lagWrites = append(requestsNamed(
 	"write", "write on /stream", "etcd Put over gRPC", "etcd Put over JSON", "etcd Put over WebSocket",
 	"join", "join as another node", "certificate for a new node",
 ),
-	request{"POST /tokens", canEnter, post("/tokens", api.NewToken{})},
+	request{"POST /tokens", canEnter, func(ctx context.Context, v *visitor) error {
+		err := post("/tokens", api.NewToken{})(ctx, v)
+		if errors.Is(err, errRefused) && strings.Contains(err.Error(), "an API token cannot create tokens") {
+			return errInapplicable
+		}
+		return err
+	}},
 	request{"POST /leases", canEnter, post("/leases", api.LeaseRequest{TTL: 1})},
 	request{"POST /sessions", canEnter, post("/sessions", nil)},
 	request{"login with a password", canLogIn, func(ctx context.Context, v *visitor) error {

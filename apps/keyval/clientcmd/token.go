@@ -23,8 +23,9 @@ func tokenCommands() []*command {
 		addTokenCommand(), listTokensCommand(),
 		{
 			name: "token revoke", args: "ID", summary: "revoke a token",
-			about: "Tokens that were created with it stay valid, so it names the user's tokens that were created while it was valid.\n",
-			run:   func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) },
+			about: "Tokens that were created with a login, or with an API token of a user with the role root, stay valid.\n" +
+				"So it names the user's tokens that were created while the revoked one was valid.\n",
+			run: func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) },
 		},
 		joinTokenCommand(),
 		{
@@ -51,7 +52,7 @@ func addTokenCommand() *command {
 	return &command{
 		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
 		about: "NAME is a label for your own reference. The token is shown only once.\n" +
-			"An API token that expires cannot create a token that outlasts it, unless its user has the role root.\n",
+			"An API token cannot create tokens, unless its user has the role root.\n",
 		formats: []format{formatRaw, formatJSON},
 		settings: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},
