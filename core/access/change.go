@@ -373,17 +373,25 @@ func (r *Rules) without(ended func(*pb.Token) bool) *Rules {
 	return &n
 }
 
-func (r *Rules) dropOldestLogin(user uint64) {
-	oldest, logins := uint64(0), 0
+// EvictedByLogin returns the token that a user's next login evicts, or nil.
+func (r *Rules) EvictedByLogin(user uint64) (oldest *pb.Token) {
+	logins := 0
 	for _, t := range r.tokens {
 		if t.GetUser() == user && t.GetKind() == pb.Token_KIND_LOGIN {
-			if logins++; oldest == 0 {
-				oldest = t.GetId()
+			if logins++; oldest == nil {
+				oldest = t
 			}
 		}
 	}
-	if logins >= MaxLogins {
-		r.dropTokens(func(t *pb.Token) bool { return t.GetId() == oldest })
+	if logins < MaxLogins {
+		return nil
+	}
+	return oldest
+}
+
+func (r *Rules) dropOldestLogin(user uint64) {
+	if oldest := r.EvictedByLogin(user); oldest != nil {
+		r.dropTokens(func(t *pb.Token) bool { return t.GetId() == oldest.GetId() })
 	}
 }
 

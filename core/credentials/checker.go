@@ -57,10 +57,13 @@ func (e *ThrottledError) Error() string {
 type Config struct {
 	// Rules returns the current rules.
 	Rules func() *access.Rules
-	// Used is called when a token is used, at most once an hour per token. It may be nil.
+	// Used is called when a token is used, at most once an hour per token, or four times in its
+	// EtcdTokenTTL. It may be nil.
 	Used func(token uint64, at time.Time)
 	// Now is the clock by which tokens expire; nil is [time.Now].
 	Now func() time.Time
+	// EtcdTokenTTL is how long a login named [EtcdLogin] lasts without use. 0 means no limit.
+	EtcdTokenTTL time.Duration
 }
 
 // Checker authenticates passwords and tokens. It is safe for concurrent use.
@@ -79,6 +82,7 @@ type Checker struct {
 	correct map[[sha256.Size]byte]struct{} // by the id of the attempt
 	wrong   map[[sha256.Size]byte]uint64   // the same, with the Changes of the rules at that time
 	used    map[string]time.Time           // when Used was last called, by the hash of the secret: a restore reassigns ids
+	seen    map[string]time.Time           // likewise, when a token that expires without use was last used here
 }
 
 // maxChecked bounds each cache of passwords and of token uses.
@@ -98,7 +102,8 @@ func NewChecker(c Config) *Checker {
 		Config: c, key: key, seed: maphash.MakeSeed(), matches: matches,
 		pairs: newLimiter(perPair), addresses: newLimiter(perAddress), names: newLimiter(perName),
 		hashing: queue{capacity: hashingQueue, free: hashingSlots},
-		correct: map[[sha256.Size]byte]struct{}{}, wrong: map[[sha256.Size]byte]uint64{}, used: map[string]time.Time{},
+		correct: map[[sha256.Size]byte]struct{}{}, wrong: map[[sha256.Size]byte]uint64{},
+		used: map[string]time.Time{}, seen: map[string]time.Time{},
 	}
 }
 
@@ -140,20 +145,25 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 		return nil, ErrInvalid
 	}
 	now := c.Now()
-	if access.Expired(t, now) {
+	if c.expired(t, now) {
 		return nil, ErrExpired
 	}
-	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // nodes share only the wall clock
-		c.reportUse(t, now)
+	every := time.Hour
+	if c.expiresIdle(t) {
+		c.see(t.GetSecretHash(), now)
+		every = min(every, c.EtcdTokenTTL/4)
+	}
+	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= every { //nolint:forbidigo // nodes share only the wall clock
+		c.reportUse(t, now, every)
 	}
 	return t, nil
 }
 
 // reportUse calls Used for a use that the rules do not record yet.
-func (c *Checker) reportUse(t *pb.Token, now time.Time) {
+func (c *Checker) reportUse(t *pb.Token, now time.Time, every time.Duration) {
 	c.mu.Lock()
 	reported, known := c.used[string(t.GetSecretHash())]
-	if report := !known || now.Sub(reported) >= time.Hour; !report {
+	if report := !known || now.Sub(reported) >= every; !report {
 		c.mu.Unlock()
 		return
 	}

@@ -169,6 +169,9 @@ func (s *Service) checkToken(from *sender, text string) (err error) {
 	return err
 }
 
+// Checker returns [Config.Credentials], which is not nil once a caller has logged in.
+func (s *Service) Checker() *credentials.Checker { return s.cfg.Credentials }
+
 // errNewToken is like [credentials.ErrInvalid], for a token that may be valid if this node is behind.
 var errNewToken = fmt.Errorf("%w", credentials.ErrInvalid)
 

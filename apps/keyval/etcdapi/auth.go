@@ -89,13 +89,11 @@ const (
 	authenticateCall = "/etcdserverpb.Auth/Authenticate"
 	// tokenTTL matches a login over HTTP. Not every client logs in again automatically.
 	tokenTTL = 30 * 24 * time.Hour
-	// tokenName identifies these tokens in token listings.
-	tokenName = "etcd client"
 )
 
 // tokenCache holds the tokens that this node has obtained for its clients, by user id.
 // Programs such as etcdctl log in for each call, and a user's logins are limited, so they
-// share one token for the first half of its lifetime.
+// share one token for the first half of its lifetime, if [credentials.Checker.MayShare] allows it.
 type tokenCache struct {
 	making singleflight.Group
 	mu     sync.Mutex
@@ -108,12 +106,12 @@ type issuedToken struct {
 	until time.Time
 }
 
-// find returns a user's cached token if it is still valid, or "".
-func (c *tokenCache) find(rules *access.Rules, user uint64) string {
+// find returns a user's cached token if it is still valid and may be shared, or "".
+func (c *tokenCache) find(checker *credentials.Checker, user uint64) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.of[user]
-	if _, found := rules.Token(t.id); !found || time.Now().After(t.until) {
+	if token, found := checker.Rules().Token(t.id); !found || time.Now().After(t.until) || !checker.MayShare(token) {
 		delete(c.of, user)
 		return ""
 	}
@@ -173,6 +171,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		if err != nil {
 			return nil, err
 		}
+		s.HTTP.Service().Checker().Issued(token.Val.(string))
 		return &pb.AuthenticateResponse{Header: s.header(s.node.Revision()), Token: token.Val.(string)}, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -181,7 +180,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 
 // tokenOf returns the user's cached token, or a new one.
 func (s *Server) tokenOf(ctx context.Context, u *access.User, r *pb.AuthenticateRequest) (string, error) {
-	if text := s.tokens.find(s.node.Access(), u.ID()); text != "" {
+	if text := s.tokens.find(s.HTTP.Service().Checker(), u.ID()); text != "" {
 		return text, nil
 	}
 	text, err := s.issue(ctx, u, r)
@@ -198,7 +197,7 @@ func (s *Server) issue(ctx context.Context, u *access.User, r *pb.AuthenticateRe
 	secret, hash := credentials.NewSecret()
 	now := time.Now()
 	result, err := s.propose(ctx, command.AddToken(&commandpb.Token{
-		User: u.ID(), Kind: commandpb.Token_KIND_LOGIN, Name: tokenName, SecretHash: hash,
+		User: u.ID(), Kind: commandpb.Token_KIND_LOGIN, Name: credentials.EtcdLogin, SecretHash: hash,
 		CreatedMs: now.UnixMilli(), EndsMs: now.Add(tokenTTL).UnixMilli(),
 	}))
 	var moved *node.NotLeaderError

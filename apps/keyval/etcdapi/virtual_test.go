@@ -33,6 +33,8 @@ type virtualCluster struct {
 	secured bool // nodes authenticate each other, and users can log in
 	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
 
+	tokenTTL time.Duration // of the nodes that start next
+
 	slowDisks atomic.Bool // each write to a log takes slowWrite
 	lateAcks  atomic.Bool // it takes longer than the leader waits
 }
@@ -187,6 +189,7 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 	}
 	if w.secured {
 		withPasswords(n.Node, &o)
+		o.Credentials.EtcdTokenTTL = w.tokenTTL
 		o.PeerNode = func(r *http.Request) (string, bool) { return "a node", r.RemoteAddr == "node" }
 	}
 	h := httpapi.New(n.Node, o)

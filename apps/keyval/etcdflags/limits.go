@@ -1,6 +1,7 @@
 package etcdflags
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"strconv"
@@ -41,7 +42,20 @@ func (g *given) limits(cfg *server.Config) (err error) {
 	if err := g.duration("watch-progress-notify-interval", &cfg.WatchProgress); err != nil {
 		return err
 	}
+	if cfg.EtcdTokenTTL, err = g.tokenTTL(); err != nil {
+		return err
+	}
 	return g.keepalive(cfg)
+}
+
+// tokenTTL returns 0 unless the flag is given, because not every client logs in again.
+func (g *given) tokenTTL() (time.Duration, error) {
+	const etcdsDefault = 300
+	if !g.has("auth-token-ttl") {
+		return 0, nil
+	}
+	seconds, err := g.number("auth-token-ttl", math.MaxUint64)
+	return time.Duration(min(cmp.Or(seconds, etcdsDefault), math.MaxInt32)) * time.Second, err
 }
 
 // settings returns the settings for a cluster that this node creates. In etcd, each member has

@@ -39,7 +39,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	if s.traces != nil {
 		o.Trace = s.traces.Requests()
 	}
-	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
+	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access, EtcdTokenTTL: s.cfg.EtcdTokenTTL})
 	s.security.ConfigureAPI(&o)
 	h := httpapi.New(s.node, o)
 	h.Preconnect()

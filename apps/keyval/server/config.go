@@ -154,6 +154,8 @@ type Config struct {
 	// WatchProgress is the interval of progress notifications on idle etcd watches that request
 	// them. 0 means the default, 10 minutes.
 	WatchProgress time.Duration
+	// EtcdTokenTTL is how long a token of etcd's API lasts without use. 0 means no limit.
+	EtcdTokenTTL time.Duration
 	// Keepalive configures the pings of etcd's clients.
 	Keepalive etcdapi.Keepalive
 
