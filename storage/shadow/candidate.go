@@ -94,8 +94,19 @@ func (f *follower) run() {
 
 func (f *follower) open() (opened logstore.Store, err error) {
 	o := f.shadow.o
-	late := time.AfterFunc(o.Timeout, func() { f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Timeout)) })
-	defer late.Stop()
+	returned := make(chan struct{})
+	defer close(returned)
+	go func() {
+		const steps = 8 // a pause of the process uses up only one
+		for range steps {
+			select {
+			case <-time.After(o.Timeout / steps):
+			case <-returned:
+				return
+			}
+		}
+		f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Timeout))
+	}()
 	err = catchPanic(func() (err error) {
 		opened, err = o.Open()
 		return err

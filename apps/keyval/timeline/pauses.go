@@ -32,8 +32,17 @@ func (r *Recorder) WatchPauses(ctx context.Context) {
 func (r *Recorder) noteAwake(now time.Time) {
 	if elapsed := now.Sub(r.awake); !r.awake.IsZero() && elapsed > wakeInterval+minPause {
 		r.notePause(now, elapsed)
+		r.resumed, r.paused = now, elapsed
 	}
 	r.awake = now
+}
+
+// pausedWithin reports whether a pause accounts for most of the last d.
+func (r *Recorder) pausedWithin(d time.Duration) bool {
+	if now := time.Now(); !r.awake.IsZero() {
+		r.noteAwake(now) // the write may have returned before WatchPauses ran
+	}
+	return min(r.paused, d-time.Since(r.resumed)) > d/2
 }
 
 func (r *Recorder) notePause(now time.Time, elapsed time.Duration) {

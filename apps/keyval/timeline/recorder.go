@@ -53,7 +53,9 @@ type Recorder struct {
 	run     *record              // this run's start
 	closed  bool
 	ring    ring
-	awake   time.Time // when the process last ran; zero unless WatchPauses runs
+	awake   time.Time     // when the process last ran; zero unless WatchPauses runs
+	resumed time.Time     // when the last pause ended
+	paused  time.Duration // how long it took, at most
 
 	files    *files    // nil without a directory
 	detached bool      // see Detach
@@ -313,14 +315,16 @@ func (r *Recorder) SyncFailed(err error) {
 	r.own(api.TimelineEvent{Kind: api.KindSyncFailed, Severity: critical, Message: "cannot use its log: " + err.Error()})
 }
 
-// Synced is called after a write to the log, and records it if it was slow.
+// Synced is called after a write to the log, and records it if it was slow, unless a pause explains that.
 func (r *Recorder) Synced(took time.Duration) {
 	if took < slowSync {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tally(tallyKey{kind: api.KindSyncSlow}, took)
+	if !r.pausedWithin(took) {
+		r.tally(tallyKey{kind: api.KindSyncSlow}, took)
+	}
 }
 
 // LostWrite counts a write that was refused, or that failed, with the given problem code.

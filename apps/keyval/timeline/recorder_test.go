@@ -198,6 +198,18 @@ func TestPausesClockStepsAndSlowSyncs(t *testing.T) {
 	wantMessages(t, r.Local(always).Events, "a was paused for up to 21 s", "a took 10 s for a write to its log", "the clock of a jumped back by 1 h")
 }
 
+func TestPauseIsNoSlowSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := load("a", "")
+		r.noteAwake(time.Now())
+		time.Sleep(4 * time.Second)
+		r.Synced(4 * time.Second)
+		time.Sleep(2 * time.Second)
+		r.Synced(2 * time.Second)
+		wantMessages(t, r.Local(always).Events, "a was paused for up to 4.0 s", "a took 2.0 s for a write to its log")
+	})
+}
+
 func TestLateSampleIsNoPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := load("a", "")

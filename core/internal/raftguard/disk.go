@@ -14,7 +14,7 @@ import (
 // others' disks as well as its own. So each node times its writes, and a follower reports the result
 // after its clock in each response to a heartbeat; see sendtime.go.
 
-// Disk describes the writes to a node's log store.
+// Disk describes the writes to a node's log store. Its durations exclude pauses of the process.
 type Disk struct {
 	Pending time.Duration // age of the write in progress; 0 if there is none
 	Last    time.Duration // duration of the last write that has returned
@@ -40,6 +40,13 @@ func diskIn(b []byte) Disk {
 	return Disk{at(0), at(1), at(2)}
 }
 
+// While a write is pending, a timer notes every awakeInterval that the process runs. A gap of minPause
+// means that it did not, as during the migration of a virtual machine.
+const (
+	awakeInterval = 100 * time.Millisecond
+	minPause      = 250 * time.Millisecond
+)
+
 // timedStore times the writes of entries, terms and votes, which happen one at a time.
 type timedStore struct {
 	Store
@@ -49,12 +56,42 @@ type timedStore struct {
 	last   time.Duration
 	writes uint64           // that have returned
 	recent [9]time.Duration // of appends, newest first
+
+	awake   time.Time // when the process last ran during the write in progress
+	timer   *time.Timer
+	ticking bool
 }
 
 func (s *timedStore) begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.began = time.Now()
+	s.awake = s.began
+	if s.timer == nil {
+		s.timer = time.AfterFunc(awakeInterval, s.tick)
+	} else if !s.ticking {
+		s.timer.Reset(awakeInterval)
+	}
+	s.ticking = true
+}
+
+func (s *timedStore) tick() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ticking = !s.began.IsZero(); s.ticking {
+		s.pending()
+		s.timer.Reset(awakeInterval)
+	}
+}
+
+// pending returns the age of the write in progress, without pauses. The caller must hold s.mu.
+func (s *timedStore) pending() time.Duration {
+	now := time.Now()
+	if gap := now.Sub(s.awake); gap >= minPause {
+		s.began = s.began.Add(gap)
+	}
+	s.awake = now
+	return now.Sub(s.began)
 }
 
 // end is called with the bytes of the entries that were appended, if any.
@@ -62,7 +99,8 @@ func (s *timedStore) end(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.began.IsZero() {
-		s.began, s.last = time.Time{}, time.Since(s.began)
+		s.last = s.pending()
+		s.began = time.Time{}
 	}
 	if s.writes++; bytes > 0 {
 		copy(s.recent[1:], s.recent[:])
@@ -107,7 +145,7 @@ func (r *Raft) Disk() (d Disk, writes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.Last = s.last; !s.began.IsZero() {
-		d.Pending = time.Since(s.began)
+		d.Pending = s.pending()
 	}
 	sorted := s.recent
 	slices.Sort(sorted[:])
