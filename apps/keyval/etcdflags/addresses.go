@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/freeport"
 )
 
 const (
@@ -60,11 +62,11 @@ func (g *given) addresses(own string, alone, remote bool) (a addresses, err erro
 }
 
 func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) error {
-	listen, err := g.endpoints("listen-peer-urls", defaultPeerURL)
+	listen, err := g.parseAll("listen-peer-urls", defaultPeerURL, peerParser(alone))
 	if err != nil {
 		return err
 	}
-	advertised, err := g.endpoints("initial-advertise-peer-urls", "")
+	advertised, err := g.parseAll("initial-advertise-peer-urls", "", peerParser(alone))
 	if err != nil {
 		return err
 	}
@@ -90,6 +92,16 @@ func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) erro
 		a.raft = a.raft.at("localhost")
 	default:
 		return g.invalid("initial-advertise-peer-urls", "the other nodes cannot connect to %s: name this host", a.raft.addr)
+	}
+	if a.peer.anyPort() {
+		port, err := freeport.Pick(strings.Trim(a.peer.host(), "[]"))
+		if err != nil {
+			return g.invalid("listen-peer-urls", "%w", address.PlainError(err))
+		}
+		a.peer.addr = a.peer.host() + ":" + strconv.Itoa(port)
+	}
+	if a.raft.anyPort() {
+		a.raft.addr = a.raft.host() + ":" + a.peer.port()
 	}
 	return nil
 }
@@ -125,6 +137,8 @@ type endpoint struct {
 func (e endpoint) host() string { return e.addr[:strings.LastIndexByte(e.addr, ':')] }
 func (e endpoint) port() string { return e.addr[strings.LastIndexByte(e.addr, ':')+1:] }
 
+func (e endpoint) anyPort() bool { return e.port() == "0" }
+
 // at returns the same port on another host.
 func (e endpoint) at(host string) endpoint { return endpoint{host + ":" + e.port(), e.https} }
 
@@ -148,14 +162,29 @@ func parseEndpoint(text string) (endpoint, error) {
 	return endpoint{u.Host, u.Scheme == "https"}, address.Check(u.Host)
 }
 
+// peerParser returns the parser of peer URLs. A node that is alone may have port 0, because no other calls it.
+func peerParser(alone bool) func(string) (endpoint, error) {
+	return func(text string) (endpoint, error) {
+		e, err := parseEndpoint(text)
+		if host, anyPort := strings.CutSuffix(e.addr, ":0"); anyPort && alone {
+			err = address.Check(host + ":1")
+		}
+		return e, err
+	}
+}
+
 // endpoints returns the URLs in a flag, without duplicates.
-func (g *given) endpoints(name, otherwise string) (all []endpoint, err error) {
+func (g *given) endpoints(name, otherwise string) ([]endpoint, error) {
+	return g.parseAll(name, otherwise, parseEndpoint)
+}
+
+func (g *given) parseAll(name, otherwise string, parse func(string) (endpoint, error)) (all []endpoint, err error) {
 	text := g.get(name, otherwise)
 	if text == "" {
 		return nil, nil
 	}
 	for part := range strings.SplitSeq(text, ",") {
-		p, err := parseEndpoint(part)
+		p, err := parse(part)
 		if err != nil {
 			return nil, g.invalid(name, "%w", err)
 		}
@@ -187,7 +216,7 @@ type members map[string]string
 
 func (g *given) members() (members, error) {
 	const name = "initial-cluster"
-	all := members{}
+	all, anyPort := members{}, false
 	for part := range strings.SplitSeq(g.text[name], ",") {
 		part = strings.TrimSpace(part)
 		if part == "" {
@@ -198,13 +227,16 @@ func (g *given) members() (members, error) {
 			return nil, g.invalid(name, "%s: use NAME=URL for each node, separated by commas", part)
 		}
 		member = cmp.Or(member, part) // etcdctl member add prints no name for members that have not started
-		p, err := parseEndpoint(at)
+		p, err := peerParser(true)(at)
 		if err != nil {
 			return nil, g.invalid(name, "%w", err)
 		}
-		if all[member] == "" {
+		if anyPort = anyPort || p.anyPort(); all[member] == "" {
 			all[member] = p.addr
 		}
+	}
+	if anyPort && len(all) > 1 {
+		return nil, g.invalid(name, "the other nodes cannot connect to port 0: use a number from 1 to 65535")
 	}
 	return all, nil
 }

@@ -1,7 +1,10 @@
-// Package freeport checks that a TCP address is free, for code that starts other processes.
+// Package freeport checks that a TCP address is free, or finds one, for code that listens on it later.
 package freeport
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // Check returns an error if addr is in use. Otherwise the caller can listen on it immediately.
 func Check(addr string) error {
@@ -10,4 +13,20 @@ func Check(addr string) error {
 		return err
 	}
 	return release(l.(*net.TCPListener))
+}
+
+// Pick returns a free port of host. It leaves a closed connection there, so that for about a minute the
+// system gives the port to no other process that asks for a free one.
+func Pick(host string) (port int, err error) {
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return 0, err
+	}
+	if c, err := net.DialTimeout("tcp", l.Addr().String(), time.Second); err == nil { // the port is free in any case
+		if accepted, err := l.Accept(); err == nil {
+			_ = accepted.Close() // the end that closes first stays in TIME_WAIT
+		}
+		_ = c.Close() // it carried nothing
+	}
+	return l.Addr().(*net.TCPAddr).Port, release(l.(*net.TCPListener))
 }
