@@ -102,6 +102,41 @@ func TestMemberWithoutItsLog(t *testing.T) {
 	}
 }
 
+// With two lost logs, each command leads to the member that has one.
+func TestTwoLostLogs(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"with a snapshot": eager, "without one": fast} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 3, flags...)
+			whole, lost := c.nodes[0], c.nodes[1:]
+			whole.put("user1", "batman")
+			for i, n := range lost {
+				if n.awaitPeers(whole, lost[1-i]); name == "with a snapshot" {
+					n.snapshotted(n.dir)
+				}
+			}
+			kill9(lost...)
+			for _, n := range lost {
+				moveAway(t, filepath.Join(n.dir, "log"))
+			}
+			n := lost[0]
+			n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.dir})
+			runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, whole.id+" has its whole log")
+			runIn(t, c.dir, "recover", n.dir).expect(t, 1, whole.id+" has its whole log")
+
+			whole.term()
+			if got := runIn(t, c.dir, "recover", whole.dir); got.code != 0 {
+				t.Fatalf("got %+v", got)
+			}
+			whole.start()
+			n.rejoin("-yes")
+			n.start()
+			c.awaitKey("user1", "batman", n)
+		})
+	}
+}
+
 // Without a snapshot, the node has no state. It returns as a new incarnation.
 func TestMemberWithoutAnyState(t *testing.T) {
 	t.Parallel()

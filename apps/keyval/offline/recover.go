@@ -25,6 +25,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/rejoin"
+	"github.com/forkbikash/keyval/apps/keyval/internal/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -120,14 +121,21 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
 	}
 	remains, err := p.readRemains(dir, given, wholeLog)
-	if lost := err; errors.Is(lost, logcheck.ErrLost) {
+	lost := err
+	if errors.Is(lost, logcheck.ErrLost) {
 		p.damaged = true
-		if remains, err = p.readRemains(dir, given, wholeLog); err == nil {
-			p.warn("%s: a recovery lacks the writes that only that log had, so mount its disk or move it back instead, if you can", withoutRemedy(lost))
-		}
+		remains, err = p.readRemains(dir, given, wholeLog)
 	}
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %w", dir.Path(), explainUnreadable(err, dir.Path()))
+	}
+	if lost != nil || remains.Index == 0 {
+		if err := refuseIfLogSurvives(c.Context, peers, dir, remains); err != nil {
+			return err
+		}
+	}
+	if lost != nil {
+		p.warn("%s: a recovery lacks the writes that only that log had, so mount its disk, move it back, or recover a member that still has its log instead, if you can", withoutRemedy(lost))
 	}
 	at := slices.IndexFunc(remains.Members, func(other node.Member) bool { return other.ID == m.NodeID })
 	if at < 0 {
@@ -307,6 +315,43 @@ func askAsNode(peers *membership.Client, dir string) (err error) {
 		return fmt.Errorf("cannot ask the other members without this node's certificate: %w: restore %s, or save the data with keyval log backup", err, f)
 	}
 	return nil
+}
+
+// refuseIfLogSurvives fails if another member runs, and so has the log that the node in dir has lost. Only a
+// non-voter that is behind the node's snapshot does not count.
+func refuseIfLogSurvives(ctx context.Context, peers *membership.Client, dir *datadir.Dir, snapshot *node.StoredState) error {
+	m, addrs := dir.Marker(), rejoin.ReadRecord(dir.Path()).HTTPAddrs
+	var nonvoters, ids []string
+	for _, other := range snapshot.Members {
+		if other.ID != m.NodeID {
+			addrs = rejoin.Merge(addrs, other.HTTPAddr)
+		}
+		if other.Role != node.RoleVoter {
+			nonvoters = append(nonvoters, other.ID)
+		}
+	}
+	for _, r := range peers.Peek(ctx, addrs, statusTimeout) {
+		switch {
+		case r.ClusterID != m.ClusterID:
+		case r.Leader != nil && r.Leader.ID != m.NodeID:
+			return fmt.Errorf("cluster %s is not lost, and %s leads it: this node's Raft log is gone, so run keyval rejoin %s", m.ClusterID, r.Leader.ID, shellword.Quote(dir.Path()))
+		case r.AppliedIndex >= snapshot.Index || !slices.Contains(nonvoters, r.Node.ID):
+			ids = rejoin.Merge(ids, r.Node.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s is unchanged, because its Raft log is gone: %s", dir.Path(), recoverInstead(ids, dir.Path()))
+}
+
+// recoverInstead says how the node in dir, which has lost its log, gets back to the running members that have one.
+func recoverInstead(ids []string, dir string) string {
+	which := ids[0] + " has its whole log, so stop it and run keyval recover on its directory"
+	if len(ids) > 1 {
+		which = strings.Join(ids, " and ") + " have their whole logs, so stop them and run keyval recover on the one whose keyval recover -dry-run shows the newest entry"
+	}
+	return which + "; start it, and then run keyval rejoin " + shellword.Quote(dir)
 }
 
 // refuseIfAlive fails if the other members have a quorum, or would have one with this node:

@@ -173,9 +173,12 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 		r.Record.HTTPAddrs = p.storedAddrs(dir, t.store)
 	}
 	found, err := rejoin.Find(ctx, r)
-	switch {
+	switch running := rejoin.Running(err); {
+	case rejoin.ClusterLost(err) && len(running) > 0 && p.lacksLog(dir, t.store):
+		return "", fmt.Errorf("%s is unchanged, because %w: start the other members; if they have lost their logs too, %s",
+			t.path, err, recoverInstead(running, t.path))
 	case rejoin.ClusterLost(err):
-		return "", fmt.Errorf("%s is unchanged, because %w: start the other members, or name a node of the cluster with -join; if no cluster is left, %s",
+		return "", fmt.Errorf("%s is unchanged, because %w: start the other members, or name a node of the cluster with -join; if no other member has its data, %s",
 			t.path, err, withoutCluster(dir, t.path))
 	case err != nil:
 		return "", fmt.Errorf("%s is unchanged, because %w", t.path, err)
@@ -191,6 +194,17 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 		p.warn("this node has no CA key, so it needs a valid join token: create one with keyval token join, and start the node with -join-token-file")
 	}
 	return folder, err
+}
+
+// lacksLog reports whether the log of the node in dir is gone or damaged.
+func (p program) lacksLog(dir *datadir.Dir, given plugs.Choice) bool {
+	if dir.HasEtcdData() || dir.LastSetAside() != "" {
+		return false
+	}
+	return !dir.HasData() || catchPanic(func() error {
+		_, err := p.readRemains(dir, given, wholeLog)
+		return err
+	}) != nil
 }
 
 // withoutCluster says how to get the data back if the node in dir has no cluster left to join.

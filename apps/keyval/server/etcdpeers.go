@@ -330,6 +330,9 @@ func (s *server) refuseIfLed(ctx context.Context, raftAddrs []string) (err error
 		if r.ClusterID == s.id.clusterID && r.Leader != nil && r.Leader.ID != s.id.nodeID {
 			return fmt.Errorf("the cluster is not lost, and %s leads it: start without the flag, or stop the other members first", r.Leader.ID)
 		}
+		if r.ClusterID == s.id.clusterID && s.id.lostLog {
+			return fmt.Errorf("this node's Raft log is gone, but %s has its whole log: use the flag there instead, or stop %[1]s to give up the writes that only it has", r.Node.ID)
+		}
 	}
 	return nil
 }

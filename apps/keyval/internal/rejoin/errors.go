@@ -22,6 +22,8 @@ type noLeaderError struct {
 	reasons  []string
 	remedy   string // for a node that would answer with other credentials
 	mayElect bool   // a node is up, and may have a leader soon
+
+	running []string // IDs of the members of the node's cluster that answer, but have no leader
 }
 
 func (e *noLeaderError) Error() string {
@@ -68,4 +70,13 @@ func mayElect(err error) bool {
 func ClusterLost(err error) bool {
 	var failed *noLeaderError
 	return errors.Is(err, ErrNoPeers) || errors.As(err, &failed) && failed.remedy == ""
+}
+
+// Running returns the members that answered without a leader, if that caused an error of [Find]. Each has its
+// log, or it would not have started.
+func Running(err error) (ids []string) {
+	if failed, ok := errors.AsType[*noLeaderError](err); ok {
+		return failed.running
+	}
+	return nil
 }

@@ -191,6 +191,9 @@ func (s *search) choose(reports []membership.Report, failed *noLeaderError) ([]m
 	for _, r := range reports {
 		if r.Leader == nil {
 			failed.add(r.At, errNoLeader)
+			if own := s.ClusterID(); own == "" || own == r.ClusterID {
+				failed.running = Merge(failed.running, r.Node.ID)
+			}
 		} else {
 			led[r.ClusterID] = r.At
 		}
