@@ -123,7 +123,7 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		urgent.close()
 		return nil, err
 	}
-	return &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id), urgent: urgent, bulk: bulk, path: n.uplink.NewPath()}, nil
+	return &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, n.contact, id), urgent: urgent, bulk: bulk, path: n.uplink.NewPath()}, nil
 }
 
 func (rm *remote) close() {
@@ -136,10 +136,11 @@ const (
 	clusterKey = "keyval-cluster-bin"
 	nodeKey    = "keyval-node-bin"
 	wantKey    = "keyval-want-bin"
+	contactKey = "keyval-contact-bin" // optional; see [identity.Contact]
 )
 
-func introduce(ctx context.Context, self identity.Node, want string) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, clusterKey, self.Cluster, nodeKey, self.ID, wantKey, want)
+func introduce(ctx context.Context, self identity.Node, contact, want string) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, clusterKey, self.Cluster, nodeKey, self.ID, wantKey, want, contactKey, contact)
 }
 
 // explain converts the gRPC error of a call into one suitable for Raft's log.

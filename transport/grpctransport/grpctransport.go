@@ -63,6 +63,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		creds:    newCreds(conf, c.Peers),
 		claims:   c.Claims,
+		contact:  identity.Contact(addr, c.HTTPAddr),
 		warnings: throttle.New(log),
 		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: standby.KeepAlive}, Logger: log},
 		requests: make(chan raft.RPC),
@@ -80,6 +81,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 type network struct {
 	settings settings
 	addr     raft.ServerAddress
+	contact  string // see [identity.Contact]
 	self     identity.Node
 	creds    creds
 	claims   rafttransport.ClaimObserver // may be nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
@@ -72,7 +73,7 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 	if err == nil {
 		err = n.self.Receive(caller, want)
 		if n.claims != nil && n.self.ClaimedBy(caller, want, from.AuthInfo.(*inbound).peerCert) {
-			n.claims.Claimed(caller.Cluster, caller.ID)
+			identity.ReportClaim(n.claims, caller, strings.Join(call.Header.Get(contactKey), ""))
 		}
 	}
 	if err == nil {

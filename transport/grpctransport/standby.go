@@ -44,7 +44,7 @@ func (n *network) keepsStandby(id raft.ServerID, address raft.ServerAddress) boo
 func (n *network) holdOpen(ctx context.Context, id raft.ServerID, address raft.ServerAddress, pick func(*remote) *connection) {
 	for ctx.Err() == nil {
 		if p, err := n.remote(id, address); err == nil {
-			call, end := context.WithCancel(introduce(ctx, n.self, p.id))
+			call, end := context.WithCancel(introduce(ctx, n.self, n.contact, p.id))
 			if stream, err := pick(p).AppendEntries(call); err == nil {
 				_, _ = stream.Recv() // returns when the call ends
 			}

@@ -32,3 +32,21 @@ func TestClaims(t *testing.T) {
 		t.Errorf("got a claim by %s and %d more, want only one by %s", got, len(claims), want)
 	}
 }
+
+type contactLog chan string
+
+func (contactLog) Claimed(string, string) {}
+
+func (c contactLog) ClaimedFrom(_, _, raftAddr, httpAddr string) { c <- raftAddr + ", " + httpAddr }
+
+func TestClaimHasCallersAddresses(t *testing.T) {
+	contacts := make(contactLog, 100)
+	n := open(t, rafttransport.Config{ID: "a", ClusterID: "new", Claims: contacts})
+	caller := open(t, rafttransport.Config{ID: "b", ClusterID: "old", HTTPAddr: "b:11000"})
+	if err := caller.RequestVote("a", n.LocalAddr(), new(raft.RequestVoteRequest), new(raft.RequestVoteResponse)); err == nil {
+		t.Fatal("the call was accepted")
+	}
+	if got, want := <-contacts, string(caller.LocalAddr())+", b:11000"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

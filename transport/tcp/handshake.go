@@ -30,6 +30,9 @@ import (
 // In a reply that accepts, want lists the additions to the protocol that the node offers,
 // separated by spaces. Releases without any leave it empty, and ignore it.
 //
+// A dialer that is refused for its cluster sends one more frame, with its own addresses in want, so that
+// the node can check whether that cluster lists it. Earlier releases discard that frame.
+//
 // A dialer may instead ask for the node's HTTP address, which is returned in want. The
 // connection then closes. Releases that predate this request just close the connection.
 //
@@ -77,7 +80,10 @@ type untrustedError struct {
 
 	// claims marks a peer of another cluster that would otherwise have been accepted, and that
 	// asked for this node by its id.
-	claims bool
+	claims  bool
+	contact string // of such a peer; see [identity.Contact]
+
+	otherCluster bool // the peer has refused this node for its cluster
 
 	hungUp, silent bool // the peer closed the connection or timed out instead of replying
 }
@@ -182,7 +188,7 @@ func introduce(c io.ReadWriter, self identity.Node, want string) (offers string,
 		return "", untrustedf("sent a reply of unknown kind %d", reply.kind)
 	}
 	if err := self.Reach(reply.from, want); err != nil {
-		return "", &untrustedError{reason: err.Error()}
+		return "", &untrustedError{reason: err.Error(), otherCluster: reply.kind == kindOtherCluster}
 	}
 	if err := reply.from.Proven(certificate(c)); err != nil {
 		return "", &untrustedError{reason: err.Error()}
@@ -243,7 +249,11 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 	if _, werr := c.Write(reply.encode()); werr != nil && err == nil {
 		return hello.from, werr
 	}
-	if err != nil {
+	if errors.As(err, &refused) && refused.claims {
+		if last, err := readFrame(c); err == nil && last.kind == kindHere {
+			refused.contact = last.want
+		}
+	} else if err != nil {
 		// Closing with unread data resets the connection and may discard the reply, so
 		// wait for the peer to close first. The caller's deadline bounds the wait.
 		_, _ = io.CopyN(io.Discard, c, int64(maxFrameLen))

@@ -75,6 +75,7 @@ type layer struct {
 	listener net.Listener
 	self     identity.Node
 	http     string // this node's HTTP address
+	contact  string // see [identity.Contact]
 	settings settings
 	limit    time.Duration // handshake timeout
 	dialer   dialFunc
@@ -104,10 +105,11 @@ type layer struct {
 	encryption rafttransport.Encryption
 }
 
-func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encryption, log *slog.Logger) *layer {
+func newLayer(c rafttransport.Config, addr string, s settings, encryption rafttransport.Encryption, log *slog.Logger) *layer {
 	l := &layer{
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,
+		contact:  identity.Contact(addr, c.HTTPAddr),
 		settings: s,
 		limit:    min(s.timeout, handshakeTimeout),
 		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: keepAlive}, Logger: log},
@@ -186,7 +188,7 @@ func (l *layer) admit(c *conn) {
 		l.warnings.Refused(c.RemoteAddr(), peer.ID, err)
 	}
 	if refused := (*untrustedError)(nil); l.claims != nil && errors.As(err, &refused) && refused.claims {
-		l.claims.Claimed(peer.Cluster, peer.ID)
+		identity.ReportClaim(l.claims, peer, refused.contact)
 	}
 }
 
@@ -414,6 +416,9 @@ func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time)
 		return err
 	}
 	offers, err := introduce(c, l.self, want)
+	if refused, ok := errors.AsType[*untrustedError](err); ok && refused.otherCluster {
+		_, _ = c.Write((frame{kindHere, l.self, l.contact}).encode()) // the refusal is the error to report
+	}
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func newNetwork(c rafttransport.Config, addr string) (*network, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	return &network{
-		layer: newLayer(c, o, rafttransport.Encryption{TLS: conf}, log),
+		layer: newLayer(c, addr, o, rafttransport.Encryption{TLS: conf}, log),
 		addr:  raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
 		pools: map[peer]*pool{}, reserves: map[peer]*reserve{}, pipelines: map[*pipeline]struct{}{},
 	}, nil

@@ -15,6 +15,7 @@
 //   keyval-cluster-bin  the caller's cluster; empty before it has joined one
 //   keyval-node-bin     the caller's id
 //   keyval-want-bin     the id of the intended node; empty for any node
+//   keyval-contact-bin  the caller's Raft and HTTP addresses, separated by a space; optional
 //
 // Any other node responds with FAILED_PRECONDITION and a Refusal in the details. If Raft
 // refuses a request, the status is UNKNOWN with the text of Raft's error.

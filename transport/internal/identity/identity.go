@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -100,4 +101,27 @@ func (n Node) Proven(cert *x509.Certificate) error {
 		return fmt.Errorf("claims to belong to cluster %s, but its certificate is for cluster %s", n.Cluster, proven.Cluster)
 	}
 	return nil
+}
+
+// Contact returns the text with which a node tells one of another cluster where it can be asked about its
+// members. It is empty if the addresses do not fit.
+func Contact(raftAddr, httpAddr string) string {
+	if text := raftAddr + " " + httpAddr; Check("contact", text) == nil {
+		return text
+	}
+	return ""
+}
+
+// ReportClaim tells o that caller claims this node. keyval's own observer also gets the addresses in the
+// caller's [Contact], which an older release does not send.
+func ReportClaim(o rafttransport.ClaimObserver, caller Node, contact string) {
+	own, ok := o.(interface {
+		ClaimedFrom(cluster, peer, raftAddr, httpAddr string)
+	})
+	if !ok {
+		o.Claimed(caller.Cluster, caller.ID)
+		return
+	}
+	raftAddr, httpAddr, _ := strings.Cut(contact, " ")
+	own.ClaimedFrom(caller.Cluster, caller.ID, raftAddr, httpAddr)
 }
