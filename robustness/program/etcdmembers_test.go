@@ -92,25 +92,12 @@ func TestEmptiedFirstMember(t *testing.T) {
 	first.wipe()
 	first.start()
 	c.startAll(rest...)
-	for range 2 {
-		if code := first.Code(t); code != 1 || !strings.Contains(first.Stderr.String(), "run keyval rejoin ") {
-			t.Fatalf("got the exit code %d, want 1 and a remedy:\n%s", code, first.Tail())
-		}
-		c.begin(first)
-	}
-	first.Code(t)
+	first.awaitLogged("joined the cluster")
 
-	// With an empty directory it hears their call, unless the machine is too busy. It then stops again.
-	await(t, "the first member to return", func() error {
-		first.wipe()
-		if err := first.tryStart(); err != nil {
-			return fmt.Errorf("%v", err) // not final
-		}
-		if !strings.Contains(first.Stderr.String(), "joined the cluster") {
-			return fmt.Errorf("it founded a cluster, and exited with %d", first.Code(t))
-		}
-		return nil
-	})
+	kill9(first)
+	first.wipe()
+	first.start()
+	first.awaitLogged("joined the cluster")
 	if got := c.oneCluster(); got != cluster {
 		t.Errorf("got the cluster %s, want %s", got, cluster)
 	}

@@ -3,7 +3,6 @@
 package program_test
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -57,66 +56,6 @@ func TestWipedNodeJoinsAsNewIncarnation(t *testing.T) {
 		if is := wiped.incarnation(rest[0]); is != was {
 			t.Errorf("the restarted node has the incarnation %s, and had %s", is, was)
 		}
-	})
-}
-
-func TestWipedNodeWithoutJoinBootstrapsNewCluster(t *testing.T) {
-	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, fast...)
-		c.nodes[0].put("user1", "batman")
-		old := c.nodes[0].mustStatus().ClusterID
-
-		// node0 was started without -join, so its original command line bootstraps a cluster.
-		alone, rest := c.nodes[0], c.nodes[1:]
-		kill9(alone)
-		alone.wipe()
-		alone.start()
-		if id := alone.mustStatus().ClusterID; id == old || id == "" {
-			t.Errorf("the cluster that it founded is %s, and was %s", id, old)
-		}
-		for i := range 20 {
-			key := fmt.Sprint("after-", i)
-			rest[i%2].put(key, "old")
-			alone.put(key, "new")
-			c.awaitKey(key, "old", rest...)
-			c.awaitKey(key, "new", alone)
-		}
-		if err := alone.lacks("user1"); err != nil {
-			t.Errorf("the new cluster has a key of the old: %v", err)
-		}
-		for _, n := range rest {
-			await(t, "the members of the old cluster at "+n.id, func() error {
-				got, err := n.cluster()
-				if err == nil && (got.ClusterID != old || len(got.Members) != 3) {
-					err = fmt.Errorf("they are %+v", got)
-				}
-				return err
-			})
-		}
-		await(t, "the only member of the new cluster", func() error {
-			got, err := alone.cluster()
-			return cmp.Or(err, checkMembers(got, []*node{alone}))
-		})
-
-		// The others can still restart with the wiped node in -join.
-		await(t, "the wiped node to say so", func() error {
-			if u := alone.mustStatus().Usage; !slices.ContainsFunc(u.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
-				return fmt.Errorf("its warnings are %q", u.Warnings)
-			}
-			return nil
-		})
-		kill9(rest[0])
-		rest[0].start("-join", alone.haddr)
-		c.awaitKey("after-19", "old", rest...)
-
-		// To fix the mistake, delete the directory and join again.
-		if code := alone.term(); code != 0 {
-			t.Errorf("it exited with %d", code)
-		}
-		alone.wipe()
-		alone.start("-join", rest[1].haddr)
-		c.members(c.nodes...)
-		c.awaitKey("after-19", "old", c.nodes...)
 	})
 }
 

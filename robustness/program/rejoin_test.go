@@ -120,21 +120,9 @@ func TestFounderRejoins(t *testing.T) {
 		}
 		c.awaitKey("user1", value, n)
 	}
-
-	n.term()
-	n.wipe()
-	n.start()
-	n.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "founded an empty cluster")
-	n.awaitReady()
-	got := runIn(t, c.dir, "doctor", "-endpoints", n.haddr)
-	for _, want := range []string{"(claimed)", id, n.mustStatus().ClusterID, "rejoin"} {
-		if got.code != 1 || !strings.Contains(got.stdout, want) {
-			t.Errorf("doctor on the wiped node: got %+v, want %q", got, want)
-		}
-	}
 }
 
-// In an empty directory, the founder's usual flags would found a second cluster.
+// In an empty directory, the founder's usual flags name no cluster to join.
 func TestFounderWithoutFilesRejoins(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "wal", 3, fast...)

@@ -28,6 +28,7 @@ const (
 	rejoinName    = "rejoin.json"
 	peersName     = "peers.json"
 	contestedName = "contested"  // package server writes it
+	foundedName   = "founded"    // likewise
 	recoveredName = "recovered"  // package rejoin writes it
 	ownerName     = "owner.json" // package logcheck writes it
 
@@ -115,7 +116,7 @@ var (
 	// blankNames are the entries that say nothing about a node.
 	blankNames = []string{"lost+found", lockName, markerName + tempSuffix, rejoinName + tempSuffix}
 	// ownNames are those that may be left of a node whose marker is gone.
-	ownNames = []string{logName, snapshotsName, shadowName, timelineName, securityName, encryptedName, setAsideName, contestedName, recoveredName, ownerName}
+	ownNames = []string{logName, snapshotsName, shadowName, timelineName, securityName, encryptedName, setAsideName, contestedName, foundedName, recoveredName, ownerName}
 )
 
 // holdsOnly reports whether the directory is missing, or has no other entries than these.
@@ -340,7 +341,7 @@ func (d *Dir) moveData(to string, keepCA bool) error {
 		return err
 	}
 	// An older release would start from snapshots without the log and its votes, so they go first.
-	names := slices.Concat([]string{snapshotsName}, logs, []string{migrationName, timelineName, convertingName, contestedName, recoveredName, ownerName})
+	names := slices.Concat([]string{snapshotsName}, logs, []string{migrationName, timelineName, convertingName, contestedName, foundedName, recoveredName, ownerName})
 	for _, name := range names {
 		if err := d.move(d.file(name), filepath.Join(to, name)); err != nil {
 			return err

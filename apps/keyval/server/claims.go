@@ -14,23 +14,22 @@ import (
 // A claim is the call of a node from another cluster that lists this node as a member.
 type claim struct {
 	cluster, peer string
+	from          node.Peer // the caller's addresses; empty if it sent none
 	at            time.Time
 }
 
 // claims records the claims that the transport reports.
 type claims struct {
 	latest atomic.Pointer[claim]
-	first  chan claim // for watchClaims; nil unless the node founds an empty cluster with etcd's flags
+	trial  *trial // nil unless the cluster is on trial
 }
 
 // Claimed implements [rafttransport.ClaimObserver].
-func (c *claims) Claimed(cluster, peer string) {
-	call := claim{cluster, peer, time.Now()}
-	c.latest.Store(&call)
-	select {
-	case c.first <- call:
-	default:
-	}
+func (c *claims) Claimed(cluster, peer string) { c.ClaimedFrom(cluster, peer, "", "") }
+
+// ClaimedFrom is what keyval's own transports call in place of Claimed.
+func (c *claims) ClaimedFrom(cluster, peer, raftAddr, httpAddr string) {
+	c.latest.Store(&claim{cluster, peer, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
 }
 
 // claimLifetime is how long a claim is reported. Leaders and candidates call more often.
@@ -59,10 +58,12 @@ func (s *server) claimWarning(revision uint64) []api.Warning {
 	return []api.Warning{w}
 }
 
+// skippedRevisions is less than the revisions that a recovery, or the restore of another cluster's backup, skips.
+const skippedRevisions = 1_000_000_000
+
 // beganEmpty reports whether the cluster's data comes from no recovery, backup or etcd member.
 func (s *server) beganEmpty(revision uint64) bool {
-	const skipped = 1_000_000_000 // by a recovery, also if it was made on another node
-	if _, recovered := rejoin.ReadRecovery(s.id.dir); recovered || revision >= skipped {
+	if _, recovered := rejoin.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
 		return false
 	}
 	mayBeConverted := s.conversion != nil || s.cfg.hasEtcdFlags() && !s.id.founding

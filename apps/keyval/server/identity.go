@@ -227,7 +227,7 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 		return err
 	}
 	for _, r := range reports {
-		if r.Usage != nil && slices.ContainsFunc(r.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
+		if s.mayHaveLostData(ctx, r) {
 			s.log.Warn("the node that -join names has probably lost its data: run keyval doctor with its address", "address", r.At)
 		} else if r.Leader != nil { // a leaderless node may be left over from before a recovery
 			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[5]s %[1]s to leave the former for the latter; do not rejoin if that node has lost its data",

@@ -52,6 +52,16 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 	defer closeLogs()
 	for {
 		err := serveOnce(ctx, cfg, p, out, logs)
+		if former := toRejoin(err); former != nil {
+			log := cfg.Logger(logs)
+			var refused error
+			if cfg, refused = rejoinFormer(ctx, cfg, p, log, former); ctx.Err() != nil {
+				return nil
+			} else if refused == nil {
+				continue
+			}
+			log.Warn("this node cannot rejoin by itself", "reason", refused)
+		}
 		if cfg.mayAutoRejoin(err) {
 			log := cfg.Logger(logs)
 			refused := autoRejoin(ctx, cfg, p, log, err)
@@ -84,6 +94,9 @@ func startsAgain(err error) bool {
 	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken)
 }
 
+// mayRejoin reports whether Serve tries to set the node's data aside after it failed with err.
+func (c Config) mayRejoin(err error) bool { return c.mayAutoRejoin(err) || toRejoin(err) != nil }
+
 func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer, logs logqueue.Writer) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -96,7 +109,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer,
 		s.etcdMetrics = etcdmetrics.New(cfg.ExtensiveMetrics)
 	}
 	defer func() {
-		if !startsAgain(err) && !cfg.mayAutoRejoin(err) { // systemd would kill the node after its stop timeout
+		if !startsAgain(err) && !cfg.mayRejoin(err) { // systemd would kill the node after its stop timeout
 			notify("STOPPING=1")
 		}
 		s.failure = err
@@ -203,7 +216,7 @@ func (s *server) closeInTime(failure error) error {
 		return nil
 	}
 	grace := closeGrace
-	if failure != nil && !s.cfg.mayAutoRejoin(failure) { // that needs the directory's lock
+	if failure != nil && !s.cfg.mayRejoin(failure) { // that needs the directory's lock
 		grace = failedCloseGrace
 	}
 	done := make(chan error, 1)
@@ -293,6 +306,7 @@ func (s *server) open(ctx context.Context) error {
 		s.openNode,
 		s.security.EnableAuth,
 		s.configure,
+		s.beginTrial,
 		s.serveAPI,
 		s.startTasks,
 		s.settle,
