@@ -194,10 +194,7 @@ func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
 	c.Kill(1)
 	c.Kill(2)
 	offered(false)
-	for p := range writes { // it reads the node's own state
-		p.eval("location.reload()")
-		p.sees("8080")
-	}
+	open(t, page(c, 0, "keys/?key=port")).sees("8080") // from the node's own state
 	keys := open(t, page(c, 0, "keys/"))
 	keys.sees("8080")
 	keys.until("the node has refused two watches",
