@@ -231,6 +231,8 @@ type Handler struct {
 	origin   *http.CrossOriginProtection
 	nodeID   []string // as a header value, shared by all responses
 
+	readDeadline sharedDeadline // of linearizable reads
+
 	forwards forwardCounts
 	restores restoreCache
 

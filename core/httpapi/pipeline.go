@@ -281,6 +281,8 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 		return 0, here, err
 	case o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0: // never waits
 		age, err = h.node.ReadBarrier(r.Context(), o)
+	case o.Consistency == node.ReadLinearizable && w.traceEnd == nil:
+		age, err = h.service.ReadBarrier(h.readDeadline.after(h.opts.RequestTimeout), o)
 	default:
 		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 		defer cancel()

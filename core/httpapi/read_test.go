@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -454,6 +456,33 @@ func TestMinRevisionEndsWithTheRequest(t *testing.T) {
 	}
 	w := call(New(n, Options{RequestTimeout: time.Millisecond}), "GET", "/key/a?min_revision=99", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, codeRevisionNotReached)
+}
+
+// Each linearizable read gets the whole timeout, although reads share their deadlines.
+func TestLinearizableReadTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := withKeys(nil)
+		n.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
+			if o.Consistency == node.ReadLinearizable {
+				<-ctx.Done()
+			}
+			return 0, ctx.Err()
+		}
+		h := New(n, Options{RequestTimeout: time.Second})
+		var reads sync.WaitGroup
+		for range 100 {
+			reads.Go(func() {
+				began := time.Now()
+				w := call(h, "GET", "/key/a", "")
+				wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, codeReadTimeout)
+				if took := time.Since(began); took < time.Second || took > 1010*time.Millisecond {
+					t.Errorf("a read failed after %v, want a second", took)
+				}
+			})
+			time.Sleep(3 * time.Millisecond)
+		}
+		reads.Wait()
+	})
 }
 
 // Only the leader serves these levels. It is asked for the level that this node would have used, in
