@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/setting"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
@@ -107,7 +108,8 @@ func (g *generator) settings(s *spec) {
 		if m.value.Maximum != nil {
 			limit = " to " + settingValue(m.name, *m.value.Maximum)
 		}
-		rows = append(rows, []string{link(code(m.name), m.name), settingValue(m.name, defaults.Get(field).Uint()), settingValue(m.name, *m.value.Minimum) + limit})
+		initial := cmp.Or(setting.Named(m.name).Founding, defaults.Get(field).Uint())
+		rows = append(rows, []string{link(code(m.name), m.name), settingValue(m.name, initial), settingValue(m.name, *m.value.Minimum) + limit})
 	}
 	p.table([]string{"setting", "default", "range"}, rows)
 	for _, m := range described {
