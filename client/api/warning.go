@@ -29,7 +29,7 @@ const (
 	WarningQuota         = "quota"          // the cluster's quota is running out
 	WarningDisk          = "disk"           // disk space is low
 	WarningFiles         = "files"          // the node is near its limit of open files
-	WarningHistory       = "history"        // the history is near its limit, or does not fit in memory
+	WarningHistory       = "history"        // the history does not fit in the node's memory
 	WarningDataDirectory = "data_directory" // the data directory has vanished
 	WarningClaimed       = "claimed"        // another cluster calls this node as its member
 

@@ -25,7 +25,9 @@ type Description struct {
 	Bytes     int64
 	// ExpandedBytes estimates the memory that the state takes once it is restored, with its history.
 	ExpandedBytes uint64
-	Time          time.Time // of the newest log entry in it; zero before version 8
+	// HistoryHeld reports whether the history was held for a compacting client: see [State.ForgetHeld].
+	HistoryHeld bool
+	Time        time.Time // of the newest log entry in it; zero before version 8
 	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
 	Settings *pb.Settings
 	Quotas   []Quota // of prefixes
@@ -142,7 +144,7 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	switch kind {
 	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
-		d.Time, d.Authority = timeOf(h.GetTimeMs()), h.GetEncryptionAuthority()
+		d.Time, d.Authority, d.HistoryHeld = timeOf(h.GetTimeMs()), h.GetEncryptionAuthority(), h.GetHistoryHeld()
 		d.Settings = proto.CloneOf(newCluster().settings)
 		proto.Merge(d.Settings, h.GetSettings())
 		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())

@@ -243,8 +243,10 @@ func (h *history) reached(c *pb.Compact) bool {
 }
 
 // compact forgets the revisions beyond the limits in effect.
-func (s *State) compact() {
-	h, keep := &s.history, s.historyLimits()
+func (s *State) compact() { s.limit(&s.history, s.historyLimits()) }
+
+// limit makes h, which is the state's history or a copy, forget the revisions beyond keep.
+func (s *State) limit(h *history, keep HistoryLimits) {
 	if s.revision > orUnlimited(keep.Revisions) {
 		h.forget(s.clock.countBack(s.revision, keep.Revisions, h.oldest))
 	}

@@ -70,6 +70,33 @@ func (s *State) historyBudget() uint64 {
 	return min(quota/budgetShare, quota-min(quota, s.size))
 }
 
+// HeldBytes returns how much of the history only the hold keeps: what its release would discard.
+func (s *State) HeldBytes() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if !s.hold.active {
+		return 0
+	}
+	usual := s.history // a copy, which shares the immutable changes
+	s.limit(&usual, HistoryLimits{Revisions: s.cluster.limits.historyRevisions, Bytes: s.cluster.limits.historyBytes})
+	return s.history.bytes() - usual.bytes()
+}
+
+// ForgetHeld discards what only the hold keeps, and reports whether there was any. It is for a backup that
+// is to take less memory, and must not be called on a replica.
+func (s *State) ForgetHeld() bool {
+	if s.HeldBytes() == 0 {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hold.active = false
+	s.compact()
+	s.clock.forget(s.history.oldest)
+	s.sweep(math.MaxInt)
+	return true
+}
+
 func orUnlimited(limit uint64) uint64 {
 	if limit == 0 {
 		return math.MaxUint64

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -69,6 +70,32 @@ func TestHeldHistoryStaysWithinItsLimit(t *testing.T) {
 		if got := s.Revision() - s.Oldest(); got != step.want {
 			t.Errorf("%s: got %d revisions of 1 MiB, want %d", step.name, got, step.want)
 		}
+	}
+}
+
+// HeldBytes predicts what a release discards, and a backup remains valid without it.
+func TestForgetHeld(t *testing.T) {
+	const mib = 1 << 20
+	write := command.Write(command.Put([]byte("a"), make([]byte, mib-1024)))
+	s := follow(t, New(), command.RenewHistoryHold())
+	for i := range 70 {
+		if follow(t, s, write); i == 60 && (s.HeldBytes() != 0 || s.ForgetHeld()) {
+			t.Fatalf("within the usual limits: got %d held bytes, want none", s.HeldBytes())
+		}
+	}
+	backup, want := snapshotOf(t, s), s.HistorySize()-s.HeldBytes()
+	if follow(t, s, command.ReleaseHistoryHold(0)); s.HistorySize() != want || s.Oldest() == 0 {
+		t.Errorf("after a release: got %d bytes from revision %d, want %d", s.HistorySize(), s.Oldest(), want)
+	}
+	if d, err := Describe(bytes.NewReader(backup)); err != nil || !d.HistoryHeld {
+		t.Errorf("got HistoryHeld %t, %v, want true", d.HistoryHeld, err)
+	}
+	s, err := Restore(bytes.NewReader(backup))
+	if err != nil || !s.ForgetHeld() {
+		t.Fatalf("the backup has no held history: %v", err)
+	}
+	if s, err = Restore(bytes.NewReader(snapshotOf(t, s))); err != nil || s.HistorySize() != want {
+		t.Errorf("the smaller backup: %v, or its history does not have %d bytes", err, want)
 	}
 }
 

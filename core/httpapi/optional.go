@@ -33,8 +33,12 @@ type optional struct {
 		Upload() fsm.Upload
 		Footprint() uint64
 	}
-	// Without it, the quota limits every upload.
-	room   interface{ UploadLimit() uint64 }
+	// Without it, the quota limits every upload, and a held history counts against a restore.
+	room interface {
+		UploadLimit() uint64
+		HeldBytes() uint64
+		DiscardHeld(ctx context.Context) error
+	}
 	hidden compactions // nil for a node without the setting hide_compacted
 
 	// Without these, the requests that need them are refused.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -62,7 +63,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 		if h.quotaYieldsTo(size) {
 			c.GetStageBackup().Exact = true
 		}
-		_, err := h.checkMemory(h.restores.limits.get(p.id, func() []memberMemory { return h.memberMemory(ctx) }), size, size)
+		_, err := h.makeRoom(ctx, h.restores.limits.get(p.id, func() []memberMemory { return h.memberMemory(ctx) }), size, size)
 		return err
 	}}, nil
 }
@@ -145,7 +146,7 @@ func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) 
 	if err := ctx.Err(); err != nil { // without time to ask them, all members would seem silent
 		return nil, fmt.Errorf("%w: measuring the backup took too long, but a retry can use the result", node.ErrBusy)
 	}
-	return h.checkMemory(h.memberMemory(ctx), u.Size, m.expanded)
+	return h.makeRoom(ctx, h.memberMemory(ctx), u.Size, m.expanded)
 }
 
 // dryRunRestore checks the sizes that the client names, so that it need not upload the backup.
@@ -157,7 +158,7 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !h.quotaYieldsTo(req.Size) {
 		return refusedCommand(fsm.ErrFull)
 	}
-	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize))
+	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.heldBytes())
 	if err != nil {
 		return err
 	}
@@ -194,12 +195,35 @@ func (h *Handler) memberMemory(ctx context.Context) []memberMemory {
 	return all
 }
 
+// makeRoom is [Handler.checkMemory] for a restore that is under way. It discards a held history that would
+// block it, and that the restore is about to replace anyway.
+func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, expanded uint64) (warnings []string, err error) {
+	if warnings, err = h.checkMemory(members, size, expanded, 0); err == nil {
+		return warnings, nil
+	}
+	if warnings, err = h.checkMemory(members, size, expanded, h.heldBytes()); err != nil || h.optional.room == nil {
+		return warnings, err
+	}
+	err = h.optional.room.DiscardHeld(ctx)
+	if errors.Is(err, node.ErrUnknownOutcome) { // the request itself was not proposed
+		err = fmt.Errorf("%w: making room for the restore was interrupted", node.ErrBusy)
+	}
+	return warnings, err
+}
+
+func (h *Handler) heldBytes() uint64 {
+	if h.optional.room == nil {
+		return 0
+	}
+	return h.optional.room.HeldBytes()
+}
+
 // checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
-// each member whose limit is unknown.
-func (h *Handler) checkMemory(members []memberMemory, size, expanded uint64) (warnings []string, err error) {
+// each member whose limit is unknown. It ignores the given part of the present state.
+func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored uint64) (warnings []string, err error) {
 	var state uint64
 	if h.optional.uploads != nil {
-		state = h.optional.uploads.Footprint()
+		state = max(h.optional.uploads.Footprint(), ignored) - ignored
 	}
 	for _, m := range members {
 		needed, alone, twice := footprint.ForRestore(state, size, expanded), footprint.ForRestore(0, size, expanded), ""

@@ -8,10 +8,43 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node"
 )
+
+// derivedQuotaNode has the limits of its state.
+type derivedQuotaNode struct{ restoringNode }
+
+func (n derivedQuotaNode) Upload() fsm.Upload              { return n.state.Upload() }
+func (n derivedQuotaNode) Footprint() uint64               { return n.state.Footprint() }
+func (n derivedQuotaNode) UploadLimit() uint64             { return n.state.UploadLimit() }
+func (derivedQuotaNode) HeldBytes() uint64                 { return 0 }
+func (derivedQuotaNode) DiscardHeld(context.Context) error { return nil }
+
+func (n derivedQuotaNode) Status() node.Status {
+	return node.Status{QuotaBytes: n.state.Settings().GetQuotaBytes()}
+}
+
+func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {
+	quota := &pbSettings{QuotaBytes: new(uint64(4))}
+	for c, accepted := range map[*pbCommand]bool{command.ConfigureDefaults(quota): true, command.Configure(quota): false} {
+		n := derivedQuotaNode{restoringNode{newStateNode()}}
+		for _, c := range []*pbCommand{command.SetMember(&commandpb.Member{Id: "n1", Incarnation: 1, CommandVersion: command.Version}), command.SetMinVersion(command.Version), c} {
+			if r, err := n.Propose(t.Context(), c); err != nil || r.Err != nil {
+				t.Fatal(err, r.Err)
+			}
+		}
+		h := New(n, Options{})
+		dryRun, part := send(h, "POST", "/restore/1", "", `{"size":5,"dry_run":true}`), send(h, "PUT", "/restore/1?offset=0", "", "12345")
+		if (dryRun.Code == http.StatusOK) != accepted || (part.Code == http.StatusOK) != accepted {
+			t.Errorf("%v: got %s and %s, want accepted %t", c, dryRun.Body, part.Body, accepted)
+		}
+		h.Close()
+	}
+}
 
 func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 	for access, want := range map[bool]int{false: http.StatusGatewayTimeout, true: http.StatusOK} {

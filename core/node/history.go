@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -25,7 +26,7 @@ const (
 
 	// capSteps is the number of steps into which the memory is divided for the cap on the history,
 	// so that not every write changes the cap.
-	capSteps = 32
+	capSteps = 64
 )
 
 // compactorKeys announce that Kubernetes will compact the history. Its API server first does so ten
@@ -140,13 +141,34 @@ func announcesCompactor(state *fsm.State, after uint64) bool {
 	return false
 }
 
-// historyCap returns the cap that a held history needs to fit in memory, or 0 if it needs none. It
-// lowers a cap at once, but raises it only with a step to spare, so that the cap does not flap.
+// HeldBytes is [fsm.State.HeldBytes] for this node's state.
+func (n *Node) HeldBytes() uint64 { return n.state().HeldBytes() }
+
+// DiscardHeld makes all members discard the history that only the hold keeps, to make room for a restore.
+// The hold itself continues. Only the leader can do that.
+func (n *Node) DiscardHeld(ctx context.Context) error {
+	held := n.HeldBytes()
+	if held == 0 {
+		return nil
+	}
+	if err := n.propose(ctx, command.ReleaseHistoryHold(n.state().HistoryLimits().Renewed)); err != nil {
+		return err
+	}
+	if n.HeldBytes() > held/2 {
+		return fmt.Errorf("%w: a compaction has just renewed the hold on the history", ErrBusy)
+	}
+	return n.propose(ctx, command.RenewHistoryHold())
+}
+
+// historyCap returns the cap that a held history needs, or 0 if it needs none. With the state, it may take
+// half of [HistoryCapacity], which is a fifth of the memory: a restore of the cluster's own backup holds both
+// three times, and the estimate for the third can be half as much again.
+// It lowers a cap at once, but raises it only with a step to spare, so that the cap does not flap.
 func historyCap(l fsm.HistoryLimits, memory, stateBytes uint64) uint64 {
 	if memory == 0 {
 		return 0
 	}
-	room, step := HistoryCapacity(memory, stateBytes), max(1, memory/capSteps)
+	room, step := HistoryCapacity(memory/2, stateBytes), max(1, memory/capSteps)
 	switch {
 	case l.Cap != 0 && l.Cap <= max(1, room) && room < l.Cap+2*step:
 		return l.Cap

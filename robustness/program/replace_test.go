@@ -4,6 +4,7 @@ package program_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -98,6 +99,57 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 
 	kill9(small)
 	c.expectNote(0, "warning: "+small.id+" did not report its memory limit", "restore", file)
+}
+
+// Neither the cluster's held history nor the backup's blocks a restore, but its keys do.
+func TestHeldHistoryYieldsToRestore(t *testing.T) {
+	t.Parallel()
+	const memory = "GOMEMLIMIT=360MiB"
+	value := strings.Repeat("a", 1_000_000)
+	hold := func(c *cluster, rewrites int) {
+		c.keyval("settings", "quota_bytes=4GiB", "journal_bytes=0")
+		c.nodes[0].put("compact_rev_key", "0")
+		await(t, "the hold", func() error {
+			if !c.nodes[0].mustStatus().Usage.HistoryHeld {
+				return errors.New("the history is not held")
+			}
+			return nil
+		})
+		for range rewrites {
+			c.nodes[0].put("config", value)
+		}
+	}
+	backUp := func(c *cluster, name string) string {
+		c.keyval("backup", filepath.Join(c.dir, name))
+		return filepath.Join(c.dir, name)
+	}
+	source := startCluster(t, "wal", 1)
+	hold(source, 300)
+	long := backUp(source, "long.backup")
+	for i := range 230 {
+		source.nodes[0].put(fmt.Sprint("report-", i), value)
+	}
+	large := backUp(source, "large.backup")
+	kill9(source.nodes[0])
+
+	// Only the leader caps the history, so it outgrows the follower that has less memory.
+	c := startCluster(t, "wal", 2)
+	small := c.nodes[1]
+	kill9(small)
+	small.env = []string{memory}
+	small.start()
+	small.awaitReady()
+	c.makeLeader(c.nodes[0])
+	hold(c, 250)
+	c.expectNote(1, "is limited to 360 MiB; nothing was changed", "restore", large)
+	if got := c.leader().mustStatus().Usage.HistoryBytes; got < 240e6 {
+		t.Fatalf("after a refusal, the history has %d bytes, want all of it", got)
+	}
+	c.expectNote(0, "leaving out the revisions before", "restore", "-dry-run", long)
+	c.expectNote(0, "leaving out the revisions before", "restore", long)
+	if u := c.leader().mustStatus().Usage; !u.HistoryHeld || u.HistoryBytes > 64<<20 {
+		t.Errorf("after the restore: got %d bytes of history and held %t, want the usual size and a hold", u.HistoryBytes, u.HistoryHeld)
+	}
 }
 
 // A directory whose log has a restore yields the data from before it, also if that restore is too large.

@@ -94,6 +94,9 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 		r.noteInexact()
 	}
 	r.options.ExceedQuota = r.limits.exceededByHistory(r.backup) && r.upgraded(ctx)
+	if err := r.shrinkToFit(ctx); err != nil {
+		return err
+	}
 	self, err := r.Self(ctx)
 	if err != nil {
 		return err
@@ -138,6 +141,28 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 	}
 	r.built.state = r.replayed.State
 	return &r.built, "the archive", err
+}
+
+// shrinkToFit leaves the held history out of a backup that the cluster would refuse for its size. That
+// takes place in memory, so a backup that is too large for this machine too remains as it is.
+func (r *restorer) shrinkToFit(ctx context.Context) error {
+	if !r.backup.HistoryHeld || !sizing.Fits(r.backup.ExpandedBytes, sizing.Limit()) {
+		return nil
+	}
+	_, err := r.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
+	if !hasCode(err, "backup_too_large") && !hasCode(err, "quota_exceeded") {
+		return nil // the check before the upload reports other errors
+	}
+	state, err := r.load(ctx)
+	if err != nil || !state.ForgetHeld() {
+		return err
+	}
+	r.built.state = state
+	r.file = &unchangedFile{file: &r.built, hash: sha256.New()}
+	if r.backup, err = fsm.Describe(r.file); err == nil {
+		r.note("the backup is too large with all its history: leaving out the revisions before %d", state.Oldest())
+	}
+	return err
 }
 
 // evaluate is the dry run. It fails if the restore would.

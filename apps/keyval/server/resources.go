@@ -127,31 +127,20 @@ func (s *server) usage() *api.Usage {
 	return u
 }
 
-// historyShortage returns a warning if the history that is held for a compacting client is about to
-// exceed this node's memory, or to be cut short. A limit that an operator set causes no warning.
+// historyShortage returns a warning if the history that is held for a compacting client is about to exceed
+// this node's memory, because the leader has more. A history that has reached its limit is normal.
 func historyShortage(s *node.Status, memory uint64) []api.Warning {
 	l, room := s.HistoryLimits, node.HistoryCapacity(memory, s.StateBytes+s.JournalBytes)
-	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
-	budget, remedy := l.Budget, "raise quota_bytes with keyval settings"
-	if l.Cap != 0 && l.Cap < budget {
-		budget, remedy = l.Cap, "give the nodes more memory"
+	budget := min(l.Budget, cmp.Or(l.Cap, l.Budget))
+	margin := memory / 20 // for the leader's delay
+	if memory == 0 || budget <= room+margin || s.HistoryBytes < room/100*warnPercent {
+		return nil
 	}
-	switch {
-	case budget == 0:
-	case memory != 0 && budget > room+memory/20 && full(room): // the margin covers the leader's delay
-		return []api.Warning{{
-			Code:    api.WarningHistory,
-			Message: fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s", sizeText(l.Bytes), sizeText(memory), sizeText(room)),
-			Remedy:  "give it as much memory as the leader, or set history_bytes with keyval settings",
-		}}
-	case full(l.Bytes):
-		return []api.Warning{{
-			Code:    api.WarningHistory,
-			Message: fmt.Sprintf("the history is near its limit of %s, so watchers and listings may have to start over", sizeText(l.Bytes)),
-			Remedy:  remedy + ", or compact more often",
-		}}
-	}
-	return nil
+	return []api.Warning{{
+		Code:    api.WarningHistory,
+		Message: fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s", sizeText(l.Bytes), sizeText(memory), sizeText(room)),
+		Remedy:  "give it as much memory as the leader, or set history_bytes with keyval settings",
+	}}
 }
 
 // requestCounts holds the node's request counters at one time.

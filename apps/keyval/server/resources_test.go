@@ -64,9 +64,9 @@ func TestHistoryShortage(t *testing.T) {
 		{"not held", fsm.HistoryLimits{Bytes: 64 * mib}, 64, 100, ""},
 		{"set explicitly", fsm.HistoryLimits{Held: true, Bytes: 64 * mib}, 64, 100, ""},
 		{"plenty", held, 900, 8192, ""},
-		{"budget used", held, 1000, 8192, "raise quota_bytes"},
-		{"budget used, memory unknown", held, 1000, 0, "raise quota_bytes"},
-		{"cap used", capped, 400, 1000, "give the nodes more memory"},
+		{"budget used", held, 1000, 8192, ""},
+		{"budget used, memory unknown", held, 1000, 0, ""},
+		{"cap used", capped, 400, 1000, ""},
 		{"small follower, little history", held, 100, 1000, ""},
 		{"small follower", held, 380, 1000, "1000MiB of memory have room for 400MiB"},
 	} {
