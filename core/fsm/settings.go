@@ -168,6 +168,10 @@ type Limits struct {
 	RequestsPerSecond, RequestsAtOnce uint64
 }
 
+// TxnEntries returns how many comparisons and operations a transaction can have at most, with those of
+// its nested transactions.
+func (l Limits) TxnEntries() int { return 3*l.Operations + max(maxNestedOps, l.Operations) }
+
 // Limits returns the limits that the current settings define.
 func (s *State) Limits() Limits {
 	l := s.currentCluster().limits

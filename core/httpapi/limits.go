@@ -69,13 +69,14 @@ const (
 // memory bounds the total size of request and response bodies in flight. A body that does not fit
 // is not read.
 type memory struct {
-	limit int64
-	free  *semaphore.Weighted
+	limit    int64
+	free     *semaphore.Weighted
+	decoding *semaphore.Weighted // see beginDecoding
 }
 
 func newMemory(limit int64) memory {
 	limit = max(limit, maxBodyCeiling) // otherwise the largest body would never fit
-	return memory{limit, semaphore.NewWeighted(limit)}
+	return memory{limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(limit / decodingShare)}
 }
 
 // reserve waits until n bytes are available, and reserves them until the response is sent.
@@ -102,7 +103,40 @@ func (m memory) reserve(w *response, r *http.Request, n int) error {
 	return nil
 }
 
-// ReserveMemory counts n bytes of a response of another API toward [Options.Memory], until ctx is done.
+// entryMemory estimates what a key of a write or an entry of a transaction takes until it is answered.
+const entryMemory = 320
+
+// reserveEntries enlarges the reservation for a body whose entries will take more memory than its text.
+func (m memory) reserveEntries(w *response, r *http.Request, body []byte, entries int) error {
+	size, needed := int64(len(body)), int64(entries)*entryMemory
+	if needed <= max(size, smallBody) {
+		return nil
+	}
+	// Requests that wait while they hold memory could block each other. A stream does hold its bodies, so
+	// no request asks for everything.
+	held := w.reserved
+	m.release(w, 0)
+	return m.reserve(w, r, int(held+min(needed, (m.limit-size)/3*2)))
+}
+
+// Bodies above largeBody are decoded only while they add up to at most 1/decodingShare of the limit.
+const (
+	largeBody     = 64 << 10
+	decodingShare = 8
+)
+
+// beginDecoding makes a large transaction wait for its turn, because encoding/json copies its text several
+// times for each level of nesting. Decoding waits for nothing else, so the queue always moves.
+func (m memory) beginDecoding(body []byte) (end func()) {
+	if len(body) <= largeBody {
+		return func() {}
+	}
+	size := min(int64(len(body)), m.limit/decodingShare)
+	_ = m.decoding.Acquire(context.Background(), size) // fails only if its context ends
+	return func() { m.decoding.Release(size) }
+}
+
+// ReserveMemory counts n bytes of a request or response of another API toward [Options.Memory], until ctx is done.
 // It waits briefly for them, and reports whether it succeeded.
 func (h *Handler) ReserveMemory(ctx context.Context, n int) bool {
 	if n <= smallBody {

@@ -292,9 +292,24 @@ func decodeObject(body []byte, v any, example string) error {
 
 const sendObject = ": send a JSON object"
 
-// checkJSON refuses input that encoding/json would silently alter: invalid Unicode and duplicate
-// fields.
+// maxElements limits the entries in all lists of a body, except for a transaction. The longest valid lists
+// are a user's roles and a role's permissions.
+const maxElements = 4096
+
+// checkJSON is [checkSyntax], and also refuses lists that would take far more memory than their text.
 func checkJSON(body []byte) error {
+	if err := checkSyntax(body); err != nil {
+		return err
+	}
+	if n := strictjson.Measure(body).Elements; n > maxElements {
+		return badRequest(codeInvalidType, "the lists in the body have %d entries, which is more than this call accepts", n)
+	}
+	return nil
+}
+
+// checkSyntax refuses input that encoding/json would silently alter: invalid Unicode and duplicate
+// fields.
+func checkSyntax(body []byte) error {
 	p := strictjson.NewParser(body)
 	if p.AtEnd() {
 		return badRequest(codeMalformedJSON, "the body is empty"+sendObject)

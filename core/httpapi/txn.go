@@ -15,8 +15,16 @@ import (
 )
 
 // postTxn applies one of a transaction's branches.
-func (h *Handler) postTxn(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
-	txn, err := decodeTxn(body, h.node.Limits())
+func (h *Handler) postTxn(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
+	l, entries := h.node.Limits(), strictjson.Measure(body).Elements
+	if entries > l.TxnEntries() {
+		return proposal{}, tooLarge(codeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
+	}
+	if err := h.memory.reserveEntries(w, r, body, entries); err != nil {
+		return proposal{}, err
+	}
+	defer h.memory.beginDecoding(body)()
+	txn, err := decodeTxn(body, l)
 	if err != nil {
 		return proposal{}, err
 	}
@@ -32,7 +40,7 @@ const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"
 
 // decodeTxn reads the body of POST /txn.
 func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
-	if err := checkJSON(body); err != nil {
+	if err := checkSyntax(body); err != nil {
 		return nil, err
 	}
 	var t struct{ Compare, Success, Failure []json.RawMessage }

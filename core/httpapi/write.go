@@ -20,7 +20,10 @@ import (
 )
 
 // postKeys writes all keys of the body, or none, at one revision.
-func (h *Handler) postKeys(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func (h *Handler) postKeys(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
+	if err := h.memory.reserveEntries(w, r, body, strictjson.Measure(body).Fields); err != nil {
+		return proposal{}, err
+	}
 	mutations, err := decodeWrite(body, h.node.Limits())
 	if err != nil {
 		return proposal{}, err

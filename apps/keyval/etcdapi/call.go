@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -36,8 +37,17 @@ type method struct {
 	answer  protoreflect.MessageType
 }
 
-// unary is the interceptor for unary calls.
-func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
+// unary is the interceptor for unary calls over gRPC.
+func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	answer, err := s.serveUnary(ctx, request, info, handler, receiveGRPC)
+	if errors.Is(err, io.EOF) {
+		err = status.Error(codes.Internal, "the call has no request")
+	}
+	return answer, err
+}
+
+// serveUnary serves a unary call. The request is still empty: it is read only for a known client.
+func (s *Server) serveUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler, receive receiveFunc) (answer any, err error) {
 	defer func(ctx context.Context, c observedCall) { s.endCall(ctx, c, err) }(ctx, s.beginCall(info.FullMethod))
 	if conn := connInfoOf(ctx).http2; conn != nil {
 		conn.addCalls(1)
@@ -47,21 +57,29 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if longLived[info.FullMethod] {
 		c = s.newCaller(ctx) // authentication may be enabled before the call ends
 	}
+	unreadable := false
 	defer func() {
-		if s.audit(ctx, c, info.FullMethod, request, err); err != nil {
+		if s.audit(ctx, c, info.FullMethod, request, err); err != nil && !unreadable {
 			s.noteLostWrite(request, err)
 		}
 	}()
-	place, err := c.Begin(kindOf(info.FullMethod))
+	ctx = withCaller(ctx, c)
+	in := &incoming{s: s, method: info.FullMethod}
+	defer in.done()
+	refusal := s.authenticate(ctx, info.FullMethod)
+	if refusal == nil {
+		refusal = receive(ctx, in, request.(proto.Message))
+		unreadable = refusal != nil
+	}
+	place, err := c.Begin(kindOf(info.FullMethod)) // refused calls count too
 	if err != nil {
 		return nil, asStatus(err)
 	}
 	defer place.End()
-	if err := s.needsLeader(ctx); err != nil {
-		return nil, err
+	if refusal != nil {
+		return nil, refusal
 	}
-	ctx = withCaller(ctx, c)
-	if err := s.checkSize(ctx, request.(proto.Message)); err != nil {
+	if err := s.needsLeader(ctx); err != nil {
 		return nil, err
 	}
 	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName {
@@ -76,6 +94,34 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	return answer, errorOf(err)
 }
 
+// authenticate refuses a client that has no user. Permissions are checked later, so that the audit log can
+// say what was denied.
+func (s *Server) authenticate(ctx context.Context, method string) error {
+	c := callerIn(ctx)
+	if c == s.anonymous || c.Check(func(*access.User) error { return nil }) == nil || isPublic(method) {
+		return nil
+	}
+	if err := s.needsLeader(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	for { // this node's rules may be outdated
+		err := c.Admit(ctx, method)
+		if err == nil || errors.As(err, new(*access.DeniedError)) {
+			return nil
+		}
+		if !noLeader(err) {
+			return asStatus(err)
+		}
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+			return outOfTime(ctx)
+		}
+	}
+}
+
 type untilSentKey struct{}
 
 // untilSent returns the context of the whole call, which outlasts its handler until the response is encoded.
@@ -88,10 +134,12 @@ func untilSent(ctx context.Context) context.Context {
 
 // checkSize refuses a request that is too large, before it takes space in the log, or breaks the stream
 // to the leader, which other clients share.
-func (s *Server) checkSize(ctx context.Context, request proto.Message) error {
-	size := proto.Size(request)
+func (s *Server) checkSize(ctx context.Context, size int) error {
 	if size <= maxRequest || size <= s.maxMessage() {
 		return nil
+	}
+	if size > maxValue+maxOverhead {
+		return rpctypes.ErrGRPCRequestTooLarge
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -296,7 +344,7 @@ func (s *Server) serveForwarded(ctx context.Context, name string, request []byte
 	if m == nil {
 		return nil, status.Errorf(codes.Unimplemented, "the leader, %s, does not know the call %s: is it an older release?", s.node.ID(), name)
 	}
-	decode := func(into any) error { return proto.Unmarshal(request, into.(proto.Message)) }
+	decode := func(into any) error { return s.unmarshal(request, into.(proto.Message)) }
 	answer, err := m.handler(m.impl, ctx, decode, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return s.serve(ctx, name, request, handler)
 	})
@@ -335,8 +383,12 @@ func httpStatus(err error) int {
 	return http.StatusInternalServerError
 }
 
-// stream is the interceptor for streaming calls.
-func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+// stream is the interceptor for streaming calls over gRPC.
+func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	return s.serveStream(by, grpcStream{on, s, info.FullMethod}, info, handler)
+}
+
+func (s *Server) serveStream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	defer func(c observedCall) { s.endCall(on.Context(), c, err) }(s.beginCall(info.FullMethod))
 	if conn := connInfoOf(on.Context()).http2; conn != nil {
 		conn.addCalls(1)

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
@@ -90,21 +91,26 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCall) {
 	abandoned := s.HTTP.TrackClient(r)
-	body, done, err := s.HTTP.ReadBody(w, r)
-	defer done()
-	if err != nil {
-		answerError(w, bodyError(err))
-		return
-	}
 	ctx, leave := context.WithCancel(withClient(grpcContext(r), abandoned))
 	defer leave()
-	if longLived[c.name] {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
-		defer httpapi.AfterDisconnect(r, leave)()
+	read, done, stop := false, func() {}, func() bool { return false }
+	defer func() { done() }()
+	defer func() { stop() }()
+	answer, err := s.callJSON(ctx, c, func(ctx context.Context, in *incoming, m proto.Message) (err error) {
+		var body []byte
+		read = true
+		if body, done, err = s.HTTP.ReadBody(w, r); err != nil {
+			return bodyError(err)
+		}
+		if longLived[c.name] {
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
+			stop = httpapi.AfterDisconnect(r, leave)
+		}
+		return in.decodeBody(ctx, body, m)
+	})
+	if !read && r.Header["Expect"] == nil { // many clients read nothing until they have sent everything
+		_, _ = io.CopyN(io.Discard, r.Body, 2*maxValue)
 	}
-	answer, err := c.unary(c.impl, ctx, func(into any) error {
-		return decodeJSON(json.NewDecoder(bytes.NewReader(body)), into)
-	}, s.unary)
 	if longLived[c.name] {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
@@ -117,6 +123,13 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 	default:
 		answerJSON(w, answer.(proto.Message))
 	}
+}
+
+// callJSON serves a unary call as gRPC would, with the same users, limits and metrics.
+func (s *Server) callJSON(ctx context.Context, c *jsonCall, receive receiveFunc) (any, error) {
+	return c.unary(c.impl, ctx, skipDecoding, func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		return s.serveUnary(ctx, request, info, handler, receive)
+	})
 }
 
 var typeJSON = []string{"application/json"}
@@ -132,16 +145,48 @@ func grpcContext(r *http.Request) context.Context {
 	return metadata.NewIncomingContext(withCarrier(r), md)
 }
 
-// decodeJSON reads the next message. At the end of the input, the message stays empty.
-func decodeJSON(from *json.Decoder, into any) error {
-	var text json.RawMessage
-	err := from.Decode(&text)
-	if err == nil {
-		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, into.(proto.Message))
-	} else if errors.Is(err, io.EOF) {
-		return nil
+// decodeBody decodes the first message in the body of a unary call.
+func (in *incoming) decodeBody(ctx context.Context, body []byte, m proto.Message) (err error) {
+	if !json.Valid(body) { // only then is it worth the copies that a decoder makes
+		if body, err = nextJSON(json.NewDecoder(bytes.NewReader(body))); err != nil {
+			return err
+		}
 	}
+	if err := in.admitEntries(ctx, m, strictjson.Measure(body).Elements, 0); err != nil {
+		return err
+	}
+	if err := unmarshalJSON(body, m); err != nil {
+		return err
+	}
+	return in.s.checkSize(ctx, proto.Size(m))
+}
+
+// decodeJSON reads the next message of a stream.
+func (s *Server) decodeJSON(from *json.Decoder, m proto.Message) error {
+	text, err := nextJSON(from)
 	if err != nil {
+		return err
+	}
+	if err := s.checkEntries(m, strictjson.Measure(text).Elements); err != nil {
+		return err
+	}
+	return unmarshalJSON(text, m)
+}
+
+// nextJSON returns the text of the next message. At the end of the input, that is an empty message.
+func nextJSON(from *json.Decoder) ([]byte, error) {
+	var text json.RawMessage
+	switch err := from.Decode(&text); {
+	case errors.Is(err, io.EOF):
+		return []byte("{}"), nil
+	case err != nil:
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	return text, nil
+}
+
+func unmarshalJSON(text []byte, m proto.Message) error {
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, m); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	return nil
@@ -202,6 +247,7 @@ const (
 // jsonStream is a bidirectional stream of JSON messages. It implements grpc.ServerStream.
 type jsonStream struct {
 	noMetadata
+	server  *Server
 	ctx     context.Context
 	cancel  context.CancelFunc
 	request *http.Request
@@ -221,7 +267,7 @@ type jsonStream struct {
 var _ grpc.ServerStream = (*jsonStream)(nil)
 
 func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *jsonCall) {
-	stream := &jsonStream{request: r, call: c, w: w, control: http.NewResponseController(w)}
+	stream := &jsonStream{server: s, request: r, call: c, w: w, control: http.NewResponseController(w)}
 	stream.source.r, stream.body = r.Body, &io.LimitedReader{R: &stream.source}
 	stream.ctx, stream.cancel = context.WithCancel(grpcContext(r))
 	defer stream.cancel()
@@ -238,7 +284,7 @@ func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *json
 // callStream serves a streaming call as gRPC would, with the same users, limits and metrics.
 func (s *Server) callStream(c *jsonCall, on grpc.ServerStream) error {
 	info := &grpc.StreamServerInfo{FullMethod: c.name, IsClientStream: c.stream.ClientStreams, IsServerStream: c.stream.ServerStreams}
-	return s.stream(c.impl, on, info, c.stream.Handler)
+	return s.serveStream(c.impl, on, info, c.stream.Handler)
 }
 
 // end waits until no read of the body is in progress, because net/http takes the body back.
@@ -269,7 +315,7 @@ func (j *jsonStream) RecvMsg(m any) error {
 		}
 		return io.EOF
 	}
-	return decodeJSON(j.from, m)
+	return j.server.decodeJSON(j.from, m.(proto.Message))
 }
 
 // SendMsg implements grpc.ServerStream.

@@ -203,7 +203,7 @@ func New(c Config) *Server {
 func (s *Server) newGRPCServers() {
 	newServer := func(more ...grpc.ServerOption) *grpc.Server {
 		return grpc.NewServer(append(more,
-			grpc.MaxRecvMsgSize(maxValue+maxOverhead), grpc.MaxSendMsgSize(1<<31-1),
+			grpc.MaxSendMsgSize(1<<31-1),
 			grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec(s.Meter)), grpc.ReadBufferSize(readBuffer),
 			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
@@ -244,9 +244,10 @@ func (s *Server) services() []grpcService {
 func (s *Server) register() map[string]*method {
 	all := map[string]*method{}
 	for _, d := range s.services() {
-		s.grpc.RegisterService(d.ServiceDesc, d.impl)
-		s.tls.RegisterService(d.ServiceDesc, d.impl)
-		s.http2.RegisterService(d.ServiceDesc, d.impl)
+		later := decodingLater(d.ServiceDesc)
+		s.grpc.RegisterService(later, d.impl)
+		s.tls.RegisterService(later, d.impl)
+		s.http2.RegisterService(later, d.impl)
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
 			all[name] = &method{name: name, impl: d.impl, handler: m.Handler, answer: answerOf(describe(d.ServiceName, m.MethodName))}

@@ -219,24 +219,6 @@ type codec struct {
 
 func newCodec(m Meter) codec { return codec{encoding.GetCodecV2("proto"), m} }
 
-const maxPooledRequest = 512 << 10
-
-// requestBuffers holds requests that arrive in several frames. gRPC's own pool has no size between
-// 32 KiB and 1 MiB, so it would clear a whole mebibyte for a large pod.
-var requestBuffers = mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, maxPooledRequest)
-
-// Unmarshal implements encoding.CodecV2.
-func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	if c.meter != nil {
-		c.meter.Received(data.Len())
-	}
-	if len(data) > 1 && data.Len() <= maxPooledRequest {
-		data = mem.BufferSlice{data.MaterializeToBuffer(requestBuffers)}
-		defer data.Free()
-	}
-	return c.CodecV2.Unmarshal(data, v)
-}
-
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	data, err := c.encode(v)

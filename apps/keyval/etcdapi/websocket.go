@@ -93,7 +93,7 @@ func (s *Server) serveWebSocket(w http.ResponseWriter, r *http.Request, c *jsonC
 	conn.SetReadLimit(maxStreamedMessage)
 	ctx, cancel := context.WithCancel(grpcContext(post))
 	defer cancel()
-	s.serveSocketStream(&socketStream{ctx: ctx, cancel: cancel, call: c, conn: conn, raw: taken.conn, requests: make(chan []byte)})
+	s.serveSocketStream(&socketStream{server: s, ctx: ctx, cancel: cancel, call: c, conn: conn, raw: taken.conn, requests: make(chan []byte)})
 }
 
 // serveSocketStream returns when the call has ended and the connection is closed.
@@ -116,10 +116,11 @@ func (s *Server) serveSocketStream(stream *socketStream) {
 // get.
 func (s *Server) callUnary(stream *socketStream) error {
 	late := time.AfterFunc(requestWait, stream.cancel)
-	answer, err := stream.call.unary(stream.call.impl, stream.ctx, func(into any) error {
+	defer late.Stop()
+	answer, err := s.callJSON(stream.ctx, stream.call, func(_ context.Context, _ *incoming, m proto.Message) error {
 		defer late.Stop()
-		return stream.RecvMsg(into)
-	}, s.unary)
+		return stream.RecvMsg(m)
+	})
 	if err != nil {
 		return err
 	}
@@ -177,6 +178,7 @@ func (s *sockets) drain(ctx context.Context) {
 // socketStream is a stream of JSON messages on a WebSocket. It implements grpc.ServerStream.
 type socketStream struct {
 	noMetadata
+	server *Server
 	ctx    context.Context
 	cancel context.CancelFunc
 	call   *jsonCall
@@ -222,7 +224,7 @@ func (s *socketStream) RecvMsg(m any) error {
 			return s.ctx.Err()
 		}
 	}
-	return decodeJSON(s.rest, m)
+	return s.server.decodeJSON(s.rest, m.(proto.Message))
 }
 
 // SendMsg implements grpc.ServerStream.

@@ -135,7 +135,7 @@ func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(
 		}
 	case "/etcdserverpb.KV/Txn":
 		t := new(pb.TxnRequest)
-		if proto.Unmarshal(request, t) != nil {
+		if s.unmarshal(request, t) != nil {
 			return nil, nil
 		}
 		if c, err := s.txnCommand(t); err == nil && !command.ReadsOnly(c.GetTxn()) {

@@ -26,6 +26,53 @@ func Decode(text []byte, v any) error {
 	return d.Decode(v)
 }
 
+// A Size says how many values a JSON text has. Each takes memory when it is decoded.
+type Size struct {
+	Elements int // of all arrays
+	Fields   int // of all objects
+}
+
+// Measure counts the values in text without allocating. Elements is exact only if the text is valid.
+func Measure(text []byte) (size Size) {
+	items, opened := 0, false
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c <= ' ' {
+			continue
+		}
+		if c == ',' || opened && c != ']' && c != '}' {
+			items++
+		}
+		opened = c == '[' || c == '{'
+		switch c {
+		case ':':
+			size.Fields++
+		case '"':
+			i = stringEnd(text, i)
+		}
+	}
+	size.Elements = max(0, items-size.Fields)
+	return size
+}
+
+// stringEnd returns the offset of the quote that ends the string at start, or the length of text.
+func stringEnd(text []byte, start int) int {
+	for end := start; ; {
+		n := bytes.IndexByte(text[end+1:], '"')
+		if n < 0 {
+			return len(text)
+		}
+		end += 1 + n
+		escapes := 0
+		for text[end-1-escapes] == '\\' {
+			escapes++
+		}
+		if escapes%2 == 0 {
+			return end
+		}
+	}
+}
+
 // A Field is a member of a JSON object.
 type Field struct {
 	Name   string

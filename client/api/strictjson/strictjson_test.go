@@ -109,3 +109,17 @@ func FuzzFields(f *testing.F) {
 		}
 	})
 }
+
+func TestMeasure(t *testing.T) {
+	for text, want := range map[string]strictjson.Size{
+		`{ }`:                         {},
+		`{"a":[ ],"b":{}}`:            {Fields: 2},
+		`[{},[1, 2],{"a":"b"}]`:       {Elements: 5, Fields: 1},
+		`["[,:{","\",\"","\\",",,,"]`: {Elements: 4},
+		`["open`:                      {Elements: 1},
+	} {
+		if got := strictjson.Measure([]byte(text)); got != want {
+			t.Errorf("%s: got %+v, want %+v", text, got, want)
+		}
+	}
+}
