@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"io"
 	"slices"
 	"time"
@@ -72,16 +73,83 @@ func (a *Ancestry) Continues(clusterID string, revision uint64, at time.Time) bo
 	return a.clock.continues(&a.cluster, clusterID, endAt(revision, at))
 }
 
+// A LogEnd is the last entry of a cluster's log.
+type LogEnd struct {
+	ClusterID string
+	Index     uint64
+	Time      time.Time
+	// Known is the time of the newest entry whose revision is known, and that revision.
+	Known Moment
+	// Exact reports that this entry is the last.
+	Exact bool
+}
+
+// Includes is like [Ancestry.Continues], for an end whose revision may be unknown. It also returns the
+// revision that the log has reached at least.
+func (a *Ancestry) Includes(e LogEnd) (reached uint64, ok bool) {
+	c, known, end := &a.clock, endAt(e.Known.Revision, e.Known.Time), endAt(e.Known.Revision, e.Time)
+	own := e.ClusterID == a.cluster.id
+	if own || e.Exact {
+		if ok := c.continues(&a.cluster, e.ClusterID, end); ok || own {
+			return known.revision, ok
+		}
+	}
+	empty := !e.Exact && known.revision == 0 // it may never have had a key
+	first := c.gapAbove(known.revision)
+	if first == nil || first.backup.revision >= known.revision && c.misses(known, first.backup.revision) {
+		return known.revision, empty
+	}
+	recovered := a.cluster.descendsFrom(e.ClusterID, e.Index)
+	for i, gap := range c.restores {
+		at := c.wall(gap.time)
+		// A restore that the log's own cluster has made discards its past on purpose.
+		deliberate := known.time <= at && (at < end.time || recovered && i < len(c.restores)-1)
+		if gap.revision <= known.revision || deliberate {
+			continue
+		}
+		from := *cmp.Or(gap.access, &mark{gap.backup.revision, c.wall(gap.backup.time)})
+		if from.revision < known.revision || from.time < known.time {
+			break
+		}
+		if e.Exact {
+			return known.revision, recovered
+		}
+		return from.revision, recovered || from.time >= end.time
+	}
+	return known.revision, empty
+}
+
+// RecoveredFrom reports whether the state's cluster was recovered from another, directly or not.
+func (a *Ancestry) RecoveredFrom(clusterID string) bool { return a.cluster.descendsFrom(clusterID, 0) }
+
+// Began returns when the cluster was founded, or last recovered or restored. It is zero if that is unknown.
+func (a *Ancestry) Began() time.Time {
+	switch c := &a.clock; {
+	case len(c.restores) > 0:
+		return c.timeOf(c.restores[len(c.restores)-1].time)
+	case len(c.eras) > 0:
+		return c.timeOf(c.eras[0].start)
+	}
+	return time.Time{}
+}
+
 // Contradicts reports whether the state's own cluster cannot have reached an end on its way to this state.
 // It reports false if a later restore has replaced that part of the history, which it does on purpose.
 func (a *Ancestry) Contradicts(revision uint64, at time.Time) bool {
 	c, end, last := &a.clock, endAt(revision, at), a.revision
 	if gap := c.gapAbove(revision); gap != nil {
-		if last = gap.backup.revision; last < revision || a.replaced {
+		// A cluster without a revision takes over the past of any backup, and discards nothing.
+		if last = gap.backup.revision; last < revision || revision == 0 || a.replaced {
 			return false
 		}
 	}
-	return revision > last || c.madeAfter(end) || revision < last && c.passedBefore(end)
+	return revision > last || c.misses(end, last)
+}
+
+// misses reports whether this history, which is unbroken from an end's revision up to the last, is known to
+// have had another revision at the end's time.
+func (c *clock) misses(end mark, last uint64) bool {
+	return c.madeAfter(end) || end.revision < last && c.passedBefore(end)
 }
 
 func (c *clock) continues(own *cluster, id string, end mark) bool {
@@ -99,6 +167,9 @@ func (c *clock) continues(own *cluster, id string, end mark) bool {
 	gap := c.gapAbove(end.revision)
 	if gap == nil || gap.backup.revision < end.revision || c.madeAfter(end) {
 		return false
+	}
+	if c.wall(gap.backup.time) == end.time { // that very state, whose revision may have been unknown
+		return true
 	}
 	passed := gap.backup.revision > end.revision
 	if passed && c.passedBefore(end) { // the backup of an unrelated cluster

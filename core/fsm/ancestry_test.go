@@ -68,3 +68,44 @@ func TestComparedTimelineIsLackingUntilRestored(t *testing.T) {
 		}
 	}
 }
+
+func TestAncestryIncludesEndWithoutRevision(t *testing.T) {
+	old, at := threeWrites(t, "old")
+	backup := snapshotOf(t, old.State)
+	index, _ := old.Index()
+	empty := func() *limited {
+		l := &limited{State: New(), t: t, now: at[3].Add(2 * time.Hour), step: time.Second}
+		l.must(command.InitCluster("new"))
+		return l
+	}
+	rebuilt, recovered := empty(), &limited{State: restored(t, old.State), t: t}
+	rebuilt.restore(backup, false)
+	recovered.ForceNewCluster(index+1, 2, at[3].Add(time.Hour), "new", "survivor")
+
+	old.must(command.AddUser(&pb.User{Name: "later"}))
+	withoutAccess := empty()
+	withoutAccess.restore(backup, false)
+	withoutAccess.restore(snapshotOf(t, old.State), false)
+
+	first, later := Moment{1, at[1]}, at[3].Add(time.Second)
+	for name, tt := range map[string]struct {
+		in      *limited
+		end     LogEnd
+		reached uint64
+		ok      bool
+	}{
+		"before the backup":           {rebuilt, LogEnd{Index: index - 1, Time: at[2], Known: first}, 3, true},
+		"after the backup":            {rebuilt, LogEnd{Index: index + 1, Time: later, Known: first}, 3, false},
+		"known after the backup":      {rebuilt, LogEnd{Index: index + 2, Time: later, Known: Moment{4, later}}, 4, false},
+		"a clock that went back":      {recovered, LogEnd{Index: index, Time: later, Known: first}, 3, true},
+		"after the recovery":          {recovered, LogEnd{Index: index + 1, Time: later, Known: first}, 3, false},
+		"restored without its access": {withoutAccess, LogEnd{Index: index + 1, Time: old.Time(), Known: first}, 3, false},
+		"lost":                        {empty(), LogEnd{Index: index, Time: at[3], Known: first}, 1, false},
+		"perhaps without a key":       {empty(), LogEnd{Index: index, Time: at[3], Known: Moment{0, at[0]}}, 0, true},
+	} {
+		tt.end.ClusterID = "old"
+		if reached, ok := tt.in.ancestry().Includes(tt.end); reached != tt.reached || ok != tt.ok {
+			t.Errorf("%s: got r%d and %t, want r%d and %t", name, reached, ok, tt.reached, tt.ok)
+		}
+	}
+}

@@ -192,5 +192,5 @@ func describeLacking(e api.EarlierCluster) string {
 	case e.Revision > e.KeptRevision:
 		return fmt.Sprintf("has writes that this cluster lacks: cluster %s reached r%d, but this one continued from r%d%s", e.ClusterID, e.Revision, e.KeptRevision, where)
 	}
-	return fmt.Sprintf("has log entries of cluster %s that this cluster lacks: they change no keys, but may revoke access or change settings; only a restore with -access applies revocations%s", e.ClusterID, where)
+	return fmt.Sprintf("has log entries of cluster %s that this cluster lacks: they may revoke access, or change settings or keys; only a restore with -access applies revocations%s", e.ClusterID, where)
 }

@@ -72,7 +72,7 @@ func TestRecovery(t *testing.T) {
 	s.follow(recovery, saving)
 	s.follow(rareCases, section(t, rareCases, "## Read a value from a backup"))
 	s.follow(recovery, recovering)
-	s.await(node1, "keyval doctor | grep lacks") // as the page says
+	s.await(node1, "keyval doctor | grep 'this cluster lacks'") // as the page says
 	s.follow(recovery, restoring)
 	s.do(node1, "keyval doctor | grep -c lacks || true", "0")
 	s.do(node1, "keyval user list | grep -c prometheus || true", "0")

@@ -34,6 +34,7 @@ type Store interface {
 type Archive struct {
 	store      Store
 	identities []age.Identity
+	opened     time.Time
 	folders    map[string]*folder     // by cluster and id
 	unfinished map[string]*object     // what interrupted uploads have left, by name
 	unlisted   map[*folder]error      // folders that may only seem empty
@@ -46,7 +47,7 @@ type Archive struct {
 // Open lists an archive. The identities are needed only to read encrypted objects.
 func Open(ctx context.Context, store Store, identities ...age.Identity) (*Archive, error) {
 	a := &Archive{
-		store: store, identities: identities,
+		store: store, identities: identities, opened: time.Now(),
 		folders: map[string]*folder{}, unfinished: map[string]*object{}, unlisted: map[*folder]error{}, reported: map[string]api.Archive{},
 	}
 	if err := a.list(ctx); err != nil {
@@ -153,6 +154,7 @@ type span struct {
 	revision, until int64       // at last
 	ahead           periods     // what a wrong clock showed at its end, after until
 	lackedBy        []*timeline // whose archivers found that their cluster's log lacks its end
+	compared        bool        // an archiver has noted that, even if without proof
 }
 
 func (t *timeline) split() (spans []*span) {

@@ -45,14 +45,19 @@ func (r *run) maintain(ctx, grace context.Context) {
 	var base fsm.Description // the last of this run
 	pause := backoff{first: time.Second, limit: maxBasePause}
 	surveys, bases := schedule{pause: pause}, schedule{pause: pause}
+	soon := backoff{first: time.Second, limit: reportEvery}
 	survey := func(ctx context.Context) {
-		err := r.survey(ctx)
-		if surveys.done(err, surveyEvery); ctx.Err() == nil {
+		r.undecided = false
+		err, again := r.survey(ctx), surveyEvery
+		if r.undecided {
+			again = soon.next()
+		}
+		if surveys.done(err, again); ctx.Err() == nil {
 			r.status.note(taskSurvey, err)
 		}
 	}
 	clock := r.start.lastTime
-	for range r.progress {
+	for r.awaitWork(surveys.next) {
 		if ctx.Err() != nil {
 			continue
 		}
@@ -79,6 +84,20 @@ func (r *run) maintain(ctx, grace context.Context) {
 		if bases.done(err, 0); ctx.Err() == nil && !errors.Is(err, errDiscontinued) {
 			r.status.note(taskBases, err)
 		}
+	}
+}
+
+// awaitWork waits for a stored segment, or for the survey that may end a doubt. It reports whether the uploads go on.
+func (r *run) awaitWork(nextSurvey time.Time) bool {
+	var due <-chan time.Time
+	if r.undecided {
+		due = time.After(max(time.Until(nextSurvey), minPause))
+	}
+	select {
+	case _, running := <-r.progress:
+		return running
+	case <-due:
+		return true
 	}
 }
 

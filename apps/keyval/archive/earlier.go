@@ -11,7 +11,7 @@ import (
 )
 
 // compareHistory compares a listing with the history of the run's cluster. Verdicts may be nil.
-func (r *run) compareHistory(ctx context.Context, listed *Archive, verdicts map[entryID]bool) (*comparison, error) {
+func (r *run) compareHistory(ctx context.Context, listed *Archive, verdicts map[entryID]verdict) (*comparison, error) {
 	f := r.start.folder
 	if len(filter(listed.timelines, func(t *timeline) bool { return t.id() != f.run() })) == 0 {
 		return &comparison{cluster: f.cluster}, nil
@@ -33,6 +33,9 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	if err != nil {
 		return false, err
 	}
+	if r.undecided = c.undecided; len(c.lacking) == 0 {
+		r.status.agreed.Store(listed.opened.UnixMilli())
+	}
 	if r.status.setEarlier(c.worst) && len(c.lacking) > 0 {
 		r.Logger.Error("pruning waits", "error", c.err())
 		// Once a base shows that the archiver runs, users trust keyval doctor. The next report repeats a failed one.
@@ -41,11 +44,14 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 	var notes []note
 	for _, s := range c.foreign {
 		if s.timeline.cluster == c.cluster {
-			notes = append(notes, s.end().note(noteForeign))
+			notes = append(notes, foreignNote(s.end()))
 		}
 	}
 	for _, s := range c.lacking {
-		notes = append(notes, s.end().note(noteForeign))
+		notes = append(notes, foreignNote(s.end()))
+	}
+	for _, cluster := range c.neighbors {
+		notes = append(notes, neighborNote(cluster))
 	}
 	err = cmp.Or(listed.folders[current.key()], &current).addNotes(ctx, r.store, notes...)
 	for _, s := range c.settled {

@@ -99,3 +99,30 @@ func TestOlderReleaseGetsReports(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyDisprovedVerificationIsWithdrawn(t *testing.T) {
+	const lacking = "the archive has log entries that the cluster lacks, in the timeline T" // as 514f6b48 records it
+	for name, tt := range map[string]struct {
+		id, failure string
+		stays       bool
+	}{
+		"disproved": {"ONE", lacking, false},
+		"confirmed": {"TWO", lacking, true},
+		"damage":    {"ONE", "cannot use a segment", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				if archiveWrites(t, c, s, Options{}, 1); tt.id != "ONE" {
+					c = newCluster(tt.id)
+				}
+				verified := time.Now()
+				c.verification = api.Archive{Verified: verified, VerifyError: tt.failure}
+				c.write(1, time.Second)
+				archiveWrites(t, c, s, Options{}, 1)
+				if got := c.verification; (got.VerifyError != "") != tt.stays || !got.Verified.Equal(verified) {
+					t.Errorf("got the verification %+v, want that its failure stays: %t", got, tt.stays)
+				}
+			})
+		})
+	}
+}

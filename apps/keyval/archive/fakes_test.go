@@ -156,6 +156,10 @@ func (c *fakeCluster) LogBase(_ context.Context, to io.Writer) error {
 
 func (c *fakeCluster) ReportArchive(_ context.Context, report api.Archive) error {
 	c.with(func() {
+		if !report.Verified.IsZero() {
+			c.verification = report
+			return
+		}
 		report.From, report.To, report.LastGap = cmp.Or(report.From, c.report.From), cmp.Or(report.To, c.report.To), cmp.Or(report.LastGap, c.report.LastGap)
 		c.report = report
 	})

@@ -16,6 +16,15 @@ func (e entryID) note(kind noteKind) note { return note{kind, [4]int64{int64(e.i
 
 func (n note) entry() entryID { return entryID{uint64(n.values[0]), uint64(n.values[1])} }
 
+// proven is the third value of a [noteForeign]. Earlier releases omitted it, and also noted mere gaps.
+const proven = 1
+
+func foreignNote(e entryID) note {
+	n := e.note(noteForeign)
+	n.values[2] = proven
+	return n
+}
+
 // end returns a span's last entry. Without a segment, its hash is unknown.
 func (s *span) end() entryID {
 	if len(s.segments) == 0 {
@@ -54,13 +63,39 @@ func (a *Archive) markLacked() {
 					continue // t has branched off a folder of the archiver's timeline
 				}
 				for _, s := range named {
-					if !slices.Contains(s.lackedBy, t) {
+					s.compared = true
+					if !slices.Contains(s.lackedBy, t) && a.isCredible(n, t, s) {
 						s.lackedBy = append(s.lackedBy, t)
 					}
 				}
 			}
 		}
 	}
+}
+
+// isCredible reports whether a timeline's note shows that it lacks a span. Earlier releases misjudged an end
+// without a revision, so their notes about one count only if the names agree.
+func (a *Archive) isCredible(n note, t *timeline, s *span) bool {
+	sibling := t.cluster == s.timeline.cluster
+	if !sibling && a.hasNeighbor(t.cluster, s.timeline.cluster) {
+		return false
+	}
+	hasRevision := func(o *object) bool { return o.last == n.entry().index && o.revision > 0 }
+	if n.values[2] == proven || slices.ContainsFunc(s.objects, hasRevision) {
+		return true
+	}
+	return sibling && slices.ContainsFunc(a.spans, func(other *span) bool { return other.timeline == t && s.isOutOfStep(other) })
+}
+
+// isOutOfStep reports whether another span had fewer entries after a span's last one was made, or more before.
+func (s *span) isOutOfStep(other *span) bool {
+	if len(s.segments) == 0 {
+		return false
+	}
+	at := s.segments[len(s.segments)-1].lastTime
+	return at != 0 && slices.ContainsFunc(other.objects, func(o *object) bool {
+		return o.last < s.last && wentBack(o.until, at) || o.last > s.last && wentBack(at, o.until)
+	})
 }
 
 // isDisputed reports whether a cluster with a span's own id was found to have another history.

@@ -25,6 +25,20 @@ type comparison struct {
 	settled []*span
 	// worst is the end of the lacking span with the highest revision, or the zero value.
 	worst api.EarlierCluster
+	// neighbors are the clusters that share only the archive with this one.
+	neighbors []string
+	// undecided means that the next minutes will show whether another cluster was lost or is a neighbor.
+	undecided bool
+}
+
+// A verdict is what a backup of the cluster shows about the end of a span.
+type verdict struct {
+	lacks   bool
+	reached uint64 // the span has at least this revision
+
+	unrelated bool      // the span is of a cluster that shares no past with this one
+	inherited bool      // that was a neighbor of a cluster from which this one was recovered
+	began     time.Time // see [fsm.Ancestry.Began]
 }
 
 // Compare compares the archive with the history of the running cluster. [Archive.Verify] then checks that
@@ -41,8 +55,8 @@ type comparer struct {
 	source Cluster
 	keep   time.Duration // 0 for the archive's
 	writer string        // the run that follows the cluster's log, if the caller is one
-	// verdicts, if set, remembers which ends the cluster lacks. They hold until it restores a backup.
-	verdicts map[entryID]bool
+	// verdicts may be those of an earlier comparison. They hold until the cluster restores a backup.
+	verdicts map[entryID]verdict
 	ancestry *fsm.Ancestry // nil until it is needed
 }
 
@@ -51,13 +65,23 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.cluster = head.ClusterID
+	if c.cluster = head.ClusterID; c.verdicts == nil {
+		c.verdicts = map[entryID]verdict{}
+	}
 	c.keep = cmp.Or(c.keep, c.settingsOf(c.cluster).keep)
 	own, unknown, err := c.checkLog(ctx, head.Previous)
 	if err != nil {
 		return nil, err
 	}
+	for _, t := range c.timelines {
+		if c.hasNeighbor(c.cluster, t.cluster) {
+			c.neighbors = append(c.neighbors, t.cluster)
+		}
+	}
 	for _, s := range c.spans {
+		if slices.Contains(c.neighbors, s.timeline.cluster) {
+			continue
+		}
 		if s.timeline.cluster != c.cluster && c.isLast(s) || slices.Contains(unknown, s) && c.departs(s, own) {
 			c.foreign = append(c.foreign, s)
 		}
@@ -65,11 +89,12 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 		if !foreign && !slices.Contains(unknown, s) || len(s.bases) == 0 || s.isSettled() {
 			continue
 		}
-		switch lacks, err := c.lacks(ctx, s, foreign); {
+		switch v, err := c.judge(ctx, s, foreign); {
 		case err != nil:
 			return nil, err
-		case !lacks:
+		case !v.lacks:
 			c.settled = append(c.settled, s)
+		case v.unrelated && c.mayBeNeighbor(s, v):
 		case !foreign:
 			c.foreign = append(c.foreign, s)
 			fallthrough
@@ -79,9 +104,11 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 	}
 	if len(c.lacking) > 0 {
 		// Each recovery raises the revision, and a cluster that was started empty has a low one.
-		c.worst = c.endOf(slices.MaxFunc(c.lacking, func(a, b *span) int {
+		worst := slices.MaxFunc(c.lacking, func(a, b *span) int {
 			return cmp.Or(cmp.Compare(a.lastRevision(), b.lastRevision()), cmp.Compare(a.last, b.last))
-		}))
+		})
+		c.worst = worst.report()
+		c.worst.ClusterID, c.worst.Revision = c.endOf(worst).ClusterID, c.verdicts[worst.end()].reached
 	}
 	return &c.comparison, nil
 }
@@ -142,34 +169,34 @@ func (a *Archive) isLast(s *span) bool {
 	})
 }
 
-// lacks reports whether the cluster lacks entries of a span that its log does not have.
-func (c *comparer) lacks(ctx context.Context, s *span, foreign bool) (lacks bool, err error) {
-	if s.predatesComparisons(c.keep) {
-		return false, nil
-	}
-	if lacks, known := c.verdicts[s.end()]; known {
-		return lacks, nil
+// judge finds out whether the cluster lacks entries of a span that its log does not have. Unless the span is
+// known to be foreign, that needs proof: what the cluster's history does not contradict is a gap.
+func (c *comparer) judge(ctx context.Context, s *span, foreign bool) (v verdict, err error) {
+	if v, known := c.verdicts[s.end()]; known || s.predatesComparisons(c.keep) {
+		return v, nil
 	}
 	if c.ancestry == nil {
 		if c.ancestry, err = readAncestry(ctx, c.source); err != nil {
-			return false, err
+			return v, err
 		}
 	}
 	end := c.endOf(s)
 	chosen := slices.ContainsFunc(s.notesOnEnd(noteChosen), func(n note) bool {
 		return c.ancestry.Continues(c.cluster, uint64(n.values[2]), time.UnixMilli(n.values[3])) // exactly that state
 	})
-	lacks = !chosen && !c.ancestry.Continues(end.ClusterID, end.Revision, end.Time) && (foreign || c.ancestry.Contradicts(end.Revision, end.Time))
-	if c.verdicts != nil {
-		c.verdicts[s.end()] = lacks
+	reached, included := c.ancestry.Includes(end)
+	v = verdict{
+		lacks:   !chosen && !included && (foreign || c.ancestry.Contradicts(end.Known.Revision, end.Known.Time)),
+		reached: reached, unrelated: !c.sharesPast(s.timeline.cluster), inherited: c.inheritsNeighbor(s.timeline.cluster), began: c.ancestry.Began(),
 	}
-	return lacks, nil
+	c.verdicts[s.end()] = v
+	return v, nil
 }
 
-// endOf describes the end of a span. One that its own cluster lacked is reported as a branch of the running
+// endOf describes the end of a span. One that its own cluster lacked counts as a branch of the running
 // cluster, so that a recovery is not taken to have restored it.
-func (c *comparer) endOf(s *span) api.EarlierCluster {
-	end := s.report()
+func (c *comparer) endOf(s *span) fsm.LogEnd {
+	end := s.logEnd()
 	if c.isLackedBy(s, s.timeline.cluster) {
 		end.ClusterID = c.cluster
 	}
@@ -187,8 +214,11 @@ func readAncestry(ctx context.Context, c Cluster) (ancestry *fsm.Ancestry, err e
 // predatesComparisons reports whether a span had expired before any archiver could notice its loss.
 func (s *span) predatesComparisons(keep time.Duration) bool {
 	compared := slices.ContainsFunc(s.timeline.folders, func(f *folder) bool { return f.notesOf(noteCompared) != nil })
-	return !compared && s.lackedBy == nil && time.Since(time.UnixMilli(s.until)) > keep
+	return !compared && !s.compared && time.Since(time.UnixMilli(s.until)) > keep
 }
+
+// lackingText begins the error of a verification that has found nothing else.
+const lackingText = "the archive has log entries that the cluster lacks"
 
 // err returns nil if the cluster lacks nothing.
 func (c *comparison) err() error {
@@ -199,24 +229,37 @@ func (c *comparison) err() error {
 	if len(c.lacking) > 1 {
 		others = fmt.Sprintf(", and %d more", len(c.lacking)-1)
 	}
-	return fmt.Errorf("the archive has log entries that the cluster lacks, in %s%s: if the cluster has lost them, see keyval restore -dry-run -access -archive URL -timeline %s; if a clone wrote them, stop its archiver; to give them up, run keyval archive verify -accept-loss",
-		describeEnd(e), others, e.Timeline)
+	return fmt.Errorf("%s, in %s%s: if the cluster has lost them, see keyval restore -dry-run -access -archive URL -timeline %s; if a clone wrote them, stop its archiver; to give them up, run keyval archive verify -accept-loss",
+		lackingText, describeEnd(e), others, e.Timeline)
 }
 
 func describeEnd(e api.EarlierCluster) string {
 	return fmt.Sprintf("the timeline %s of cluster %s (up to r%d at %s)", e.Timeline, e.ClusterID, e.Revision, formatTime(e.Time))
 }
 
-// report describes the end of a span that has a base.
-func (s *span) report() api.EarlierCluster {
+// logEnd describes the end of a span that has a base. Its last segments may name no revision, so a revision
+// is paired only with the time of its own object.
+func (s *span) logEnd() fsm.LogEnd {
 	base := s.bases[len(s.bases)-1]
-	last := base.until
+	last, known := base.until, fsm.Moment{Revision: uint64(base.revision), Time: time.UnixMilli(base.until)}
 	for _, o := range s.segments {
-		if o.last > base.last && (o.lastTime > last || wentBack(last, o.lastTime)) {
+		if o.last <= base.last {
+			continue
+		}
+		if o.lastTime > last || wentBack(last, o.lastTime) {
 			last = o.lastTime // until also advances while the cluster is idle
 		}
+		if o.revision != unknownRevision {
+			known = fsm.Moment{Revision: uint64(o.revision), Time: time.UnixMilli(last)}
+		}
 	}
-	return api.EarlierCluster{ClusterID: s.timeline.cluster, Timeline: s.timeline.id(), Revision: uint64(s.lastRevision()), Time: time.UnixMilli(last)}
+	return fsm.LogEnd{ClusterID: s.timeline.cluster, Index: s.last, Time: time.UnixMilli(last), Known: known, Exact: s.revision != unknownRevision}
+}
+
+// report describes the end of a span that has a base to a user. The span may go beyond that revision.
+func (s *span) report() api.EarlierCluster {
+	end := s.logEnd()
+	return api.EarlierCluster{ClusterID: end.ClusterID, Timeline: s.timeline.id(), Revision: end.Known.Revision, Time: end.Time}
 }
 
 // NoteChoice records that a state before the end of its timeline is about to be restored into a cluster on

@@ -81,7 +81,7 @@ func (a *Archive) Verify(ctx context.Context, timeline string, all bool) (Restor
 	case len(spans) > 0:
 		timeline = spans[len(spans)-1].timeline.id()
 	case lacking != nil && len(a.spansOf(timeline)) > 0:
-		return Restored{}, withRanges(lacking, a.spans)
+		return Restored{}, withRanges(fmt.Errorf("no timeline has the cluster's history, and %w", lacking), a.spans)
 	case len(heads) > 0:
 		return Restored{}, withRanges(errOnlyOthers, a.spans)
 	}

@@ -43,7 +43,8 @@ type run struct {
 	lookedAt     time.Time // for that base
 	restorableTo int64     // the end of the run at the last survey, or 0 if it lacked a base
 	large        bool      // it found more than manyFolders
-	verdicts     map[entryID]bool
+	verdicts     map[entryID]verdict
+	undecided    bool // see [comparison]
 
 	restored atomic.Bool // the log has had a restore since the last survey, which outdates the verdicts
 
@@ -72,7 +73,7 @@ func (s segment) weight() int64 { return min(int64(len(s.data)), queueBytes) }
 
 func (a *archiver) newRun(start object, baseDue time.Time) *run {
 	return &run{
-		archiver: a, start: start, baseDue: baseDue, verdicts: map[entryID]bool{},
+		archiver: a, start: start, baseDue: baseDue, verdicts: map[entryID]verdict{},
 		batches: make(chan api.Log), queue: make(chan segment, queueSegments), room: semaphore.NewWeighted(queueBytes),
 		cutSoon: make(chan struct{}, 1), rotate: make(chan struct{}, 1), progress: make(chan struct{}, 1),
 	}
@@ -225,15 +226,17 @@ func (c *cutter) addAll(ctx context.Context, log api.Log) error {
 			return err
 		}
 	}
-	if log.More || !c.leapsTo(min(log.Time.UnixMilli(), time.Now().UnixMilli())) {
-		c.open.complete(log)
-		return nil
+	leaps := !log.More && c.leapsTo(min(log.Time.UnixMilli(), time.Now().UnixMilli()))
+	if leaps {
+		if err := c.cut(ctx); err != nil {
+			return err
+		}
 	}
-	if err := c.cut(ctx); err != nil {
-		return err
+	// A full segment ends only with a response, so that its name can have the revision.
+	if c.open.complete(log); leaps || len(c.records) >= segmentBytes {
+		return c.cut(ctx)
 	}
-	c.open.complete(log)
-	return c.cut(ctx)
+	return nil
 }
 
 // leapsTo reports whether the open segment must end, so that the names show a leap to a time.
@@ -280,7 +283,7 @@ func (c *cutter) add(ctx context.Context, r record) error {
 	o.last, o.hash, o.revision, o.purge = r.Index, entryHash(r.LogEntry), unknownRevision, purge
 	o.lastTime, o.until = max(o.lastTime, at), max(o.until, at)
 	// No segment may hold both a purged value and entries that are needed after the next base.
-	if c.records = r.appendTo(c.records); purge || len(c.records) >= segmentBytes {
+	if c.records = r.appendTo(c.records); purge {
 		return c.cut(ctx)
 	}
 	return nil

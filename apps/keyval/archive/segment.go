@@ -25,7 +25,7 @@ import (
 const segmentMagic = "keyvalLG\x01"
 
 const (
-	// A segment ends once it has segmentBytes before compression.
+	// A segment ends with the response by which it reaches segmentBytes before compression.
 	segmentBytes = 2 << 20
 	// maxSegmentBytes leaves room for the largest entry.
 	maxSegmentBytes = 128 << 20

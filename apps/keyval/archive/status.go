@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,9 +33,10 @@ type status struct {
 	changed chan struct{} // asks for a report
 	sending chan struct{} // full during a report, so that an older one cannot follow a newer one
 
-	verifiedAt time.Time   // of the last verification; belongs to reportTo
-	verified   atomic.Bool // that verification, which may have found or accepted a loss, still needs a survey
-	damaged    atomic.Bool // it has failed, and still needs a base
+	verifiedAt time.Time    // of the last verification; belongs to reportTo
+	verified   atomic.Bool  // that verification, which may have found or accepted a loss, still needs a survey
+	damaged    atomic.Bool  // it has failed, and still needs a base
+	agreed     atomic.Int64 // the time of the last listing of which the cluster lacked nothing
 
 	mu         sync.Mutex
 	cluster    string
@@ -188,11 +190,19 @@ func (s *status) reportTo(ctx context.Context, c Cluster) {
 }
 
 // checkVerification asks for a survey after each verification, and for a base if it has failed. Without one,
-// nothing after a damaged object could be restored.
+// nothing after a damaged object could be restored. It withdraws a failure that a later survey has disproved.
 func (s *status) checkVerification(ctx context.Context, c Cluster) {
 	archives, _ := c.Archives(ctx) // the next report asks again
 	for _, a := range archives {
-		if a.Name != s.report.Name || a.Verified.Equal(s.verifiedAt) {
+		if a.Name != s.report.Name {
+			continue
+		}
+		// Otherwise keyval doctor would advise a restore until the next verification.
+		if strings.HasPrefix(a.VerifyError, lackingText) && a.Verified.UnixMilli() < s.agreed.Load() {
+			a.VerifyError = ""
+			_ = c.ReportArchive(ctx, api.Archive{Name: a.Name, Verified: a.Verified}) // the next report tries again
+		}
+		if a.Verified.Equal(s.verifiedAt) {
 			continue
 		}
 		s.verifiedAt = a.Verified
