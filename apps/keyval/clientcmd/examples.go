@@ -269,7 +269,7 @@ var examples = map[string]string{
   keyval role grant-permission shop-writer readwrite -prefix shop/
 
   # Let the role archivist take backups.
-  keyval role grant-permission archivist -right backup
+  keyval role grant-permission archivist -right archive
 `,
 	"role revoke-permission": `
   keyval role revoke-permission shop-writer -prefix shop/
