@@ -58,13 +58,13 @@ updateStrategy: RollingUpdate
 # The placement of the nodes.
 affinity: {}
 priorityClassName: ""
-# One node per machine, if there are enough machines. Drained and tainted ones count, so an evicted
-# pod waits for a free machine. The default labelSelector selects the nodes.
+# One node per machine, if there are enough usable machines. values-production.yaml also keeps the
+# nodes apart during a drain. The default labelSelector selects the nodes.
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: DoNotSchedule
-    nodeTaintsPolicy: Ignore
+    nodeTaintsPolicy: Honor
   - maxSkew: 1
     topologyKey: topology.kubernetes.io/zone
     whenUnsatisfiable: ScheduleAnyway

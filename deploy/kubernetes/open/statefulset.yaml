@@ -36,13 +36,13 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # One node per machine, if there are enough machines. Drained and tainted ones count, so
-      # an evicted pod waits for a free machine: nothing would move it away from another pod's.
+      # One node per machine, if there are enough usable machines. ../production also keeps the
+      # nodes apart during a drain.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Ignore
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: keyval

@@ -81,9 +81,10 @@ func fields(t *testing.T, all []*resource.Resource) map[string]string {
 
 func TestChartAgreesWithKustomize(t *testing.T) {
 	for dirs, values := range map[string]string{
-		"open":             "secure=false",
-		"secured archive":  "existingSecret=keyval-join,archive.enabled=true",
-		"testdata/metrics": "existingSecret=keyval-join,podMonitor.enabled=true",
+		"open":                "secure=false",
+		"secured archive":     "existingSecret=keyval-join,archive.enabled=true",
+		"testdata/metrics":    "existingSecret=keyval-join,podMonitor.enabled=true",
+		"testdata/production": "existingSecret=keyval-join -f ../../../deploy/helm/values-production.yaml",
 	} {
 		t.Run(dirs, func(t *testing.T) {
 			want := map[string]string{}

@@ -15,9 +15,9 @@ import (
 // The manual's commands for Helm lose no acknowledged write. No duration is shortened.
 func TestControllersRunChart(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 1, dns: 1})
-	values := r.block("Install with Helm", "yaml")
-	r.save("values.yaml", values)
+	r.save("values.yaml", r.block("Install with Helm", "yaml"))
 	r.follow("Install with Helm")
+	values := r.must("cat values.yaml") + "\n"
 	r.follow("Log in")
 	r.c.trust()
 	w := r.c.startWriting()
@@ -164,7 +164,7 @@ func TestControllersMoveToChart(t *testing.T) {
 // The commands and manifests in docs/kubernetes.md work in a restricted namespace.
 func TestControllersRunPage(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 2, dns: 10})
-	secured := r.block("Install", "yaml") + "components: [keyval/deploy/kubernetes/metrics]\n"
+	secured := r.block("Install", "yaml") + "  - keyval/deploy/kubernetes/metrics\n"
 	r.save("kustomization.yaml", secured)
 	r.follow("Install")
 	r.follow("Log in")

@@ -16,14 +16,18 @@ import (
 	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// Kubernetes' scheduler puts all pods on a single machine, but never two on one of three that are
-// drained in turn. The pods do not run, and their volumes can follow them.
+// Kubernetes' scheduler places all pods on one or two workers beside a tainted control plane. With the
+// production rule, it never puts two on one of three that are drained in turn. The pods do not run, and their
+// volumes can follow them.
 func TestControllersKeepPodsApart(t *testing.T) {
 	r := startKubernetes(t, speeds{probes: 1, dns: 1})
 	r.plane.start("kube-scheduler --kubeconfig=kubeconfig --leader-elect=false --secure-port=0")
 	const pods = "/api/v1/namespaces/default/pods"
-	template := read(t, "open").set.Spec.Template
-	template.Spec.Volumes = append(template.Spec.Volumes, corev1.Volume{Name: "data"})
+	var template corev1.PodTemplateSpec
+	use := func(dir string) {
+		template = read(t, dir).set.Spec.Template
+		template.Spec.Volumes = append(template.Spec.Volumes, corev1.Volume{Name: "data"})
+	}
 
 	addMachine := func(name string) {
 		node := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}}
@@ -60,14 +64,22 @@ func TestControllersKeepPodsApart(t *testing.T) {
 		return machines
 	}
 
-	addMachine("m0")
-	placeAll()
-	addMachine("m1")
-	addMachine("m2")
-	machines := placeAll()
-	if len(slices.Compact(slices.Sorted(slices.Values(machines)))) != len(names) {
-		t.Fatalf("got the machines %q, want three", machines)
+	addMachine("control-plane")
+	r.must("kubectl taint node control-plane node-role.kubernetes.io/control-plane:NoSchedule")
+	var machines []string
+	placeOn := func(workers int) {
+		if machines = placeAll(); len(slices.Compact(slices.Sorted(slices.Values(machines)))) != workers {
+			t.Fatalf("got the machines %q, want %d", machines, workers)
+		}
 	}
+	use("open")
+	for i := range names {
+		addMachine(fmt.Sprint("m", i))
+		placeOn(i + 1)
+	}
+
+	use("testdata/production")
+	placeOn(len(names))
 	for i, name := range names {
 		cordon := fmt.Sprintf("kubectl taint node %s node.kubernetes.io/unschedulable:NoSchedule", machines[i])
 		r.must(cordon)
