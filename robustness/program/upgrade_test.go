@@ -172,20 +172,6 @@ func testRollingUpgrade(t *testing.T, release string) {
 	})
 }
 
-// awaitFormat waits until all nodes write the given format.
-func (c *cluster) awaitFormat(want uint32) {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		await(c.t, fmt.Sprint("format ", want), func() error {
-			s, err := n.status()
-			if err == nil && s.MinVersion != want {
-				err = fmt.Errorf("%s has format %d", n.id, s.MinVersion)
-			}
-			return err
-		})
-	}
-}
-
 // expectTooNewFor kills n, and checks that an old program refuses its directory.
 func (n *node) expectTooNewFor(program string) {
 	t := n.c.t
