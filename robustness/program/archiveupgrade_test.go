@@ -17,30 +17,34 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/archive"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/core/command"
 )
 
-// An archiver starts as soon as one member can serve it. Its one timeline reproduces the checksums of
-// an old release, and those after the cluster has changed its format.
+// One member holds the format of a release's cluster for all. The archive's one timeline reproduces the
+// checksums in that format, and those after the cluster has changed it.
 func TestArchiveAcrossUpgrade(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "")
-	c.timeouts = nil // the old release has no early elections
-	c.program = buildRelease(t, releaseOfFormat9)
-	c.found()
-	c.join(c.nodes[0])
-	c.join(c.nodes[0])
-	c.members(c.nodes...)
+	for _, release := range []string{"4ff60f14", "b694278f"} { // formats 9 and 10
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			testArchiveAcrossUpgrade(t, openFixture(t, release, "migrated"))
+		})
+	}
+}
+
+func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
+	holder := c.nodes[2]
+	holder.env = []string{fmt.Sprint("KEYVAL_MAX_FORMAT=", c.Format)}
+	c.startAll(c.nodes...)
+	await(t, "the hold", func() error { return hasLogged(holder.process, "holding the cluster's format") })
+	c.makeLeader(c.nodes[0])
+	await(t, "doctor to show the hold", func() error {
+		if got := c.command("doctor").result(t); !strings.Contains(got.stdout, fmt.Sprint("held at ", c.Format)) {
+			return errors.New(got.stdout + got.stderr)
+		}
+		return nil
+	})
 	dir, endpoints := filepath.Join(c.dir, "archive"), fmt.Sprintf("-endpoints=%s,%s,%s", c.nodes[0].haddr, c.nodes[1].haddr, c.nodes[2].haddr)
-	if r := run(t, "archive", "run", endpoints, dir); r.code == 0 || !strings.Contains(r.stderr, "upgrade it") {
-		t.Errorf("before the upgrade: got %d %s, want the advice to upgrade", r.code, r.stderr)
-	}
-	upgrade := func(n *node) {
-		kill9(n)
-		n.program = binary
-		n.start()
-		n.awaitReady()
-	}
-	upgrade(c.nodes[2])
 	archiver, err := fleet.Start(dir+".log", binary, "archive", "run", endpoints, dir)
 	if err != nil {
 		t.Fatal(err)
@@ -57,17 +61,22 @@ func TestArchiveAcrossUpgrade(t *testing.T) {
 	sample := func() {
 		for range 5 {
 			w.awaitMore(t, 10)
-			s := c.nodes[0].mustStatus() // it is upgraded last
+			s := c.nodes[0].mustStatus()
 			checksums[s.AppliedIndex] = s.Checksum
 		}
 	}
-	w.awaitMore(t, 10)
-	upgrade(c.nodes[1])
 	sample()
-	upgrade(c.nodes[0])
+	c.awaitFormat(c.Format)
+	kill9(holder)
+	holder.env = nil
+	holder.start()
+	c.awaitFormat(command.Version)
 	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, `"archives"`) // reports need the new format
 	sample()
 	w.stop()
+	if got := c.keyval("events"); !strings.Contains(got, fmt.Sprint("format rose from ", c.Format)) {
+		t.Errorf("the timeline lacks the end of the upgrade:\n%s", got)
+	}
 	if r := run(t, "purge", endpoints, "-prefix", "upgrade"); !strings.Contains(r.stderr, "the archive "+dir+" still holds the purged versions until") {
 		t.Errorf("a purge does not name the archive: %s", r.stderr)
 	}
@@ -78,7 +87,7 @@ func TestArchiveAcrossUpgrade(t *testing.T) {
 // The archiver of this release continues the archive of an earlier one, and the reverse.
 func TestArchiveOfEarlierReleaseIsContinued(t *testing.T) {
 	t.Parallel()
-	forReleasesSince(t, 10, func(t *testing.T, release string) {
+	forReleases(t, func(t *testing.T, release string) {
 		old, c := buildRelease(t, release), newCluster(t, "", fast...)
 		c.program = old
 		n := c.found()

@@ -298,7 +298,7 @@ func (c *cluster) oldCommand(program string, args ...string) string {
 	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		c.t.Fatalf("the first release's keyval %s: %v: %s", strings.Join(args, " "), err, out)
+		c.t.Fatalf("the earlier release's keyval %s: %v: %s", strings.Join(args, " "), err, out)
 	}
 	return string(out)
 }

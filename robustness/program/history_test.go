@@ -3,7 +3,6 @@
 package program_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -12,9 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 )
@@ -160,34 +157,6 @@ func TestRevertOfManyKeys(t *testing.T) {
 	if got := c.keyval("diff", "-from", "r5"); got != "" {
 		t.Errorf("got the differences %.200q, want none", got)
 	}
-}
-
-// expectNoHistory checks that history features fail with a clear error at each node of a cluster that
-// has a member of the first release.
-func (c *cluster) expectNoHistory() {
-	c.t.Helper()
-	var running []*process
-	for _, n := range c.nodes {
-		n.awaitReady()
-		for _, line := range []string{"history", "revert -to r1 a", "put -m why a 1", "settings journal_bytes=1MiB", "quota list", "quota set a/ 1MiB"} {
-			running = append(running, c.command(append(strings.Fields(line), "-endpoints", n.haddr)...))
-		}
-	}
-	for _, p := range running {
-		result{p.Code(c.t), p.Stdout.String(), p.Stderr.String()}.expect(c.t, 1, "older release", "upgrade all nodes")
-	}
-}
-
-// expectHistorySince checks that the history began after a time, and has the changes since.
-func (c *cluster) expectHistorySince(ctx context.Context, upgraded time.Time) {
-	c.t.Helper()
-	c.keyval("put", "-m", "upgraded", "a", "1")
-	for page, err := range c.client().History(ctx, client.Key("a"), client.Linearizable()) {
-		if err != nil || page.Begin.Revision == 0 || page.Begin.Time.Before(upgraded) || len(page.Changes) != 1 || page.Changes[0].Message != "upgraded" {
-			c.t.Errorf("got %+v, %v, want one change in a history that begins after %v", page, err, upgraded)
-		}
-	}
-	c.keyval("del", "a")
 }
 
 // The history shows a restore, and rejects times that the restore discarded.

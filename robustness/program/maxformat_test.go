@@ -23,7 +23,7 @@ func holdFormatOf(release string) string { return fmt.Sprint("KEYVAL_MAX_FORMAT=
 // heldCluster.use should include each feature that stores something.
 func TestUpgradeIsUndone(t *testing.T) {
 	t.Parallel()
-	forReleasesSince(t, 10, testUpgradeIsUndone)
+	forReleases(t, testUpgradeIsUndone)
 }
 
 func testUpgradeIsUndone(t *testing.T, release string) {
@@ -103,17 +103,6 @@ func testUpgradeIsUndone(t *testing.T, release string) {
 	holder.expectTooNewFor(old)
 }
 
-// The oldest format that can be held has a way back too.
-func TestUpgradeFromFormat9IsUndone(t *testing.T) {
-	t.Parallel()
-	old := buildRelease(t, releaseOfFormat9)
-	h := startHeld(t, old, "KEYVAL_MAX_FORMAT=9")
-	h.roll(binary)
-	h.use()
-	h.awaitFormat(9)
-	h.roll(old)
-}
-
 // A hold that comes too late neither stops a node nor keeps it from joining or moving.
 func TestMaxFormatAfterUpgrade(t *testing.T) {
 	t.Parallel()
@@ -124,7 +113,7 @@ func TestMaxFormatAfterUpgrade(t *testing.T) {
 	o.members(o.nodes...)
 	moved := o.nodes[1]
 	kill9(moved)
-	moved.env, moved.raddr = []string{holdFormatOf(releaseOfFormat10)}, freeAddr(t)
+	moved.env, moved.raddr = []string{"KEYVAL_MAX_FORMAT=10"}, freeAddr(t)
 	moved.start()
 	o.members(o.nodes...)
 	for _, n := range []*node{joined, moved} {
@@ -150,7 +139,7 @@ func TestMaxFormatWithEtcdFlags(t *testing.T) {
 		}
 	})
 	t.Run("converted", func(t *testing.T) {
-		forReleasesSince(t, 10, func(t *testing.T, release string) {
+		forReleases(t, func(t *testing.T, release string) {
 			c := realEtcd(t, 1)
 			n := c.nodes[0]
 			kill9(n)

@@ -306,24 +306,19 @@ func cutShort(t *testing.T, n *node, after time.Duration, flags ...string) {
 func TestOpenDirectoryIsSecured(t *testing.T) {
 	t.Parallel()
 	o := newOwnCluster(t, fast...)
-	open := newCluster(t, "", fast...)
-	open.program = buildFirstRelease(t)
-	old := open.found()
-	w := startWriting("key", old)
-	w.awaitMore(t, 100)
-	kill9(old)
-	acked := w.stop()
+	f := openFixture(t, "d1b1f53", "single")
+	old := f.nodes[0]
 	n := o.node()
 	n.dir, n.id = old.dir, old.id
 	n.start("-secure")
 	o.login(n)
-	o.awaitKeys(acked, n)
+	f.checkAnswers(n)
 	o.admit(n, 0)
 	o.node().start("-join", n.haddr, "-join-token-file", o.join)
 	o.members(o.nodes...)
 	kill9(n)
 	n.start() // the setting is remembered
-	o.awaitKeys(acked, n)
+	f.checkAnswers(n)
 }
 
 // A single node of a larger cluster cannot be secured, because the others could not reach it.

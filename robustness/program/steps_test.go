@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
 )
 
 // A turnable transport switches between plain text and TLS. The tests' URLs begin with http:// in
@@ -124,9 +125,9 @@ func (c *cluster) writeStrictly(quit <-chan struct{}, acked *sync.Map) (wait fun
 	return writing.Wait
 }
 
-// watchAll reads every change up to a revision, moving from node to node.
-func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
-	for seen, i := uint64(0), 0; until.Load() == 0 || seen < until.Load(); i++ {
+// watchAll reads every change after seen and up to a revision, moving from node to node.
+func (c *cluster) watchAll(ctx context.Context, seen uint64, until *atomic.Uint64) error {
+	for i := 0; until.Load() == 0 || seen < until.Load(); i++ {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/watch?prefix=&since=%d", c.nodes[i%len(c.nodes)].haddr, seen), nil)
 		if err != nil {
 			return err
@@ -164,24 +165,13 @@ func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
 // no change is missed. Clients switch while both plain text and TLS are accepted.
 func TestOpenClusterIsSecuredWithoutDowntime(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "")
-	c.program = buildFirstRelease(t)
-	c.found()
-	for range 2 {
-		c.join(c.nodes[0])
-	}
-	c.members(c.nodes...)
-	c.nodes[0].put("old", "kept")
-	kill9(c.nodes...)
-	c.program = ""
+	f := openFixture(t, "d1b1f53", "migrated")
+	c := f.cluster
+	c.flags = nil // an election would fail writes
 	c.startAll(c.nodes...)
 	c.members(c.nodes...)
-	await(t, "users", func() error {
-		if s, err := c.nodes[0].status(); err != nil || s.MinVersion < 3 {
-			return fmt.Errorf("version %d, %v", s.MinVersion, err)
-		}
-		return nil
-	})
+	c.awaitFormat(command.Version)
+	c.nodes[0].put("old", "kept")
 	way := newTurnable(c)
 
 	quit, acked := make(chan struct{}), new(sync.Map)
@@ -190,7 +180,7 @@ func TestOpenClusterIsSecuredWithoutDowntime(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	watched := make(chan error, 1)
-	go func() { watched <- c.watchAll(ctx, &until) }()
+	go func() { watched <- c.watchAll(ctx, f.Members[0].State.Revision, &until) }()
 
 	c.secure("-prepare")
 	c.atStep(api.EncryptionSend)

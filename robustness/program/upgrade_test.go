@@ -12,34 +12,25 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/robustness/internal/harness"
 )
 
-// A cluster of any release from the first to the last must be able to upgrade to this one.
-const (
-	firstRelease      = "d1b1f53"
-	releaseOfFormat9  = "4ff60f14" // the last without archives and exact restores
-	releaseOfFormat10 = "b694278f" // the last whose archives have no notes
-	lastRelease       = "31fbb36b"
-)
+const lastRelease = "514f6b48"
 
-// releases has the format of each release that the tests run.
-var releases = map[string]uint32{firstRelease: 1, releaseOfFormat9: 9, releaseOfFormat10: 10, lastRelease: 11}
+// releases has the format of each release that the tests build and run. Fixtures stand for older ones.
+var releases = map[string]uint32{"31fbb36b": 11, lastRelease: 11}
 
-// forReleasesSince runs test in parallel for each release that has at least the given format.
-func forReleasesSince(t *testing.T, format uint32, test func(t *testing.T, release string)) {
+// forReleases runs test in parallel for each release.
+func forReleases(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
-	for release, has := range releases {
-		if has >= format {
-			t.Run(release, func(t *testing.T) {
-				t.Parallel()
-				test(t, release)
-			})
-		}
+	for release := range releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, release)
+		})
 	}
 }
 
@@ -52,11 +43,6 @@ var oldPrograms = func() map[string]func() (string, error) {
 	}
 	return all
 }()
-
-func buildFirstRelease(t *testing.T) string {
-	t.Helper()
-	return buildRelease(t, firstRelease)
-}
 
 // buildRelease returns the path of a release's program, which is built once and cached in bin.
 func buildRelease(t *testing.T, commit string) string {
@@ -148,18 +134,8 @@ func testRollingUpgrade(t *testing.T, release string) {
 		replace(first, binary) // the first node, still on the old release, is the leader
 		replace(c.nodes[0], binary)
 		replace(last, c.program) // an upgraded node is now the leader, and sends what this one missed
-		switch release {
-		case firstRelease:
-			c.expectNoHistory()
-		case releaseOfFormat9:
-			c.expectMixedRestore(first, last)
-		}
-		upgraded := time.Now()
 		replace(last, binary)
 		c.awaitFormat(command.Version)
-		if release == firstRelease {
-			c.expectHistorySince(t.Context(), upgraded)
-		}
 		under("upgraded", func(*writes) {
 			kill9(c.nodes...)
 			c.startAll(c.nodes...)
@@ -186,13 +162,26 @@ func (n *node) expectTooNewFor(program string) {
 	}
 }
 
-// expectMixedRestore checks that an old member neither prevents a restore, nor applies it differently.
-func (c *cluster) expectMixedRestore(upgraded, old *node) {
-	c.t.Helper()
-	file := filepath.Join(c.dir, "mixed.backup")
-	c.keyval("backup", file)
-	for _, via := range []*node{upgraded, old} {
-		c.expectNote(0, "older release", "restore", "-exact", "-endpoints", via.haddr, file)
+// The last release's command line, and therefore its Go client, works with a current node.
+func TestCommandsOfLastRelease(t *testing.T) {
+	t.Parallel()
+	old, c := buildRelease(t, lastRelease), startCluster(t, "", 1)
+	lease := strings.TrimSpace(c.oldCommand(old, "lease", "grant", "1h"))
+	for _, step := range []struct{ line, want string }{
+		{"put -lease " + lease + " a 1", ""},
+		{"get a", "1"},
+		{"list a", "a"},
+		{"export a", `"key":"a"`},
+		{"lock once /bin/echo held", "held"},
+		{"elect once value -- /bin/echo leads", "leads"},
+		{"lease list", lease},
+		{"members", "node0"},
+		{"status", "node0"},
+		{"del a", ""},
+		{"lease revoke " + lease, ""},
+	} {
+		if got := c.oldCommand(old, strings.Fields(step.line)...); !strings.Contains(got, step.want) {
+			t.Errorf("keyval %s printed %q, want %q", step.line, got, step.want)
+		}
 	}
-	c.awaitSameState()
 }
