@@ -184,13 +184,12 @@ func (f *fixture) check() {
 }
 
 // run runs a command of the cluster's program, which must succeed.
-func (f *fixture) run(dir string, env []string, args ...string) string {
+func (f *fixture) run(dir string, env []string, args ...string) {
 	f.t.Helper()
 	got := f.launch(dir, env, args...).result(f.t)
 	if got.code != 0 {
 		f.t.Fatalf("keyval %s exited with %d: %s%s", strings.Join(args, " "), got.code, got.stdout, got.stderr)
 	}
-	return strings.TrimSpace(got.stdout)
 }
 
 func (f *fixture) launch(dir string, env []string, args ...string) *process {

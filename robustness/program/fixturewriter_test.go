@@ -185,12 +185,13 @@ func (f *fixture) fill(prefix string) {
 }
 
 // ask runs a client command at the first member.
-func (f *fixture) ask(args ...string) string {
+func (f *fixture) ask(args ...string) {
 	f.t.Helper()
-	if f.Kind == "secured" { // the login has its address
-		return f.run(f.dir, nil, args...)
+	var env []string
+	if f.Kind != "secured" { // a login has its address
+		env = []string{"KEYVAL_ENDPOINTS=" + f.nodes[0].haddr}
 	}
-	return f.run(f.dir, []string{"KEYVAL_ENDPOINTS=" + f.nodes[0].haddr}, args...)
+	f.run(f.dir, env, args...)
 }
 
 // use sends each kind of command that the release has. Nothing that it creates expires within decades.

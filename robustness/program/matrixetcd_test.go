@@ -58,9 +58,8 @@ func (m *matrix) linkedOrFollower() *node {
 func (m *matrix) derivedTokens() (all []holding, end func()) {
 	a, other, admin := m.newAccount(0), m.newAccount(0), m.newAccount(0)
 	m.admin(http.MethodPut, "/users/"+admin.name+"/roles/root", nil)
-	add := func(c *credential, l loss) *credential {
+	add := func(c *credential, l loss) {
 		all = append(all, holding{credential: c, loss: l, requestsOnly: len(all) > 0})
-		return c
 	}
 	session := a.issue(userCredentials[3])
 	add(a.tokenFrom(session), ends)
