@@ -163,7 +163,7 @@ func decodingLater(d *grpc.ServiceDesc) *grpc.ServiceDesc {
 	later := *d
 	later.Methods = slices.Clone(d.Methods)
 	for i, m := range d.Methods {
-		later.Methods[i].Handler = func(impl any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) { //nolint:revive // gRPC's signature
+		later.Methods[i].Handler = func(impl any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 			return m.Handler(impl, ctx, skipDecoding, intercept)
 		}
 	}
