@@ -38,11 +38,7 @@ type leadership struct {
 }
 
 func (h *Handler) leadership() leadership {
-	l := leadership{term: h.node.Term()}
-	if h.optional.elections != nil {
-		l.next = h.optional.elections.LeaderChange().Next
-	}
-	return l
+	return leadership{h.node.Term(), h.node.LeaderChange().Next}
 }
 
 // streamKey is the context key for the request of an operation's stream.
@@ -94,10 +90,10 @@ func (h *Handler) TrackClient(r *http.Request) (abandoned func(retry bool) bool)
 
 // predatesLeader reports whether a connection's last bytes are known to have arrived before the leader changed.
 func (h *Handler) predatesLeader(conn *connection) bool {
-	if conn == nil || h.optional.elections == nil {
+	if conn == nil {
 		return false
 	}
-	age := time.Since(h.optional.elections.LeaderChange().At)
+	age := time.Since(h.node.LeaderChange().At)
 	if age > backlogTime {
 		return false
 	}

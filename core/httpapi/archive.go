@@ -33,15 +33,9 @@ const (
 	maxUnverified = 7 * 24 * time.Hour
 )
 
-// archiveMonitor is a node that keeps the reports about archives.
-type archiveMonitor interface {
-	Archives() []*commandpb.Archive
-	MinVersion() uint32
-}
-
 // parseArchiveName also checks the members' version, because an older leader does not know the path.
 func (h *Handler) parseArchiveName(r *http.Request, _ string) (string, error) {
-	if h.optional.archives.MinVersion() < archiveVersion {
+	if h.node.MinVersion() < archiveVersion {
 		return "", h.tooNew()
 	}
 	p := parseParameters(r.URL.RawQuery)
@@ -118,10 +112,7 @@ func fromMillis(ms int64) time.Time {
 
 // Archives returns what this node knows about the cluster's archives, as in GET /status.
 func (h *Handler) Archives() (all []api.ArchiveStatus) {
-	if h.optional.archives == nil {
-		return nil
-	}
-	for _, a := range h.optional.archives.Archives() {
+	for _, a := range h.node.Archives() {
 		s := api.ArchiveStatus{Started: fromMillis(a.GetStartedMs()), Archive: api.Archive{
 			Name: a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds(),
 			From: fromMillis(a.GetFromMs()), To: fromMillis(a.GetToMs()), LastGap: fromMillis(a.GetLastGapMs()), Error: a.GetError(),

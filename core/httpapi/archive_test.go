@@ -16,11 +16,11 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func (n stateNode) Archives() []*commandpb.Archive                 { return n.state.Archives() }
-func (n stateNode) LogBase(context.Context) (*fsm.Snapshot, error) { return n.state.Snapshot(), nil }
+func (f *fakeNode) Archives() []*commandpb.Archive                 { return f.state.Archives() }
+func (f *fakeNode) LogBase(context.Context) (*fsm.Snapshot, error) { return f.state.Snapshot(), nil }
 
 // Committed serves a log with the entries 1 and 2, and waits after the second.
-func (n stateNode) Committed(_ context.Context, index uint64, _ int) (node.Committed, error) {
+func (f *fakeNode) Committed(_ context.Context, index uint64, _ int) (node.Committed, error) {
 	if index > 2 {
 		return node.Committed{}, node.ErrLogGone
 	}

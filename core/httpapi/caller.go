@@ -130,7 +130,7 @@ func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, n
 	return nil
 }
 
-// Command implements [opstream.Commander].
+// Command implements [opstream.API].
 func (s operations) Command(o *mux.Operation) *opstream.Command {
 	name, is := callName(o)
 	if !is {

@@ -67,10 +67,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 // silentMembers returns a warning for each member that the leader has not heard from for a long
 // time.
 func (h *Handler) silentMembers() (warnings []api.Warning) {
-	if h.optional.silence == nil {
-		return nil
-	}
-	for _, m := range h.optional.silence.Silent() {
+	for _, m := range h.node.Silent() {
 		warnings = append(warnings, api.Warning{
 			Code: api.WarningSilent, Member: m.ID, RemovedAfterMS: m.RemovedAfter.Milliseconds(),
 			Message: fmt.Sprintf("has not answered for %v", h.opts.Now().Sub(m.Since).Round(time.Second)),
@@ -378,9 +375,9 @@ func (h *Handler) patchMember(w *response, r *http.Request, id string, body []by
 		run: func(ctx context.Context) error {
 			var err error
 			if req.Drained != nil {
-				err = h.optional.members.SetDrained(ctx, id, *req.Drained)
+				err = h.node.SetDrained(ctx, id, *req.Drained)
 			} else {
-				err = h.optional.members.SetVoting(ctx, id, *req.Votes)
+				err = h.node.SetVoting(ctx, id, *req.Votes)
 			}
 			if err != nil {
 				return err
@@ -408,7 +405,7 @@ func (h *Handler) postLeader(w *response, _ *http.Request, _ string, body []byte
 	}
 	return proposal{
 		run: func(ctx context.Context) error {
-			leader, err := h.optional.leadership.MoveLeadership(ctx, req.ID)
+			leader, err := h.node.MoveLeadership(ctx, req.ID)
 			if err != nil {
 				return err
 			}

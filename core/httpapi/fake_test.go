@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,11 +20,13 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // fakeNode is a node backed by a map. Its hooks, when set, replace its methods.
 type fakeNode struct {
+	inflight.Holder
 	id string
 
 	mu        sync.Mutex
@@ -171,14 +175,14 @@ func (f *fakeNode) changed(what string) error {
 
 func (f *fakeNode) MoveLeadership(_ context.Context, id string) (string, error) { return id, nil }
 
-func (n stateNode) Snapshot() *fsm.Snapshot { return n.state.Snapshot() }
+func (f *fakeNode) Snapshot() *fsm.Snapshot { return f.state.Snapshot() }
 
-func (n stateNode) MinVersion() uint32                         { return command.Version }
-func (n stateNode) Time() time.Time                            { return n.state.Time() }
-func (n stateNode) SpanAt(t time.Time) (fsm.Span, error)       { return n.state.SpanAt(t) }
-func (n stateNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return n.state.Changes(q) }
-func (n stateNode) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return n.state.Diff(q) }
-func (n stateNode) DryRun(c *commandpb.Command) fsm.Result     { return n.state.DryRun(c) }
+func (f *fakeNode) MinVersion() uint32                         { return command.Version }
+func (f *fakeNode) Time() time.Time                            { return f.state.Time() }
+func (f *fakeNode) SpanAt(t time.Time) (fsm.Span, error)       { return f.state.SpanAt(t) }
+func (f *fakeNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return f.state.Changes(q) }
+func (f *fakeNode) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return f.state.Diff(q) }
+func (f *fakeNode) DryRun(c *commandpb.Command) fsm.Result     { return f.state.DryRun(c) }
 
 func (n stateNode) Get(key []byte) node.Read {
 	kv, revision, found := n.state.Get(key)
@@ -260,6 +264,37 @@ func (f *fakeNode) Remove(_ context.Context, id string, force bool) error {
 	}
 	return nil
 }
+
+func (f *fakeNode) Registry() node.Registry                      { return f.state }
+func (f *fakeNode) Scan(after uint64) (*fsm.Scan, uint64)        { return f.state.Scan(after) }
+func (f *fakeNode) Compacted() (oldest uint64, lossless uint32)  { return f.state.Compacted() }
+func (f *fakeNode) Oldest() uint64                               { return f.state.Oldest() }
+func (f *fakeNode) HiddenBefore() uint64                         { return f.state.HiddenBefore() }
+func (f *fakeNode) Look(c *commandpb.Command) fsm.Result         { return f.state.Look(c) }
+func (f *fakeNode) Upload() fsm.Upload                           { return f.state.Upload() }
+func (f *fakeNode) KeepRevision(revision uint64) (uint64, error) { return f.state.Keep(revision) }
+func (f *fakeNode) ReleaseRevision(revision uint64)              { f.state.Release(revision) }
+func (f *fakeNode) AllLeases() iter.Seq[node.Lease]              { return slices.Values(f.Leases()) }
+
+func (f *fakeNode) ReadIndexFor(ctx context.Context, _ string, _ uint64) (uint64, error) {
+	return f.ReadIndex(ctx)
+}
+
+// A fake node is healthy, and has seen no election.
+
+func (*fakeNode) LeaderChange() node.LeaderChange   { return node.LeaderChange{} }
+func (*fakeNode) CaughtUp() bool                    { return true }
+func (*fakeNode) LoadAccess(context.Context) error  { return nil }
+func (*fakeNode) CheckAccessCurrent() error         { return nil }
+func (*fakeNode) CheckStalled() error               { return nil }
+func (*fakeNode) CheckLeader() error                { return nil }
+func (*fakeNode) Halted() error                     { return nil }
+func (*fakeNode) Congested() bool                   { return false }
+func (*fakeNode) Silent() []node.Silent             { return nil }
+func (*fakeNode) UploadLimit() uint64               { return 0 }
+func (*fakeNode) Footprint() uint64                 { return 0 }
+func (*fakeNode) HeldBytes() uint64                 { return 0 }
+func (*fakeNode) DiscardHeld(context.Context) error { return nil }
 
 // serve runs a handler of n on a real server from NewServer.
 func serve(t *testing.T, n Node, o Options) *httptest.Server {

@@ -29,48 +29,6 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// Node is what the handlers need from a node.
-//
-// A [*node.Node] has more methods, which a wrapper such as struct{ Node } hides. Access control does
-// not depend on them: the handler takes the rules from the node behind the wrapper
-// ([node.Status.Source]), or else from [Options.Credentials]. Backups, the history, newest_before,
-// changes to members and leadership transfer are refused without them, so that nothing bypasses the
-// wrapper. Embed *node.Node to keep those.
-type Node interface {
-	ID() string
-	// Leader returns the leader as far as the node knows, which may be the node itself. It reports
-	// false if no leader is known.
-	Leader() (node.Peer, bool)
-	Term() uint64
-
-	// ReadBarrier must be called before reading the node's local state.
-	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
-	Get(key []byte) node.Read
-	GetAt(key []byte, revision uint64) (node.Read, error)
-	List(q fsm.Query) (fsm.Page, error)
-	Count(r fsm.Range, revision uint64) (keys, at uint64, err error)
-	ReadIndex(ctx context.Context) (uint64, error)
-	Feed
-	Leases() []node.Lease
-	Lease(id uint64) (l node.Lease, keys []string, err error)
-	Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error)
-	ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error)
-
-	Limits() fsm.Limits
-	Settings() *commandpb.Settings
-	Status() node.Status
-	Checksums() map[uint64]uint64
-	Cluster() node.Cluster
-	Ready() []node.Check
-	Join(ctx context.Context, r node.JoinRequest) (node.JoinResult, error)
-	Remove(ctx context.Context, id string, force bool) error
-}
-
-// Feed is what watches need from a node.
-type Feed interface{ watch.Feed }
-
-var _ Node = (*node.Node)(nil)
-
 // Options tune a [Handler]. Zero fields take the defaults.
 type Options struct {
 	Forward Forward // what a follower does with a request for the leader; default Proxy
@@ -215,21 +173,20 @@ func setDefault[T ~int | ~int64](v *T, to T) {
 
 // Handler serves a node's HTTP interface.
 type Handler struct {
-	node     Node
-	optional optional
-	opts     Options
-	start    time.Time
-	service  *service.Service
-	leader   *leaderlink.Link
-	retrier  failover.Retrier  // of the requests that need the leader
-	writes   *inflight.Tracker // nil if a wrapper hides it: a lost response then has an unknown outcome
-	streams  *opstream.Server
-	watches  *watch.Hub
-	chunks   *watch.Chunks // as Server-Sent Events
-	memory   memory
-	routes   routes
-	origin   *http.CrossOriginProtection
-	nodeID   []string // as a header value, shared by all responses
+	node    Node
+	opts    Options
+	start   time.Time
+	service *service.Service
+	leader  *leaderlink.Link
+	retrier failover.Retrier // of the requests that need the leader
+	writes  *inflight.Tracker
+	streams *opstream.Server
+	watches *watch.Hub
+	chunks  *watch.Chunks // as Server-Sent Events
+	memory  memory
+	routes  routes
+	origin  *http.CrossOriginProtection
+	nodeID  []string // as a header value, shared by all responses
 
 	readDeadline sharedDeadline // of linearizable reads
 
@@ -248,26 +205,25 @@ type Handler struct {
 
 // New returns the handler of n. Close it when its server is shut down.
 func New(n Node, o Options) *Handler {
-	status := n.Status()
 	h := &Handler{
-		node: n, optional: optionalOf(n, status.Source(), o.Credentials), opts: o.withDefaults(), nodeID: []string{n.ID()},
-		origin: http.NewCrossOriginProtection(), clusterID: status.ClusterID,
+		node: n, opts: o.withDefaults(), nodeID: []string{n.ID()},
+		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.leader.UsePeerPort(h.opts.PeerPort)
 	h.writes = inflight.Of(n)
-	h.retrier.Node, h.retrier.Electing = h.optional.elections, h.writes.Electing
+	h.retrier.Node, h.retrier.Electing = n, h.writes.Electing
 	h.start = h.opts.Now()
 	h.service = h.newService()
-	h.watches = watch.NewLimitedHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})
+	h.watches = watch.NewHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})
 	h.chunks = h.watches.NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
 		Node: batchNode{n, h}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
-		MaxBody: h.maxBody, Memory: h.memory.free, Congested: h.congested,
+		MaxBody: h.maxBody, Memory: h.memory.free, Congested: n.Congested,
 	})
-	h.revisions = newKeptRevisions(h.optional.revisions)
+	h.revisions = newKeptRevisions(n)
 	h.routes = h.newRoutes()
 	return h
 }
@@ -275,7 +231,7 @@ func New(n Node, o Options) *Handler {
 func (h *Handler) newService() *service.Service {
 	o := &h.opts
 	c := service.Config{
-		Node: h.node, Rules: h.optional.rules, Freshness: h.optional.freshness, Link: link{h.leader, h},
+		Node: h.node, Link: link{h.leader, h},
 		Credentials: o.Credentials, PeerPort: o.PeerPort, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
 		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
 		Audit:   o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
@@ -294,7 +250,7 @@ func (h *Handler) newService() *service.Service {
 func (h *Handler) Service() *service.Service { return h.service }
 
 // rules returns the current access rules.
-func (h *Handler) rules() *access.Rules { return h.optional.rules.Access() }
+func (h *Handler) rules() *access.Rules { return h.node.Access() }
 
 // EndStreams ends all watches, which would otherwise last as long as their clients like, and
 // refuses new ones. Streams of operations end after serving the operations already received.

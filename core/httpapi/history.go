@@ -19,27 +19,11 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )
-
-// compactions is a node that knows how far its history is compacted.
-type compactions interface {
-	Oldest() uint64
-	HiddenBefore() uint64
-}
-
-// historian is a node that knows when its keys changed.
-type historian interface {
-	MinVersion() uint32
-	Time() time.Time
-	Changes(q fsm.ChangeQuery) fsm.ChangePage
-	Diff(q fsm.DiffQuery) (fsm.DiffPage, error)
-	DryRun(c *commandpb.Command) fsm.Result
-}
 
 var (
 	keyOrRangeParams = append([]string{"key"}, rangeParams...)
@@ -51,10 +35,7 @@ var (
 // checkHistory returns an error unless all members record times, authors and messages. A follower
 // checks this itself, because an older leader would ignore a message.
 func (h *Handler) checkHistory() error {
-	switch {
-	case h.optional.history == nil:
-		return errNoHistory()
-	case h.optional.history.MinVersion() < api.HistoryVersion:
+	if h.node.MinVersion() < api.HistoryVersion {
 		return h.tooNew()
 	}
 	return nil
@@ -67,10 +48,6 @@ func (h *Handler) tooNew() error {
 		return node.ErrNoLeader
 	}
 	return command.ErrTooNew
-}
-
-func errNoHistory() error {
-	return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support the history of changes"}
 }
 
 func errRestoredMeanwhile(oldest uint64) error {
@@ -150,15 +127,12 @@ const maxHistoryLead = time.Minute
 // spanAtTime resolves a time. Changes that a leader has dated in the future were made at some time
 // since the change before them, so it refuses those times.
 func (h *Handler) spanAtTime(t time.Time) (fsm.Span, error) {
-	if h.optional.times == nil {
-		return fsm.Span{}, errNoHistory()
-	}
-	span, err := h.optional.times.SpanAt(t)
-	now, latest := h.opts.Now(), h.optional.history.Time()
+	span, err := h.node.SpanAt(t)
+	now, latest := h.opts.Now(), h.node.Time()
 	if err != nil || latest.Sub(now) <= maxHistoryLead {
 		return span, err
 	}
-	if present, err := h.optional.times.SpanAt(now); err == nil && (span.Last < present.First || present.First == h.node.Revision()) {
+	if present, err := h.node.SpanAt(now); err == nil && (span.Last < present.First || present.First == h.node.Revision()) {
 		return span, nil
 	}
 	return span, &failure{
@@ -307,10 +281,7 @@ func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
 
 // checkHidden refuses a revision that a compaction hides from the sender.
 func (h *Handler) checkHidden(w *response, revision uint64) error {
-	if h.optional.hidden == nil {
-		return nil
-	}
-	return w.caller.Check(func(u *access.User) error { return fsm.CheckHidden(u, revision, h.optional.hidden.HiddenBefore()) })
+	return w.caller.Check(func(u *access.User) error { return fsm.CheckHidden(u, revision, h.node.HiddenBefore()) })
 }
 
 // checkRecent is checkHidden for a read of the recent history, whose clients expect to hear of a compaction.
@@ -319,7 +290,7 @@ func (h *Handler) checkRecent(w *response, revision uint64) error {
 	if revision == 0 || h.checkHidden(w, revision) == nil {
 		return nil
 	}
-	return &fsm.CompactedError{Oldest: max(h.optional.hidden.Oldest(), h.optional.hidden.HiddenBefore())}
+	return &fsm.CompactedError{Oldest: max(h.node.Oldest(), h.node.HiddenBefore())}
 }
 
 // getHistory returns a page of changes.
@@ -336,7 +307,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	if q.readAt != 0 && q.readAt < page.Restored {
 		return errRestoredMeanwhile(page.Complete.Revision)
 	}
-	if h.optional.history.MinVersion() > api.HistoryVersion {
+	if h.node.MinVersion() > api.HistoryVersion {
 		q.readAt = page.Revision
 	}
 	if err := h.memory.reserve(w, r, size); err != nil {
@@ -382,7 +353,7 @@ func (h *Handler) changeQuery(q pastQuery) (query fsm.ChangeQuery, err error) {
 // can make a cursor, so a page that is too large is read again with a lower limit.
 func (h *Handler) changesThatFit(q fsm.ChangeQuery, keysOnly bool) (fsm.ChangePage, int) {
 	for {
-		page := h.optional.history.Changes(q)
+		page := h.node.Changes(q)
 		n, size := fitting(page.Changes, func(c *fsm.Change) int {
 			return len(c.Key) + len(c.Author) + len(c.Message) + versionSize(c.Before, keysOnly) + versionSize(c.After, keysOnly)
 		})
@@ -509,7 +480,7 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 		}
 	}
 	if err == nil {
-		page, err = h.optional.history.Diff(query)
+		page, err = h.node.Diff(query)
 	}
 	if gone, ok := errors.AsType[*fsm.CompactedError](err); ok && query.Past { // which survives compactions
 		return then, page, errRestoredMeanwhile(gone.Oldest)

@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"bytes"
-	"iter"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -102,7 +100,7 @@ func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInf
 	if err != nil {
 		return err
 	}
-	leases, size := h.allLeases(), len(`{"leases":[]}\n`)
+	leases, size := h.node.AllLeases(), len(`{"leases":[]}\n`)
 	var text []byte
 	for l := range leases {
 		if l.IsListedFor(u, h.node.Lease) {
@@ -122,13 +120,6 @@ func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInf
 	}
 	h.send(w, http.StatusOK, typeJSON, append(bytes.TrimSuffix(body, []byte(",")), "]}\n"...))
 	return nil
-}
-
-func (h *Handler) allLeases() iter.Seq[node.Lease] {
-	if h.optional.leases != nil {
-		return h.optional.leases.AllLeases()
-	}
-	return slices.Values(h.node.Leases())
 }
 
 // appendLease appends the JSON of wireLease(l), without allocating.

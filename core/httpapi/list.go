@@ -60,18 +60,13 @@ func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo
 	body := buffer.Get()
 	defer buffer.Put(body)
 	var page fsm.Page
-	switch {
-	case l.newestBefore == 0:
+	if l.newestBefore == 0 {
 		page, *body, err = h.pageOf(w, r, l, *body)
 		if l.atLeast != 0 && errors.As(err, new(*fsm.CompactedError)) && h.pageFromPeer(w, r, info, l) {
 			return nil
 		}
-	case h.optional.newest != nil:
-		if page, err = h.optional.newest.Newest(l.Query, l.newestBefore); err == nil {
-			*body, _ = appendPage(*body, page, l.Query)
-		}
-	default:
-		return badRequest(codeUnsupportedParameter, "this node does not support newest_before: leave it out")
+	} else if page, err = h.node.Newest(l.Query, l.newestBefore); err == nil {
+		*body, _ = appendPage(*body, page, l.Query)
 	}
 	if err != nil {
 		return listingFailure(l, err)
@@ -342,31 +337,22 @@ const (
 	listingLinger      = 10 * time.Second
 )
 
-// revisionKeeper pins revisions, so that compaction keeps them.
-type revisionKeeper interface {
-	KeepRevision(revision uint64) (uint64, error)
-	ReleaseRevision(revision uint64)
-}
-
 // keptRevisions pins the revisions of listings in progress, and releases them when no page has been
 // requested for a while.
 type keptRevisions struct {
-	node revisionKeeper // nil if the node cannot keep revisions
+	node Node
 
 	mu     sync.Mutex
 	timers map[uint64]*time.Timer
 }
 
-func newKeptRevisions(n revisionKeeper) *keptRevisions {
+func newKeptRevisions(n Node) *keptRevisions {
 	return &keptRevisions{node: n, timers: map[uint64]*time.Timer{}}
 }
 
 // keep pins the revision of a page that is not the last, and returns it. Revision 0 means the
 // latest. It fails if the revision was compacted.
 func (k *keptRevisions) keep(revision uint64) (uint64, error) {
-	if k.node == nil {
-		return revision, nil
-	}
 	revision, err := k.node.KeepRevision(revision)
 	if err == nil {
 		k.releaseAfter(revision, listingIdleTimeout)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -20,12 +19,6 @@ const (
 	// logPageBytes is the size of entries after which a response ends. An archiver holds several copies of them.
 	logPageBytes = 2 << 20
 )
-
-// logSource is a node whose log can be archived.
-type logSource interface {
-	Committed(ctx context.Context, index uint64, maxBytes int) (node.Committed, error)
-	LogBase(ctx context.Context) (*fsm.Snapshot, error)
-}
 
 type logArgs struct {
 	after    uint64
@@ -44,7 +37,7 @@ func (h *Handler) getLog(w *response, r *http.Request, a logArgs, _ readInfo) er
 	if err := h.memory.reserve(w, r, logPageBytes); err != nil {
 		return err
 	}
-	c, err := h.optional.log.Committed(r.Context(), a.after, logPageBytes)
+	c, err := h.node.Committed(r.Context(), a.after, logPageBytes)
 	if errors.Is(err, node.ErrLogGone) {
 		return &failure{status: http.StatusGone, code: codeLogGone, detail: err.Error() + ": ask another member, or start again from a new base"}
 	}
@@ -71,7 +64,7 @@ func (h *Handler) getLog(w *response, r *http.Request, a logArgs, _ readInfo) er
 func (h *Handler) getLogBase(w *response, r *http.Request, _ logArgs, info readInfo) error {
 	ctx, cancel := context.WithTimeout(r.Context(), h.opts.RequestTimeout)
 	defer cancel()
-	base, err := h.optional.log.LogBase(ctx)
+	base, err := h.node.LogBase(ctx)
 	if err != nil {
 		return readFailure(err)
 	}

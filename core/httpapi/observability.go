@@ -180,11 +180,11 @@ type chosenKey struct{}
 
 var traceparent = []byte("\nTraceparent: ")
 
-// tracedOperations is operations with sampling for traces.
-type tracedOperations struct{ operations }
-
-// Alone implements [opstream.Tracer].
-func (s tracedOperations) Alone(ctx context.Context, o *mux.Operation) (context.Context, bool) {
+// Alone implements [opstream.API].
+func (s operations) Alone(ctx context.Context, o *mux.Operation) (context.Context, bool) {
+	if s.h.opts.Trace == nil || s.h.opts.Trace.Choose == nil {
+		return ctx, false
+	}
 	_, parent, has := bytes.Cut(o.Fields, traceparent)
 	if !has && forwarded(s.stream) { // the forwarding node did not sample it
 		return ctx, false

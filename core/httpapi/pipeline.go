@@ -182,8 +182,8 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 		if err := h.setMessage(r, p.command); err != nil {
 			return err
 		}
-		if txn := p.command.GetTxn(); txn != nil && h.optional.evaluator != nil && command.ReadsOnly(txn) {
-			p.look = h.optional.evaluator.Look
+		if txn := p.command.GetTxn(); txn != nil && command.ReadsOnly(txn) {
+			p.look = h.node.Look
 		}
 		if p.look != nil {
 			w.readOnly = true

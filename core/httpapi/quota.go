@@ -24,14 +24,6 @@ const (
 	maxUsageParts     = 500
 )
 
-// accountant is a node that knows what prefixes use.
-type accountant interface {
-	Usage(q fsm.UsageQuery) fsm.UsageReport
-	Quotas() ([]fsm.Quota, []fsm.Usage)
-	Reserve() fsm.Reserve
-	MinVersion() uint32
-}
-
 type viewerKey struct{}
 
 func withViewer(ctx context.Context, c *service.Caller) context.Context {
@@ -50,7 +42,7 @@ func VisiblePrefixes(ctx context.Context) func(prefix string) bool {
 // checkQuotas returns an error unless all members have quotas. A follower checks this itself, because an
 // older leader does not know the path.
 func (h *Handler) checkQuotas() error {
-	if h.optional.usage.MinVersion() < api.QuotaVersion {
+	if h.node.MinVersion() < api.QuotaVersion {
 		return h.tooNew()
 	}
 	return nil
@@ -73,7 +65,7 @@ func (h *Handler) parseGetUsage(r *http.Request, _ string) (a usageArgs, o node.
 
 func (h *Handler) getUsage(w *response, r *http.Request, a usageArgs, info readInfo) error {
 	h.setStateHeaders(w, info)
-	report := h.optional.usage.Usage(fsm.UsageQuery{Prefix: a.prefix, Now: h.opts.Now()})
+	report := h.node.Usage(fsm.UsageQuery{Prefix: a.prefix, Now: h.opts.Now()})
 	visible, err := w.caller.VisibleRanges(r.Context())
 	if err != nil {
 		return err
@@ -123,7 +115,7 @@ func (h *Handler) visibleQuotas(w *response, r *http.Request, prefix string) ([]
 		return nil, err
 	}
 	all, manages := []api.Quota{}, w.caller.Meets(access.NeedsSettings) == nil
-	quotas, used := h.optional.usage.Quotas()
+	quotas, used := h.node.Quotas()
 	for i, q := range quotas {
 		if (prefix == "" || q.Prefix == prefix) && (manages || visible(fsm.Prefix(q.Prefix))) {
 			limits := api.QuotaLimits{MaxBytes: uint64(q.MaxBytes), MaxKeys: uint64(q.MaxKeys)}

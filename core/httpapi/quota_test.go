@@ -14,9 +14,9 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func (n stateNode) Usage(q fsm.UsageQuery) fsm.UsageReport { return n.state.Usage(q) }
-func (n stateNode) Quotas() ([]fsm.Quota, []fsm.Usage)     { return n.state.Quotas() }
-func (n stateNode) Reserve() fsm.Reserve                   { return n.state.Reserve() }
+func (f *fakeNode) Usage(q fsm.UsageQuery) fsm.UsageReport { return f.state.Usage(q) }
+func (f *fakeNode) Quotas() ([]fsm.Quota, []fsm.Usage)     { return f.state.Quotas() }
+func (f *fakeNode) Reserve() fsm.Reserve                   { return f.state.Reserve() }
 
 func TestQuotas(t *testing.T) {
 	h := New(newStateNode(), Options{})

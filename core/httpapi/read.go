@@ -457,9 +457,9 @@ func (h *Handler) getReadIndex(w *response, r *http.Request, _ string) error {
 	defer cancel()
 	find := h.node.ReadIndex
 	term, err := strconv.ParseUint(r.Header.Get(api.HeaderTerm), 10, 64)
-	if n := h.optional.readIndex; n != nil && err == nil && forwarded(r) { // the follower's term may save a round of heartbeats
+	if err == nil && forwarded(r) { // the follower's term may save a round of heartbeats
 		find = func(ctx context.Context) (uint64, error) {
-			return n.ReadIndexFor(ctx, r.Header.Get(api.HeaderForwardedBy), term)
+			return h.node.ReadIndexFor(ctx, r.Header.Get(api.HeaderForwardedBy), term)
 		}
 	}
 	index, err := find(ctx)

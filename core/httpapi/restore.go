@@ -56,7 +56,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 	c := command.StageBackup(p.id, p.offset, body)
 	c.GetStageBackup().Exact = p.exact
 	return proposal{command: c, reply: h.sendWritten, admit: func(ctx context.Context) error {
-		if h.optional.uploads == nil || p.offset > h.optional.uploads.Upload().Size {
+		if p.offset > h.node.Upload().Size {
 			return nil // the state machine rejects a part that leaves a gap
 		}
 		size := p.offset + uint64(len(body)) // the backup expands to at least as much
@@ -70,7 +70,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 
 // quotaYieldsTo reports whether an upload of the given size exceeds the quota, but is accepted anyway.
 func (h *Handler) quotaYieldsTo(size uint64) bool {
-	return h.optional.room != nil && size <= h.optional.room.UploadLimit() && size > h.node.Status().QuotaBytes
+	return size <= h.node.UploadLimit() && size > h.node.Status().QuotaBytes
 }
 
 // accessRestoreTimeout is the least timeout of a restore that replaces the access rules. That may revoke the
@@ -122,14 +122,11 @@ func (h *Handler) deleteRestore(_ *response, _ *http.Request, id uint64, _ []byt
 
 // admitRestore returns an error unless the leader may propose a restore.
 func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) (warnings []string, err error) {
-	if h.optional.uploads == nil {
-		return nil, nil
-	}
 	// A new leader may not have applied all parts yet.
 	if _, err := h.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return nil, readFailure(err)
 	}
-	u := h.optional.uploads.Upload()
+	u := h.node.Upload()
 	if c.GetId() == u.Restored { // a retry, which changes nothing
 		return nil, nil
 	}
@@ -158,12 +155,12 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !h.quotaYieldsTo(req.Size) {
 		return refusedCommand(fsm.ErrFull)
 	}
-	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.heldBytes())
+	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.node.HeldBytes())
 	if err != nil {
 		return err
 	}
 	leases := 0
-	for range h.allLeases() {
+	for range h.node.AllLeases() {
 		leases++
 	}
 	h.setWriteHeaders(w.Header(), s.Revision)
@@ -201,30 +198,20 @@ func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, ex
 	if warnings, err = h.checkMemory(members, size, expanded, 0); err == nil {
 		return warnings, nil
 	}
-	if warnings, err = h.checkMemory(members, size, expanded, h.heldBytes()); err != nil || h.optional.room == nil {
+	if warnings, err = h.checkMemory(members, size, expanded, h.node.HeldBytes()); err != nil {
 		return warnings, err
 	}
-	err = h.optional.room.DiscardHeld(ctx)
+	err = h.node.DiscardHeld(ctx)
 	if errors.Is(err, node.ErrUnknownOutcome) { // the request itself was not proposed
 		err = fmt.Errorf("%w: making room for the restore was interrupted", node.ErrBusy)
 	}
 	return warnings, err
 }
 
-func (h *Handler) heldBytes() uint64 {
-	if h.optional.room == nil {
-		return 0
-	}
-	return h.optional.room.HeldBytes()
-}
-
 // checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
 // each member whose limit is unknown. It ignores the given part of the present state.
 func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored uint64) (warnings []string, err error) {
-	var state uint64
-	if h.optional.uploads != nil {
-		state = max(h.optional.uploads.Footprint(), ignored) - ignored
-	}
+	state := max(h.node.Footprint(), ignored) - ignored
 	for _, m := range members {
 		needed, alone, twice := footprint.ForRestore(state, size, expanded), footprint.ForRestore(0, size, expanded), ""
 		if m.volatile {

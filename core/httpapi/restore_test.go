@@ -46,6 +46,11 @@ func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {
 	}
 }
 
+// restoredBefore takes a restore of the upload 1 for a retry, which needs no parts.
+type restoredBefore struct{ Node }
+
+func (restoredBefore) Upload() fsm.Upload { return fsm.Upload{Restored: 1} }
+
 func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 	for access, want := range map[bool]int{false: http.StatusGatewayTimeout, true: http.StatusOK} {
 		synctest.Test(t, func(t *testing.T) {
@@ -56,7 +61,7 @@ func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 				}
 				return fsm.Result{}, nil
 			}
-			h := New(n, Options{})
+			h := New(restoredBefore{n}, Options{})
 			defer h.Close()
 			if w := call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":1,"access":%t}`, access)); w.Code != want {
 				t.Errorf("access=%t: got %d %s, want %d", access, w.Code, w.Body, want)

@@ -62,7 +62,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		},
 	}
 	if req.DryRun {
-		p.look = h.optional.history.DryRun
+		p.look = h.node.DryRun
 	}
 	return p, nil
 }
@@ -71,7 +71,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 // it counts them, and one that a member of an older release would get wrong. Other errors are left to
 // the state machine, which recognizes a retry first.
 func (h *Handler) checkRevert(c *commandpb.Command) error {
-	if err := h.optional.history.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) || errors.Is(err, command.ErrTooNew) {
+	if err := h.node.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) || errors.Is(err, command.ErrTooNew) {
 		return refusedCommand(err)
 	}
 	return nil
@@ -97,7 +97,7 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 	if err := h.checkHistory(); err != nil {
 		return span, err
 	}
-	if now := h.opts.Now(); t.After(now) && t.After(h.optional.history.Time()) {
+	if now := h.opts.Now(); t.After(now) && t.After(h.node.Time()) {
 		return span, badRequest(codeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
 			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}

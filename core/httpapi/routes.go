@@ -103,7 +103,7 @@ func (h *Handler) newRoutes() routes {
 			headers: append([]string{ifMatch, ifNoneMatch}, described...), data: true, routine: methods,
 		},
 		member: &resource{
-			patch:       ifSupported(h.optional.members, "changing members", change(h, h.readJSON, h.patchMember)),
+			patch:       change(h, h.readJSON, h.patchMember),
 			delete:      change(h, noBody, h.deleteMember),
 			writeParams: []string{"force"},
 		},
@@ -139,18 +139,18 @@ func (h *Handler) newRoutes() routes {
 				params: readParams, headers: idempotent,
 			},
 			"/usage": {
-				get:    ifSupported(h.optional.usage, "usage", read(h, h.parseGetUsage, h.getUsage)),
+				get:    read(h, h.parseGetUsage, h.getUsage),
 				params: append([]string{"prefix", "limit"}, readParams...),
 			},
 			"/quotas": {
-				get:    ifSupported(h.optional.usage, "quotas", read(h, h.parseRead, h.getQuotas)),
-				put:    ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, h.readJSON, h.putQuota)),
-				delete: ifSupported(h.optional.usage, "quotas", write(h, h.parseQuotaPrefix, noBody, h.deleteQuota)),
+				get:    read(h, h.parseRead, h.getQuotas),
+				put:    write(h, h.parseQuotaPrefix, h.readJSON, h.putQuota),
+				delete: write(h, h.parseQuotaPrefix, noBody, h.deleteQuota),
 				params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
 			},
 			pathArchives: {
-				post:        ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, h.readJSON, h.postArchive)),
-				delete:      ifSupported(h.optional.archives, "archives", write(h, h.parseArchiveName, noBody, h.deleteArchive)),
+				post:        write(h, h.parseArchiveName, h.readJSON, h.postArchive),
+				delete:      write(h, h.parseArchiveName, noBody, h.deleteArchive),
 				writeParams: []string{"name"}, headers: idempotent,
 				routine: []string{http.MethodPost}, // an archiver reports every minute
 			},
@@ -187,11 +187,11 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 		"/openapi.json": {get: h.getOpenAPI},
 
 		"/join":       {post: change(h, h.readJSON, h.postJoin)},
-		"/leader":     {post: ifSupported(h.optional.leadership, "leadership transfer", change(h, h.readJSON, h.postLeader))},
+		"/leader":     {post: change(h, h.readJSON, h.postLeader)},
 		"/encryption": {get: h.getEncryption, put: change(h, h.readJSON, h.putEncryption)},
-		pathBackup:    {get: ifSupported(h.optional.snapshots, "backups", read(h, parseGetBackup, h.getBackup)), params: readParams},
-		"/log":        {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLog)), params: []string{"after"}},
-		pathLogBase:   {get: ifSupported(h.optional.log, "archives", read(h, h.parseGetLog, h.getLogBase))},
+		pathBackup:    {get: read(h, parseGetBackup, h.getBackup), params: readParams},
+		"/log":        {get: read(h, h.parseGetLog, h.getLog), params: []string{"after"}},
+		pathLogBase:   {get: read(h, h.parseGetLog, h.getLogBase)},
 
 		leaderlink.PathReadIndex: {get: h.getReadIndex},
 		pathChecksums:            {get: h.getChecksums},
@@ -212,17 +212,6 @@ func (h *Handler) accessRoutes() map[string]*resource {
 			post:   change(h, h.readJSON, h.postToken),
 			params: append([]string{"all"}, readParams...),
 		},
-	}
-}
-
-// ifSupported returns serve, or a handler that responds with 404 if the node lacks an optional
-// feature.
-func ifSupported(feature any, name string, serve handlerFunc) handlerFunc {
-	if feature != nil {
-		return serve
-	}
-	return func(*response, *http.Request, string) error {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support " + name}
 	}
 }
 

@@ -85,7 +85,7 @@ func (c *peerConns) peerNode(r *http.Request) (string, bool) {
 func (s *secured) options(n Node) Options {
 	return Options{
 		Dial: s.nodes.dial, PeerNode: s.nodes.peerNode,
-		Credentials: credentials.NewChecker(credentials.Config{Rules: optionalOf(n, nil, nil).rules.Access}),
+		Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access}),
 	}
 }
 

@@ -74,13 +74,10 @@ func copySettings(to, from any) {
 // checkSettings refuses settings that a member lacks. A follower checks this itself, because an older
 // leader would call them unknown. A leader refuses them when it proposes them.
 func (h *Handler) checkSettings(changed *commandpb.Settings) error {
-	if changed.HideCompacted != nil && h.optional.hidden == nil {
-		return command.ErrTooNew
-	}
-	if leader, _ := h.node.Leader(); leader.ID == h.node.ID() || h.optional.history == nil {
+	if leader, _ := h.node.Leader(); leader.ID == h.node.ID() {
 		return nil
 	}
-	if h.optional.freshness.CaughtUp() && format.Since(changed) > h.settingsVersion() {
+	if h.node.CaughtUp() && format.Since(changed) > h.settingsVersion() {
 		return command.ErrTooNew
 	}
 	return nil
@@ -90,21 +87,13 @@ func (h *Handler) checkSettings(changed *commandpb.Settings) error {
 // that are older than the history, even before a new cluster has learned the versions of its members.
 func (h *Handler) settingsVersion() uint32 {
 	const always = api.HistoryVersion - 1
-	if h.optional.history == nil {
-		return always
-	}
-	return max(always, h.optional.history.MinVersion())
+	return max(always, h.node.MinVersion())
 }
 
 // settings returns the settings that the cluster supports, so that a client can write them all back.
 func (h *Handler) settings() (s api.Settings) {
 	all, version := proto.CloneOf(h.node.Settings()), h.settingsVersion()
-	if all.ReservePercent = nil; h.optional.usage != nil {
-		all.ReservePercent = new(h.optional.usage.Reserve().Percent) // the default depends on the keys
-	}
-	if h.optional.hidden == nil {
-		all.HideCompacted = nil
-	}
+	all.ReservePercent = new(h.node.Reserve().Percent) // the default depends on the keys
 	for f := range all.ProtoReflect().Range {
 		if format.Of(f).Version > version {
 			all.ProtoReflect().Clear(f)
@@ -155,13 +144,10 @@ func (h *Handler) getEncryption(w *response, _ *http.Request, _ string) error {
 
 func (h *Handler) sendEncryption(w *response) error {
 	resp := api.Encryption{Step: api.EncryptionOff, Goal: api.EncryptionOff, Members: []api.EncryptedMember{}}
-	if n := h.optional.encryption; n != nil {
-		now, changes := n.Encryption(), n.EncryptionChanges()
-		resp.Step, resp.Goal = EncryptionSteps[now.Step], EncryptionSteps[now.Goal]
-		resp.Change = now.Changes
-		for _, id := range slices.Sorted(maps.Keys(changes)) {
-			resp.Members = append(resp.Members, api.EncryptedMember{ID: id, Done: changes[id] == now.Changes})
-		}
+	now, changes := h.node.Encryption(), h.node.EncryptionChanges()
+	resp.Step, resp.Goal, resp.Change = EncryptionSteps[now.Step], EncryptionSteps[now.Goal], now.Changes
+	for _, id := range slices.Sorted(maps.Keys(changes)) {
+		resp.Members = append(resp.Members, api.EncryptedMember{ID: id, Done: changes[id] == now.Changes})
 	}
 	if h.opts.Encryption != nil {
 		resp.Authorities = h.opts.Encryption.Authorities()
@@ -187,7 +173,7 @@ func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []b
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
 			}
-			if n := h.optional.encryption; n != nil && needsAllMembers(n.Encryption().Step, commandpb.Encryption(goal)) {
+			if needsAllMembers(h.node.Encryption().Step, commandpb.Encryption(goal)) {
 				if err := h.checkMembersChangeable(ctx, w); err != nil {
 					return nil, err
 				}

@@ -21,7 +21,7 @@ func TestSettings(t *testing.T) {
 	large := strings.Repeat("v", 5<<20)
 	all := func(quota, key, value int) string {
 		return fmt.Sprintf(`{"history_revisions":100000,"history_bytes":67108864,"quota_bytes":%d,"max_key_bytes":%d,"max_value_bytes":%d,`+
-			`"max_operations":128,"idempotency_requests":100000,"idempotency_bytes":16777216,"max_sessions":10000,"max_requests_per_second":0,"max_requests_at_once":0,"remove_silent_after_seconds":0,"journal_bytes":33554432,"reserve_percent":0}`, quota, key, value)
+			`"max_operations":128,"idempotency_requests":100000,"idempotency_bytes":16777216,"max_sessions":10000,"max_requests_per_second":0,"max_requests_at_once":0,"remove_silent_after_seconds":0,"journal_bytes":33554432,"reserve_percent":0,"hide_compacted":0}`, quota, key, value)
 	}
 	run(t, New(newStateNode(), Options{}), []step{
 		{"PUT", "/key/a", "", large, 413, codeBodyTooLarge, ""},

@@ -48,12 +48,7 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	ctx := context.WithValue(withoutConn(context.WithoutCancel(r.Context())), streamKey{}, r)
 	quota := &streamQuota{from: w.streamCaller()}
 	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
-	all := operations{quota, h, r, common}
-	if h.opts.Trace != nil && h.opts.Trace.Choose != nil {
-		h.streams.Serve(ctx, conn, tracedOperations{all})
-		return nil
-	}
-	h.streams.Serve(ctx, conn, all)
+	h.streams.Serve(ctx, conn, operations{quota, h, r, common})
 	return nil
 }
 
@@ -100,13 +95,7 @@ type operations struct {
 	common http.Header // the stream's response headers, which results do not repeat
 }
 
-// User implements [opstream.Users].
-func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
-	id, _, rest, ok = s.Sender(fields)
-	return id, rest, ok
-}
-
-// Sender implements [opstream.Senders].
+// Sender implements [opstream.API].
 func (s operations) Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool) {
 	onBehalfOf, checked, rest := cutSender(fields)
 	id, c, named, ok := s.from.BatchSender(onBehalfOf, checked)
@@ -116,18 +105,16 @@ func (s operations) Sender(fields mux.Fields) (id uint64, c access.Credential, r
 	return id, c, rest, ok
 }
 
-// AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
+// AfterRevoked implements [opstream.API]. Permissions are checked for each operation.
 func (s operations) AfterRevoked(end func(why error)) (stop func()) {
 	return s.from.AfterRevoked(nil, func(why error) { end(readFailure(why)) })
 }
 
-// MayRead implements [opstream.Users].
+// MayRead implements [opstream.API].
 func (s operations) MayRead(id uint64, key string) bool { return s.from.BatchMayRead(id, key) }
 
-// Relays implements [opstream.Relay].
+// Relays implements [opstream.API].
 func (s operations) Relays() bool { return s.stream.Header[api.HeaderForwardedBy] != nil }
-
-func (h *Handler) congested() bool { return h.optional.queue != nil && h.optional.queue.Congested() }
 
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.
 type batchNode struct {

@@ -43,9 +43,6 @@ type fedNode struct {
 	cutOff         atomic.Bool
 }
 
-func (n *fedNode) CaughtUp() bool            { return true }
-func (n *fedNode) CheckAccessCurrent() error { return nil }
-
 func (n *fedNode) CheckLeader() error {
 	if n.cutOff.Load() {
 		return node.ErrNoLeader

@@ -480,7 +480,7 @@ func TestPutAtFollower(t *testing.T) {
 		{"PUT", "/key/a/..", `If-Match: W/"1"`, "3", 200, `{"revision":2}`, `"2"`},
 		{"GET", "/keys?consistency=leader&keys_only", "", "", 200, `{"revision":2,"items":[{"key":"a/..","create_revision":1,"mod_revision":2,"version":2,"lease":""}]}`, ""},
 		{"DELETE", "/keys?prefix=a", "", "", 200, `{"revision":3,"deleted":1}`, ""},
-		{"POST", "/txn", "", `{"success":[{"op":"get","key":"a"}]}`, 200, `{"revision":3,"succeeded":true,"results":[{"op":"get"}]}`, ""},
+		{"POST", "/txn", "", `{"success":[{"op":"put","key":"a","value":"4"}]}`, 200, `{"revision":4,"succeeded":true,"results":[{"op":"put"}]}`, ""},
 	})
 }
 

@@ -30,13 +30,14 @@ const (
 // status 422 instead.
 const HeaderCallError = "Keyval-Call-Error"
 
-// Node is what a link needs from its node. If it also has [node.Node.LeaderChange], reads wait for an
-// election, and operations at a lost leader end as soon as another is elected.
+// Node is what a link needs from its node.
 type Node interface {
+	inflight.Owner
 	ID() string
 	Term() uint64
 	// Leader reports false if no leader is known.
 	Leader() (node.Peer, bool)
+	LeaderChange() node.LeaderChange
 	Revision() uint64
 	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
 }
@@ -68,8 +69,7 @@ type Link struct {
 	standbys sync.Map // a *mux.Conn for each standby; see Preconnect
 	kept     sync.Map // the standbys that a task keeps open
 
-	changes failover.Node // nil if the node does not report them
-	reads   failover.Retrier
+	reads failover.Retrier
 
 	loads   groupLoads
 	bulk    bulkQueue
@@ -89,8 +89,7 @@ func New(n Node, clusterID string, dial Dial) *Link {
 		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}, HeaderCallError: {"true"}},
 		newest: [2]*stream{{}, {}},
 	}
-	l.changes, _ = n.(failover.Node)
-	l.reads.Node, l.reads.Electing = l.changes, inflight.Of(n).Electing
+	l.reads.Node, l.reads.Electing = n, inflight.Of(n).Electing
 	l.transport.Store(&http.Transport{
 		Proxy: nil, // peers are reached directly, whatever the environment says
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

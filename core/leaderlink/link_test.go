@@ -16,14 +16,16 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
-	"github.com/forkbikash/keyval/core/internal/failover"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // fakeNode is n2, which follows a peer.
 type fakeNode struct {
+	inflight.Holder
 	mu      sync.Mutex
 	peer    node.Peer
+	change  node.LeaderChange
 	barrier func(ctx context.Context, o node.ReadOptions) (time.Duration, error)
 }
 
@@ -34,6 +36,8 @@ func newFake(leaderAddr string) *fakeNode {
 func (n *fakeNode) ID() string       { return "n2" }
 func (n *fakeNode) Term() uint64     { return 7 }
 func (n *fakeNode) Revision() uint64 { return 0 }
+
+func (n *fakeNode) LeaderChange() node.LeaderChange { return n.change }
 
 func (n *fakeNode) Leader() (node.Peer, bool) {
 	n.mu.Lock()
@@ -365,21 +369,14 @@ func TestBulkQueueSheds(t *testing.T) {
 }
 
 // lastChange reports a change of the leader that no other follows.
-type lastChange node.LeaderChange
-
-func (c lastChange) LeaderChange() node.LeaderChange { return node.LeaderChange(c) }
-
 func TestStreamToLostLeaderEndsAtOnce(t *testing.T) {
-	for change, want := range map[lastChange]bool{
+	for change, want := range map[node.LeaderChange]bool{
 		{Leader: "n3", Lost: "n1"}: true,
 		{Leader: "n3"}:             false, // it has handed over
 		{Lost: "n1"}:               false, // it may still lead
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := New(struct {
-				*fakeNode
-				failover.Node
-			}{&fakeNode{peer: node.Peer{ID: change.Leader}}, change}, "c1", func(context.Context, string, string) (net.Conn, error) {
+			l := New(&fakeNode{peer: node.Peer{ID: change.Leader}, change: change}, "c1", func(context.Context, string, string) (net.Conn, error) {
 				<-t.Context().Done()
 				return nil, net.ErrClosed
 			})

@@ -61,9 +61,7 @@ func (l *Link) newStream(leader node.Peer, in lane) *stream {
 // use makes s the stream of its lane. The caller holds l.mu.
 func (l *Link) use(s *stream) {
 	l.newest[s.via.in] = s
-	if l.changes != nil {
-		go l.endIfLost(s)
-	}
+	go l.endIfLost(s)
 	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, false) })
 }
 
@@ -132,7 +130,7 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 // to answer its pending requests.
 func (l *Link) endIfLost(s *stream) {
 	for {
-		c := l.changes.LeaderChange()
+		c := l.node.LeaderChange()
 		if c.Lost == s.to.ID && c.Leader != "" && c.Leader != s.to.ID {
 			// A node with a slow disk follows a leader before it reports the change.
 			if now, _ := l.node.Leader(); now.ID != s.to.ID {

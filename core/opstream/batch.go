@@ -106,17 +106,9 @@ func plainKey(target string, l fsm.Limits) (key string, ok bool) {
 	return key, ok && key != "" && len(key) <= l.Key
 }
 
-// Tracer is implemented by an [API] that traces some operations. Without it, batched operations
-// are not traced.
-type Tracer interface {
-	// Alone reports whether to serve an operation individually so that it can be traced, and
-	// returns the context to serve it in.
-	Alone(ctx context.Context, o *mux.Operation) (context.Context, bool)
-}
-
 // gather adds o to a batch if it is plain, and reports whether it did.
 func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
-	user, credential, fields, known := s.senders.Sender(o.Fields)
+	user, credential, fields, known := s.api.Sender(o.Fields)
 	if !known {
 		return false
 	}
@@ -133,7 +125,7 @@ func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
 }
 
 func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
-	return pending.take(o, l, s.Consistency) || pending.writes.takeCall(o, s.commander)
+	return pending.take(o, l, s.Consistency) || pending.writes.takeCall(o, s.api)
 }
 
 var traceFields = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
@@ -262,7 +254,7 @@ func (s *stream) sendReads(p *plainReads, age time.Duration) {
 	responses, count, refused := buffer.Get(), 0, 0
 	add := func(results []byte) []byte { return append(results, *responses...) }
 	for i := range p.keys {
-		if !s.users.MayRead(p.users[i], p.keys[i]) {
+		if !s.api.MayRead(p.users[i], p.keys[i]) {
 			refused++
 			o := p.operations[i]
 			s.serving.Go(func() { s.serve(s.ctx, &o) })
@@ -470,14 +462,6 @@ func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields)
 	return answer.Append(b)
 }
 
-// Commander is implemented by an [API] that carries the calls of other APIs. A call that maps to
-// one command is batched with plain writes, without a request and a goroutine of its own. Without
-// it, the API serves each call.
-type Commander interface {
-	// Command returns the command for an operation, or nil if the API must serve the operation.
-	Command(o *mux.Operation) *Command
-}
-
 // Command is the command for a call of another API.
 type Command struct {
 	*commandpb.Command
@@ -487,8 +471,8 @@ type Command struct {
 }
 
 // takeCall adds o if it is a call that maps to one command.
-func (p *plainWrites) takeCall(o userOp, by Commander) bool {
-	if by == nil || len(o.fields) > 0 {
+func (p *plainWrites) takeCall(o userOp, by API) bool {
+	if len(o.fields) > 0 {
 		return false
 	}
 	c := by.Command(o.Operation)

@@ -68,92 +68,39 @@ type API interface {
 	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, reserved int64)
 	// Fail returns the result for a failed single-key operation, or for the end of the stream. The
 	// cause is an error of package node or of a context, a [*RefusedError], a [*NoKeyError],
-	// [ErrEnded], [ErrIdle] or [mux.ErrMalformed], or it wraps the reason that [Revocable] gave.
+	// [ErrEnded], [ErrIdle] or [mux.ErrMalformed], or it wraps the reason that AfterRevoked gave.
 	Fail(err error, with mux.Fields) *mux.Result
-}
 
-// Users is implemented by an [API] that has access control. Without it, the API serves every
-// operation itself while the node enforces access, because a batch would bypass its checks.
-type Users interface {
-	// User returns the user of an operation, and its fields without the one that names the user. It
-	// reports false if the API must serve the operation itself.
-	User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool)
-	// MayRead reports whether a user may read a key now. If not, the API serves the operation.
-	MayRead(user uint64, key string) bool
-}
-
-// Senders is implemented by [Users] that know the credentials of operations. Without it, a batch may
-// carry the write of a credential whose revocation this node has not applied yet.
-type Senders interface {
-	// Sender is like User, and also returns the user's credential.
+	// Sender returns the user of an operation, the user's credential, and the fields without those
+	// that name them. It reports false if Serve must serve the operation.
 	Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool)
-}
-
-// withoutCredentials is the default for [Users] without [Senders].
-type withoutCredentials struct{ Users }
-
-func (w withoutCredentials) Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool) {
-	id, rest, ok = w.User(fields)
-	return id, c, rest, ok
-}
-
-// Revocable is implemented by an [API] whose clients can lose access while a stream is open.
-// Without it, the stream stays open, and each operation is still checked.
-type Revocable interface {
+	// MayRead reports whether a user may read a key now. If not, Serve serves the operation.
+	MayRead(user uint64, key string) bool
 	// AfterRevoked calls end once the client has lost access, and never after stop has returned.
 	// The stream then ends, and passes the reason to Fail.
 	AfterRevoked(end func(why error)) (stop func())
+
+	// Begin counts an operation against the client's rate limits. If it returns an error, the
+	// operation is not served and the error is passed to Fail.
+	Begin() error
+	// End is called when operations have their results, including those that were not served.
+	End(count int)
+
+	// Relays reports whether the stream comes from another node, and so carries the operations of
+	// many clients.
+	Relays() bool
+	// Command returns the command for an operation that forwards the call of another API, or nil if
+	// Serve must serve it. The command is batched with plain writes.
+	Command(o *mux.Operation) *Command
+	// Alone reports whether to serve an operation individually so that it can be traced, and
+	// returns the context to serve it in.
+	Alone(ctx context.Context, o *mux.Operation) (context.Context, bool)
 }
 
 // revokedError ends the stream of a client that has lost access.
 type revokedError struct{ error }
 
 func (e revokedError) Unwrap() error { return e.error }
-
-// Quota is implemented by an [API] that rate limits each client's operations. Without it,
-// batched operations are not rate limited.
-type Quota interface {
-	// Begin counts an operation. If it returns an error, the operation is not served and the error
-	// is passed to Fail.
-	Begin() error
-	// End is called when operations have their results, including those that were not served.
-	End(count int)
-}
-
-// Relay is implemented by an [API] whose stream may come from another node.
-type Relay interface {
-	// Relays reports whether the stream carries the operations of many clients.
-	Relays() bool
-}
-
-// unrestricted is the default for an API without quotas.
-type unrestricted struct{}
-
-func (unrestricted) Begin() error { return nil }
-func (unrestricted) End(int)      {}
-
-// anonymous is the default for an API without [Users].
-type anonymous struct {
-	rules interface{ Access() *access.Rules } // nil for a node without access control
-}
-
-// anonymousOf finds the rules of n, or of the node that n wraps.
-func anonymousOf(n Node) anonymous {
-	if rules, has := n.(interface{ Access() *access.Rules }); has {
-		return anonymous{rules}
-	}
-	if wrapper, has := n.(interface{ Status() node.Status }); has {
-		if source := wrapper.Status().Source(); source != nil {
-			return anonymous{source}
-		}
-	}
-	return anonymous{}
-}
-
-func (a anonymous) admitted() bool { return a.rules == nil || !a.rules.Access().Enforced() }
-
-func (a anonymous) User(fields mux.Fields) (uint64, mux.Fields, bool) { return 0, fields, a.admitted() }
-func (a anonymous) MayRead(uint64, string) bool                       { return a.admitted() }
 
 // Conn is the connection of a stream.
 type Conn interface {
@@ -199,11 +146,6 @@ func NewServer(c Config) *Server {
 
 // Batched returns how many writes and reads were served in batches, without [API.Serve].
 func (s *Server) Batched() (writes, reads uint64) { return s.writes.Load(), s.reads.Load() }
-
-// Together is the former name of [Server.Batched].
-//
-// Deprecated: Use [Server.Batched].
-func (s *Server) Together() (writes, reads uint64) { return s.Batched() }
 
 // End ends all streams. Each first serves the operations that it has received.
 func (s *Server) End() { s.end() }

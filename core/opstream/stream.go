@@ -18,13 +18,8 @@ import (
 type stream struct {
 	*Server
 	api       API
-	users     Users
-	senders   Senders
-	quota     Quota
-	tracer    Tracer    // nil for none
-	commander Commander // nil for none
-	scale     int       // of the limits on operations in flight
-	relays    bool      // see Relay
+	scale     int  // of the limits on operations in flight
+	relays    bool // see API.Relays
 	conn      Conn
 	ctx       context.Context // of the operations; ends when no result can be sent
 	cancel    context.CancelFunc
@@ -44,33 +39,16 @@ type stream struct {
 
 // Serve serves a stream until the client or the server ends it. Its operations run in ctx.
 func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
-	st := &stream{Server: s, api: api, quota: unrestricted{}, scale: 1, conn: conn}
-	if users, has := api.(Users); has {
-		st.users = users
-	} else {
-		st.users = anonymousOf(s.Node)
-	}
-	if senders, has := api.(Senders); has {
-		st.senders = senders
-	} else {
-		st.senders = withoutCredentials{st.users}
-	}
-	if quota, has := api.(Quota); has {
-		st.quota = quota
-	}
-	if relay, has := api.(Relay); has && relay.Relays() {
+	st := &stream{Server: s, api: api, scale: 1, conn: conn}
+	if api.Relays() {
 		st.scale, st.relays = relayScale, true
 	}
-	st.tracer, _ = api.(Tracer)
-	st.commander, _ = api.(Commander)
 	st.changed = sync.NewCond(&st.mu)
 	st.ctx, st.cancel = context.WithCancel(ctx)
 	defer st.cancel()
 	defer context.AfterFunc(st.ctx, st.wake)()
 	defer context.AfterFunc(s.ctx, func() { st.stop(ErrEnded) })()
-	if revocable, has := api.(Revocable); has {
-		defer revocable.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
-	}
+	defer api.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
 	st.proposals = make(chan *plainWrites)
 	st.serving.Go(st.proposeLoop)
 	err := st.read()
@@ -114,16 +92,13 @@ func (s *stream) read() error {
 			s.flush(pending, true)
 			return s.endReason(err)
 		}
-		if err := s.quota.Begin(); err != nil {
+		if err := s.api.Begin(); err != nil {
 			if !s.refuse(&o, &QuotaError{o.Method, err}) {
 				return s.ctx.Err()
 			}
 			continue
 		}
-		ctx, alone := s.ctx, false
-		if s.tracer != nil {
-			ctx, alone = s.tracer.Alone(ctx, &o)
-		}
+		ctx, alone := s.api.Alone(s.ctx, &o)
 		if !alone && s.gather(pending, &o, limits) {
 			continue
 		}
@@ -242,7 +217,7 @@ func (s *stream) finish(count, bytes int, add func(results []byte) []byte) {
 	if s.ctx.Err() == nil {
 		s.results = add(s.results)
 	}
-	s.quota.End(count)
+	s.api.End(count)
 	s.count -= count
 	s.bytes -= bytes
 	s.reserved.Add(-int64(bytes))

@@ -20,7 +20,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -44,6 +43,21 @@ type fakeAPI func(ctx context.Context, o *mux.Operation) *mux.Result
 
 func (f fakeAPI) Serve(ctx context.Context, o *mux.Operation) (*mux.Result, int64) {
 	return f(ctx, o), 0
+}
+
+func (fakeAPI) Sender(fields mux.Fields) (uint64, access.Credential, mux.Fields, bool) {
+	return 0, access.Credential{}, fields, true
+}
+
+func (fakeAPI) MayRead(uint64, string) bool     { return true }
+func (fakeAPI) AfterRevoked(func(error)) func() { return func() {} }
+func (fakeAPI) Begin() error                    { return nil }
+func (fakeAPI) End(int)                         {}
+func (fakeAPI) Relays() bool                    { return false }
+func (fakeAPI) Command(*mux.Operation) *Command { return nil }
+
+func (fakeAPI) Alone(ctx context.Context, _ *mux.Operation) (context.Context, bool) {
+	return ctx, false
 }
 
 func (f fakeAPI) Fail(err error, _ mux.Fields) *mux.Result {
@@ -153,7 +167,7 @@ func TestBackpressure(t *testing.T) {
 // The bodies of operations in flight are bounded too.
 func TestBackpressureInBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &stream{Server: NewServer(Config{Memory: semaphore.NewWeighted(2 * maxInFlightBytes)}), quota: unrestricted{}, ctx: t.Context()}
+		s := &stream{Server: NewServer(Config{Memory: semaphore.NewWeighted(2 * maxInFlightBytes)}), api: fakeAPI(nil), ctx: t.Context()}
 		s.changed = sync.NewCond(&s.mu)
 		if !s.Memory.TryAcquire(maxInFlightBytes) || !s.begin(1, maxInFlightBytes) {
 			t.Fatal("there is no room for the first")
@@ -238,9 +252,9 @@ func TestPlainOperations(t *testing.T) {
 // usersAPI attributes an operation with a certain field to user 7, who may read only a.
 type usersAPI struct{ fakeAPI }
 
-func (usersAPI) User(fields mux.Fields) (uint64, mux.Fields, bool) {
+func (usersAPI) Sender(fields mux.Fields) (uint64, access.Credential, mux.Fields, bool) {
 	rest, found := bytes.CutPrefix(fields, []byte("\nUser: 7"))
-	return 7, rest, found
+	return 7, access.Credential{}, rest, found
 }
 
 func (usersAPI) MayRead(user uint64, key string) bool { return user == 7 && key == "a" }
@@ -294,26 +308,4 @@ func (p *proposing) ProposeAll(_ context.Context, commands []*commandpb.Command)
 		p.users = append(p.users, c.GetUser())
 	}
 	return make([]fsm.Result, len(commands)), nil
-}
-
-type enforcingNode struct {
-	fakeNode
-	state *fsm.State
-}
-
-func (n enforcingNode) Access() *access.Rules { return n.state.Access() }
-
-// A batch would bypass the checks in Serve.
-func TestAPIWithoutUsersServesAllWhileAccessIsEnforced(t *testing.T) {
-	state := fsm.New()
-	state.ApplyEntry(fsm.Entry{Index: 1, Term: 1, Version: command.Version, Commands: []*commandpb.Command{
-		command.AddUser(&commandpb.User{Name: "root", Roles: []string{access.Root}}), command.Enforce(true),
-	}}, nil)
-	refuse := fakeAPI(func(context.Context, *mux.Operation) *mux.Result { return &mux.Result{Status: http.StatusUnauthorized} })
-	inBubbleOn(t, enforcingNode{state: state}, refuse, func(t *testing.T, c client) {
-		for _, method := range []string{"GET", "PUT", "DELETE"} {
-			c.send(t, mux.Operation{Number: 1, Method: method, Target: "/key/a"})
-			c.want(t, 1, http.StatusUnauthorized, "")
-		}
-	})
 }

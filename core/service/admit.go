@@ -85,10 +85,10 @@ func (c *Caller) Admit(ctx context.Context, call string) error {
 // loadRules gives a node that has restarted the access rules that are only in its log.
 // See [node.Node.LoadAccess].
 func (c *Caller) loadRules(ctx context.Context, needs access.Requirement) error {
-	if needs == access.NeedsNothing || c.s.cfg.Freshness.CaughtUp() || c.origin.isPeer() {
+	if needs == access.NeedsNothing || c.s.cfg.Node.CaughtUp() || c.origin.isPeer() {
 		return nil
 	}
-	if n, ok := c.s.cfg.Freshness.(interface{ LoadAccess(context.Context) error }); ok && n.LoadAccess(ctx) != nil {
+	if c.s.cfg.Node.LoadAccess(ctx) != nil {
 		return node.ErrNotCaughtUp
 	}
 	return nil

@@ -16,7 +16,6 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/node"
 )
 
 // sender is the authenticated origin of a call under one version of the rules. It is immutable.
@@ -178,8 +177,7 @@ var errNewToken = fmt.Errorf("%w", credentials.ErrInvalid)
 // isNewToken reports whether the token's id is higher than any that this node knows to be assigned.
 func (s *Service) isNewToken(text string) bool {
 	id, _, parsed := credentials.ParseToken(text)
-	n, ok := s.cfg.Freshness.(interface{ Registry() node.Registry })
-	return parsed && ok && id > n.Registry().LastID()
+	return parsed && id > s.cfg.Node.Registry().LastID()
 }
 
 // checkPassword authenticates a name and a password that came from the address from.

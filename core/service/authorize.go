@@ -147,7 +147,7 @@ func (c *Caller) MaySeeUsers() bool { return c.maySee(access.NeedsRoot.Check) }
 func (c *Caller) MaySeePrefix(prefix string) bool { return c.maySee(ToRead(fsm.Prefix(prefix))) }
 
 func (c *Caller) maySee(may func(*access.User) error) bool {
-	fresh := c.s.cfg.Freshness
+	fresh := c.s.cfg.Node
 	err := c.check(func(from *sender) error {
 		switch {
 		case from.node:
@@ -379,7 +379,7 @@ func (s *Service) refreshRules(ctx context.Context, version uint64) (changed, fa
 // [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (c *Caller) AwaitRules(ctx context.Context) error {
 	s := c.s
-	outdated := s.cfg.Freshness.CheckAccessCurrent()
+	outdated := s.cfg.Node.CheckAccessCurrent()
 	if outdated == nil {
 		return nil
 	}

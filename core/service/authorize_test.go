@@ -26,7 +26,7 @@ func TestOutdatedRulesRevealNoPrefix(t *testing.T) {
 		want     bool
 	}{{true, nil, true}, {true, node.ErrTooStale, false}, {false, nil, false}} {
 		f := newFixture(t, true, false)
-		f.s.cfg.Freshness = freshness{f, tt.caughtUp, tt.outdated}
+		f.s.cfg.Node = freshness{f, tt.caughtUp, tt.outdated}
 		c := f.request(t, client{true, Credentials{Forwarded: true, OnBehalfOf: f.rootID}})
 		if got := c.MaySeePrefix("team/"); got != tt.want {
 			t.Errorf("%+v: got %t", tt, got)
@@ -35,7 +35,7 @@ func TestOutdatedRulesRevealNoPrefix(t *testing.T) {
 }
 
 // leading makes the fixture the leader.
-type leading struct{ *fixture }
+type leading struct{ freshness }
 
 func (l leading) Leader() (node.Peer, bool) { return node.Peer{ID: l.ID()}, true }
 
@@ -43,9 +43,9 @@ func (l leading) Leader() (node.Peer, bool) { return node.Peer{ID: l.ID()}, true
 func TestWhoNeedsCurrentRules(t *testing.T) {
 	for _, tt := range []struct{ leads, enforced, refused bool }{{false, false, false}, {false, true, true}, {true, false, true}} {
 		f := newFixture(t, tt.enforced, false)
-		f.s.cfg.Freshness, f.barrierErr = freshness{f, true, node.ErrTooStale}, node.ErrNoLeader
+		f.s.cfg.Node, f.barrierErr = freshness{f, true, node.ErrTooStale}, node.ErrNoLeader
 		if tt.leads {
-			f.s.cfg.Node = leading{f}
+			f.s.cfg.Node = leading{freshness{f, true, node.ErrTooStale}}
 		}
 		if err := f.request(t, client{}).AwaitRules(t.Context()); errors.Is(err, node.ErrTooStale) != tt.refused {
 			t.Errorf("%+v: got %v", tt, err)

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -62,12 +63,7 @@ func (c *Caller) OnLeader(ctx context.Context, referable bool, here func(context
 }
 
 // noLeader returns [node.ErrNoLeader], with the reason if the node is halted.
-func (s *Service) noLeader() error {
-	if n, ok := s.cfg.Freshness.(interface{ Halted() error }); ok && n.Halted() != nil {
-		return n.Halted()
-	}
-	return node.ErrNoLeader
-}
+func (s *Service) noLeader() error { return cmp.Or(s.cfg.Node.Halted(), node.ErrNoLeader) }
 
 // ReferEarly calls refer if [Caller.OnLeader] would refer a referable request to the leader. It saves
 // reading the request's body.

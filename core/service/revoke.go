@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -56,9 +57,9 @@ func (c *Caller) AfterRevoked(may func(*access.User) error, end func(why error))
 }
 
 // AfterRevokedOrStalled is [Caller.AfterRevoked] for a call that waits for changes, such as a watch. It
-// also calls end with the error of [Service.CheckStalled], so that the client moves to another node.
+// also calls end with the error of [node.Node.CheckStalled], so that the client moves to another node.
 func (c *Caller) AfterRevokedOrStalled(may func(*access.User) error, end func(why error)) (stop func()) {
-	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, stuck: c.s.CheckStalled, end: end})
+	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, stuck: c.s.cfg.Node.CheckStalled, end: end})
 }
 
 // AfterRevokedOrCutOff is like [Caller.AfterRevokedOrStalled], with the error of [Service.CheckCutOff].
@@ -66,21 +67,9 @@ func (c *Caller) AfterRevokedOrCutOff(may func(*access.User) error, end func(why
 	return c.s.revoker.supervise(&revocable{from: c.own, needs: c.needs, may: may, stuck: c.s.CheckCutOff, end: end})
 }
 
-// CheckCutOff returns the error of [Service.CheckStalled], or else that of [node.Node.CheckLeader].
+// CheckCutOff returns the error of [node.Node.CheckStalled], or else that of [node.Node.CheckLeader].
 func (s *Service) CheckCutOff() error {
-	err := s.CheckStalled()
-	if n, ok := s.cfg.Freshness.(interface{ CheckLeader() error }); ok && err == nil {
-		return n.CheckLeader()
-	}
-	return err
-}
-
-// CheckStalled is [node.Node.CheckStalled]. It returns nil if the node lacks that method.
-func (s *Service) CheckStalled() error {
-	if n, ok := s.cfg.Freshness.(interface{ CheckStalled() error }); ok {
-		return n.CheckStalled()
-	}
-	return nil
+	return cmp.Or(s.cfg.Node.CheckStalled(), s.cfg.Node.CheckLeader())
 }
 
 func (r *revoker) supervise(call *revocable) (stop func()) {
@@ -207,7 +196,7 @@ func (r *revoker) noteExpiry(ms int64) {
 // tooStale returns an error if this node has been without a leader for too long to know who has
 // access.
 func (s *Service) tooStale() error {
-	if err := s.cfg.Freshness.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
+	if err := s.cfg.Node.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
 		return err
 	}
 	return nil

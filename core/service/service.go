@@ -13,25 +13,35 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/watch"
 )
+
+// Node is what a [Service] needs from a [*node.Node], which documents the methods.
+type Node interface {
+	leaderlink.Node
+	watch.Feed
+
+	Access() *access.Rules
+	LoadAccess(ctx context.Context) error
+	CheckAccessCurrent() error
+	Registry() node.Registry
+	Limits() fsm.Limits
+	Cluster() node.Cluster
+
+	CaughtUp() bool
+	Halted() error
+	CheckStalled() error
+	CheckLeader() error
+
+	ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error)
+}
 
 // Config is what a [Service] needs. Every field is required unless its comment says otherwise.
 type Config struct {
-	Node interface {
-		ID() string
-		Leader() (node.Peer, bool)
-		Limits() fsm.Limits
-		Cluster() node.Cluster
-		ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error)
-	}
-	// Rules and Freshness come from the node behind Node, if that is a wrapper.
-	Rules     interface{ Access() *access.Rules }
-	Freshness interface {
-		CaughtUp() bool
-		CheckAccessCurrent() error
-	}
+	Node Node
 	Link Link
 
 	// Credentials checks passwords and tokens. [New] sets its Used hook. If it is nil, clients
@@ -90,7 +100,7 @@ func New(c Config) *Service {
 // Close stops the background tasks.
 func (s *Service) Close() { s.background.close() }
 
-func (s *Service) rules() *access.Rules { return s.cfg.Rules.Access() }
+func (s *Service) rules() *access.Rules { return s.cfg.Node.Access() }
 
 var (
 	// ErrUnauthenticated means that authentication is required and the caller presented no

@@ -22,7 +22,7 @@ import (
 // fixture is the follower n2 of a cluster whose only user is root. It allows one request at a time.
 type fixture struct {
 	*fsm.State
-	Link
+	unused
 	s     *Service
 	index uint64
 
@@ -32,10 +32,18 @@ type fixture struct {
 	bearer string // root's
 }
 
+// unused supplies the methods that no test calls.
+type unused struct{ deeper }
+
+type deeper struct {
+	Node
+	Link
+}
+
 func newFixture(t testing.TB, enforced, refer bool) *fixture {
 	f := &fixture{State: fsm.New()}
 	f.s = New(Config{
-		Node: f, Rules: f, Freshness: f, Link: f, Refer: refer, Now: time.Now,
+		Node: f, Link: f, Refer: refer, Now: time.Now,
 		Credentials: credentials.NewChecker(credentials.Config{Rules: f.Access}),
 	})
 	t.Cleanup(f.s.Close)
@@ -61,6 +69,9 @@ func (f *fixture) apply(t testing.TB, c *commandpb.Command) (id uint64) {
 func (*fixture) ID() string                { return "n2" }
 func (*fixture) Leader() (node.Peer, bool) { return node.Peer{ID: "n1"}, true }
 func (*fixture) Cluster() node.Cluster     { return node.Cluster{} }
+func (*fixture) Halted() error             { return nil }
+func (*fixture) CheckStalled() error       { return nil }
+func (*fixture) CheckLeader() error        { return nil }
 func (*fixture) CaughtUp() bool            { return true }
 func (*fixture) CheckAccessCurrent() error { return nil }
 

@@ -100,7 +100,7 @@ func (c *Caller) BatchUser(onBehalfOf []byte) (id uint64, named, ok bool) {
 // whether they count. If ok is false, the operation must be served as a request.
 func (c *Caller) BatchSender(onBehalfOf, checked []byte) (id uint64, credential access.Credential, named, ok bool) {
 	switch {
-	case !c.s.cfg.Freshness.CaughtUp(): // see AwaitRules
+	case !c.s.cfg.Node.CaughtUp(): // see AwaitRules
 		return 0, credential, false, false
 	case !c.s.rules().Enforced():
 		return 0, credential, false, true

@@ -98,12 +98,8 @@ func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 
 // discarded reports whether the history has lost the changes of a revision.
 func discarded(f Feed, revision uint64) bool {
-	if f, ok := f.(interface{ Compacted() (uint64, uint32) }); ok {
-		oldest, _ := f.Compacted()
-		return revision <= oldest
-	}
-	_, _, err := f.Events(fsm.Range{}, fsm.Position{Revision: revision - 1}, 1)
-	return err != nil
+	oldest, _ := f.Compacted()
+	return revision <= oldest
 }
 
 func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {

@@ -24,7 +24,7 @@ func join(t *testing.T, h *Hub, keys fsm.Range) *Watch {
 // Each change is encoded once per API, however many watches read it.
 func TestChunksAreShared(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	encoded := 0
 	lines := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) {
 		encoded++
@@ -58,7 +58,7 @@ func TestChunksAreShared(t *testing.T) {
 // Kubernetes has one watch for each range.
 func TestChunksOfOneWatchAreNotKept(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	lines := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return fmt.Appendln(b, e.Key), nil })
 	n.Put(t, "a", "b")
 	for _, key := range []string{"a", "b"} {
@@ -76,7 +76,7 @@ func TestChunksOfOneWatchAreNotKept(t *testing.T) {
 // Chunks respect their size limit, and the next one continues with the next event.
 func TestChunksFollowEachOther(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	var want []string
 	for i := range 2 * chunkEvents {
 		want = append(want, fmt.Sprintf("%04d", i))
@@ -103,7 +103,7 @@ func TestChunksFollowEachOther(t *testing.T) {
 
 func TestEventThatCannotBeEncoded(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	unfit := errors.New("unfit")
 	chunks := h.NewChunks(func(b []byte, _ fsm.Event) ([]byte, error) { return b, unfit })
 	n.Put(t, "a")
@@ -118,7 +118,7 @@ func TestEventThatCannotBeEncoded(t *testing.T) {
 // with it.
 func TestChunksOfWholeRevisions(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	var many []string
 	for i := range chunkEvents + 10 {
 		many = append(many, fmt.Sprintf("%04d", i))
@@ -145,36 +145,21 @@ func TestChunksOfWholeRevisions(t *testing.T) {
 	}
 }
 
-// compactedFeed is a feed that tells its oldest revision.
-type compactedFeed struct {
-	Feed
-	state *fsm.State
-}
-
-func (f compactedFeed) Compacted() (oldest uint64, lossless uint32) { return f.state.Compacted() }
-
 // A purge relies on the history being the only source of old values.
 func TestCacheDoesNotOutliveHistory(t *testing.T) {
-	for _, tells := range []bool{true, false} {
-		n, state := feedtest.New(), fsm.New()
-		n.Replace(state)
-		var f Feed = struct{ Feed }{n}
-		if tells {
-			f = compactedFeed{n, state}
-		}
-		h := NewHub(f, 10)
-		values := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value...), nil })
-		n.Put(t, "secret")
-		n.Put(t, "secret")
-		first, second := join(t, h, fsm.Range{}), join(t, h, fsm.Range{})
-		if c := values.Read(first, first.At()); c.Err != nil || c != values.Read(second, second.At()) {
-			t.Errorf("Compacted %t: the chunk is not shared, or has the error %v", tells, c.Err)
-		}
-		n.Apply(t, command.Compact(1))
-		if c := values.Read(second, second.At()); len(c.Text) > 0 || !errors.As(c.Err, new(*fsm.CompactedError)) {
-			t.Errorf("Compacted %t: got %q and error %v, want a CompactedError", tells, c.Text, c.Err)
-		}
-		first.Leave()
-		second.Leave()
+	n := feedtest.New()
+	h := NewHub(n, Limits{Watches: 10})
+	values := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value...), nil })
+	n.Put(t, "secret")
+	n.Put(t, "secret")
+	first, second := join(t, h, fsm.Range{}), join(t, h, fsm.Range{})
+	if c := values.Read(first, first.At()); c.Err != nil || c != values.Read(second, second.At()) {
+		t.Errorf("the chunk is not shared, or has the error %v", c.Err)
 	}
+	n.Apply(t, command.Compact(1))
+	if c := values.Read(second, second.At()); len(c.Text) > 0 || !errors.As(c.Err, new(*fsm.CompactedError)) {
+		t.Errorf("got %q and error %v, want a CompactedError", c.Text, c.Err)
+	}
+	first.Leave()
+	second.Leave()
 }

@@ -62,7 +62,7 @@ func (r *groupReader) leave() {
 func TestGroupsAmongWriters(t *testing.T) {
 	t.Parallel()
 	n := feedtest.New()
-	h := NewHub(n, 1000)
+	h := NewHub(n, Limits{Watches: 1000})
 	const writes = 500
 	ranges := []fsm.Range{{}, fsm.Prefix("a"), fsm.Single("b1"), fsm.Single("a3"), {From: "a5", To: "b5"}, fsm.Single("never")}
 	var watching sync.WaitGroup
@@ -113,7 +113,7 @@ func TestGroupsAmongWriters(t *testing.T) {
 // revision.
 func TestCatchUp(t *testing.T) {
 	n := feedtest.New()
-	h := NewHub(n, 10)
+	h := NewHub(n, Limits{Watches: 10})
 	r := newGroupReader(t, h, 10, fsm.Single("a"), fsm.Single("b"))
 	defer r.leave()
 	if due, at := r.CatchUp(); len(due) != 0 || at != 0 {
@@ -144,7 +144,7 @@ func TestCatchUp(t *testing.T) {
 func TestStuckGroupHoldsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := feedtest.New()
-		h := NewHub(n, 10)
+		h := NewHub(n, Limits{Watches: 10})
 		stuck, waiting, busy := newGroupReader(t, h, 10, fsm.Single("k")), newGroupReader(t, h, 10, fsm.Single("k")), newGroupReader(t, h, 10, fsm.Single("k"))
 		defer stuck.leave()
 		defer waiting.leave()
@@ -216,7 +216,7 @@ func TestDeliveriesDoNotStarveWrites(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const watches, writes = 1000, 2000
 				n, sum, stuck := feedtest.New(), &load{}, &load{}
-				h := NewHub(n, 2*watches)
+				h := NewHub(n, Limits{Watches: 2 * watches})
 				ctx, cancel := context.WithCancel(t.Context())
 				var watching sync.WaitGroup
 				for i := range watches + slow {

@@ -3,7 +3,6 @@ package watch
 import (
 	"errors"
 	"io"
-	"iter"
 	"sync"
 	"time"
 
@@ -17,14 +16,15 @@ var ErrClosed = errors.New("the node is shutting down")
 // On a busy machine the node itself uses up some of it.
 const shutdownGrace = 3 * time.Second
 
-// Feed is what watches need from a node. It may also have the Scan and Compacted methods of
-// [fsm.State]. Without them, watches deliver the same events, but cost more.
+// Feed is what watches need from a node.
 type Feed interface {
 	// News returns a channel that is closed at the next state change.
 	News() <-chan struct{}
 	// Revision returns the revision of the latest change.
 	Revision() uint64
 	Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, fsm.Position, error)
+	Scan(after uint64) (scan *fsm.Scan, from uint64)
+	Compacted() (oldest uint64, lossless uint32)
 }
 
 // Hub manages the watches of a node. One goroutine scans all changes, so that a watch whose range
@@ -38,7 +38,7 @@ type Hub struct {
 	budget budget
 	active []*Watch // all but those that wait for a quiet period to end
 	topics *topic   // the root
-	scan   scan
+	scan   *fsm.Scan
 	seen   uint64 // revision up to which changes were scanned
 	turns  *turns
 	left   chan struct{} // closed when the last watch has ended
@@ -49,12 +49,8 @@ type Hub struct {
 	chunks []*Chunks
 }
 
-// NewHub returns a hub that limits concurrent watches to most. Close it to end them; without watches
-// it holds nothing but memory.
-func NewHub(f Feed, most int) *Hub { return NewLimitedHub(f, Limits{Watches: most}) }
-
-// NewLimitedHub is like [NewHub], and can also limit the memory of the watches.
-func NewLimitedHub(f Feed, l Limits) *Hub {
+// NewHub returns a hub. Close it to end the watches; without watches it holds nothing but memory.
+func NewHub(f Feed, l Limits) *Hub {
 	return &Hub{feed: f, budget: newBudget(l), conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
 }
 
@@ -145,7 +141,7 @@ func (h *Hub) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 
 // begin starts the hub's goroutines, which run until the last watch has left.
 func (h *Hub) begin(newest uint64) {
-	h.scan, h.seen = beginScan(h.feed, newest)
+	h.scan, h.seen = h.feed.Scan(newest)
 	h.turns, h.left = newTurns(), make(chan struct{})
 	go h.scanLoop(h.left)
 	go h.deliver(h.turns, h.left)
@@ -180,52 +176,6 @@ func (w *Watch) Own(conn io.Closer) {
 	w.hub.conns[w] = conn
 }
 
-// scan reports which keys change, like [fsm.Scan].
-type scan interface {
-	Changes() (changed iter.Seq[fsm.Changed], revision uint64)
-	NearCompaction(revision uint64) bool
-	End()
-}
-
-var _ scan = (*fsm.Scan)(nil)
-
-// beginScan starts a scan after the given revision, or after a later one if that is unavailable.
-func beginScan(f Feed, after uint64) (s scan, from uint64) {
-	if f, ok := f.(interface {
-		Scan(after uint64) (*fsm.Scan, uint64)
-	}); ok {
-		return f.Scan(after)
-	}
-	if _, _, err := f.Events(fsm.Range{}, fsm.Position{Revision: after}, 1); err != nil {
-		after = f.Revision()
-	}
-	return &eventScan{f, fsm.Position{Revision: after}}, after
-}
-
-// eventScan is the fallback for a [Feed] without a Scan method. If the history is compacted before
-// it was scanned, it stops advancing, and scanAll replaces it.
-type eventScan struct {
-	feed Feed
-	at   fsm.Position
-}
-
-func (s *eventScan) Changes() (changed iter.Seq[fsm.Changed], revision uint64) {
-	events, next, err := s.feed.Events(fsm.Range{}, s.at, 1<<30)
-	if err == nil {
-		s.at = next
-	}
-	return func(yield func(fsm.Changed) bool) {
-		for _, e := range events {
-			if !yield(fsm.Changed{Key: e.Key, Revision: e.ModRevision}) {
-				return
-			}
-		}
-	}, s.at.Revision
-}
-
-func (s *eventScan) NearCompaction(uint64) bool { return false }
-func (s *eventScan) End()                       {}
-
 // scanLoop ends the quiet periods of the ranges that change, until the last watch has left.
 func (h *Hub) scanLoop(left <-chan struct{}) {
 	for {
@@ -258,7 +208,7 @@ func (h *Hub) scanAll() {
 	}
 	// The scanned state was replaced by a snapshot from the leader.
 	h.scan.End()
-	scan, from := beginScan(h.feed, h.seen)
+	scan, from := h.feed.Scan(h.seen)
 	if from != h.seen {
 		h.topics.each(func(t *topic) { h.endQuietPeriod(t, h.seen+1) }) // any range may have changed
 	}

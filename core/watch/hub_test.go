@@ -33,14 +33,8 @@ func (c *collector) Quiet(uint64) (bool, error) { return true, nil }
 // range, in order and once.
 func TestWatchesAmongWriters(t *testing.T) {
 	t.Parallel()
-	t.Run("with Scan", func(t *testing.T) { watchAmongWriters(t, func(f Feed) Feed { return f }) })
-	t.Run("without Scan", func(t *testing.T) { watchAmongWriters(t, func(f Feed) Feed { return struct{ Feed }{f} }) })
-}
-
-func watchAmongWriters(t *testing.T, wrap func(Feed) Feed) {
-	t.Helper()
 	n := feedtest.New()
-	h := NewHub(wrap(n), 1000)
+	h := NewHub(n, Limits{Watches: 1000})
 	const writes = 500
 	ranges := []fsm.Range{{}, fsm.Prefix("a"), fsm.Single("b1"), fsm.Single("a3"), {From: "a5", To: "b5"}, fsm.Single("never")}
 	var watching sync.WaitGroup
@@ -83,7 +77,7 @@ func watchAmongWriters(t *testing.T, wrap func(Feed) Feed) {
 func TestStateRolledBack(t *testing.T) {
 	n := feedtest.New()
 	n.Put(t, "a")
-	h := NewHub(n, 2)
+	h := NewHub(n, Limits{Watches: 2})
 	first, err := h.Join(fsm.Range{}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func fill(group func() *Group, keys fsm.Range) (all []*Watch, err error) {
 }
 
 func TestOneClientLeavesWatchesForOthers(t *testing.T) {
-	h := NewHub(feedtest.New(), 1000)
+	h := NewHub(feedtest.New(), Limits{Watches: 1000})
 	for range 2 { // leaving frees everything
 		var all []*Watch
 		for _, tt := range []struct {
@@ -57,7 +57,7 @@ func TestOneClientLeavesWatchesForOthers(t *testing.T) {
 
 func TestMemoryBoundsWatches(t *testing.T) {
 	const memory = 1 << 20
-	h := NewLimitedHub(feedtest.New(), Limits{Watches: 1 << 30, Bytes: memory})
+	h := NewHub(feedtest.New(), Limits{Watches: 1 << 30, Bytes: memory})
 	shared, owned := h.NewGroup(), h.NewGroupFor(Owner{})
 	for _, tt := range []struct {
 		name     string

@@ -49,7 +49,7 @@ func followDuring(t *testing.T, h *Hub, after uint64, change func()) (*firstChan
 func TestProgressDoesNotPassUndeliveredChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := feedtest.New()
-		h := NewHub(n, 2)
+		h := NewHub(n, Limits{Watches: 2})
 		defer newGroupReader(t, h, 1, fsm.Single("slow")).leave()
 		d, err := followDuring(t, h, 0, func() {
 			n.Put(t, "slow") // its watch does not read, so others wait for turnTimeout
@@ -66,7 +66,7 @@ func TestProgressDoesNotPassUndeliveredChange(t *testing.T) {
 func TestWatchAheadOfNodeDoesNotGoBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := feedtest.New()
-		d, err := followDuring(t, NewHub(n, 1), 2, func() {
+		d, err := followDuring(t, NewHub(n, Limits{Watches: 1}), 2, func() {
 			for range 3 {
 				time.Sleep(10 * time.Millisecond)
 				n.Put(t, "k")

@@ -3,8 +3,6 @@ package etcdapi
 import (
 	"context"
 	"errors"
-	"iter"
-	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -113,7 +111,7 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	leases, count := s.allLeases(), 0
+	leases, count := s.node.AllLeases(), 0
 	for l := range leases {
 		if l.IsListedFor(u, s.node.Lease) {
 			count++
@@ -135,10 +133,3 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 const listedLeaseMemory = 192
 
 var errNoMemory = status.Error(codes.Unavailable, "the node has reached its memory limit for requests in flight; try again soon")
-
-func (s *Server) allLeases() iter.Seq[node.Lease] {
-	if s.source != nil {
-		return s.source.AllLeases()
-	}
-	return slices.Values(s.node.Leases())
-}

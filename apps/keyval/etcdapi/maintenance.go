@@ -48,15 +48,15 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRes
 // replayedStatus returns the node's status, but not that of an older state than it had before it
 // restarted. Scripts compact to its revision, and operators look for the member with the newest data.
 func (s *Server) replayedStatus(ctx context.Context) (node.Status, error) {
-	if s.source == nil || s.source.Replayed() {
+	if s.node.Replayed() {
 		return s.node.Status(), nil
 	}
-	return s.source.StoredStatus(ctx)
+	return s.node.StoredStatus(ctx)
 }
 
 // requireReplayed makes a call wait until a restarted node has applied its log.
 func (s *Server) requireReplayed() error {
-	if s.source != nil && !s.source.Replayed() {
+	if !s.node.Replayed() {
 		return node.ErrNotCaughtUp
 	}
 	return nil

@@ -11,8 +11,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -22,10 +20,7 @@ import (
 
 // member returns this node's id.
 func (s *Server) member() uint64 {
-	if s.source == nil {
-		return s.MemberID(s.node.ID())
-	}
-	return s.source.EtcdID()
+	return s.node.EtcdID()
 }
 
 // MemberID returns the id that etcd's API gives the named member.
@@ -76,10 +71,7 @@ func (s *Server) members(ctx context.Context) (all []*pb.Member) {
 // withSchemeInUse corrects client URLs in a cluster that keyval secure has switched to TLS, whose
 // members keep their flags.
 func (s *Server) withSchemeInUse(urls string) string {
-	if s.source == nil {
-		return urls
-	}
-	if e := s.source.Encryption(); e.Authority != "" && e.Step == commandpb.Encryption_ENCRYPTION_REQUIRED {
+	if e := s.node.Encryption(); e.Authority != "" && e.Step == commandpb.Encryption_ENCRYPTION_REQUIRED {
 		return strings.ReplaceAll(urls, "http://", "https://")
 	}
 	return urls
@@ -140,7 +132,7 @@ func (s *Server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Mem
 		return nil, err
 	}
 	defer done()
-	id, err := s.source.AnnounceMember(ctx, node.Announcement{PeerURLs: urls, Learner: r.IsLearner})
+	id, err := s.node.AnnounceMember(ctx, node.Announcement{PeerURLs: urls, Learner: r.IsLearner})
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +146,7 @@ func (s *Server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := s.source.SetPeerURLs(ctx, r.ID, urls); err != nil {
+	if err := s.node.SetPeerURLs(ctx, r.ID, urls); err != nil {
 		return nil, err
 	}
 	return &pb.MemberUpdateResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
@@ -174,9 +166,6 @@ func (s *Server) checkURLChange(ctx context.Context, given []string) (urls []str
 	}
 	if len(urls) == 0 || len(strings.Join(urls, ",")) > node.MaxURLs {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
-	}
-	if s.source == nil {
-		return nil, status.Error(codes.Unimplemented, "this program's node cannot store members' URLs")
 	}
 	err = s.requireLeadership()
 	tooOld := func() bool { return s.node.Status().MinVersion < announcingVersion }
@@ -202,21 +191,10 @@ func (s *Server) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*
 	if err := s.requireLeadership(); err != nil { // the leader knows all members
 		return nil, err
 	}
-	if err := s.remove(ctx, r.ID); err != nil {
+	if err := s.node.RemoveByEtcdID(ctx, r.ID); err != nil {
 		return nil, err
 	}
 	return &pb.MemberRemoveResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
-}
-
-func (s *Server) remove(ctx context.Context, id uint64) error {
-	if s.source != nil {
-		return s.source.RemoveByEtcdID(ctx, id)
-	}
-	m, err := s.memberOf(id)
-	if err != nil {
-		return err
-	}
-	return s.node.Remove(ctx, m.ID, false)
 }
 
 // MemberPromote implements pb.ClusterServer.

@@ -27,8 +27,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
-	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
@@ -41,34 +39,23 @@ const Version = "3.7.4"
 // storageVersion is the storage version that this etcd release reports.
 const storageVersion = "3.7.0"
 
-// Node is the part of a node that the API needs.
+// Node is what the API needs from a [*node.Node], which documents the methods.
 type Node interface {
-	ID() string
-	Term() uint64
-	Revision() uint64
-	Oldest() uint64
-	Compacted() (oldest uint64, lossless uint32)
-	Leader() (node.Peer, bool)
+	httpapi.Node
 
-	Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error)
-	Look(c *commandpb.Command) fsm.Result
-
-	Get(key []byte) node.Read
-	GetAt(key []byte, revision uint64) (node.Read, error)
-	List(q fsm.Query) (fsm.Page, error)
-	Count(r fsm.Range, revision uint64) (keys, at uint64, err error)
-	Leases() []node.Lease
-	Lease(id uint64) (l node.Lease, keys []string, err error)
 	FindLease(id uint64) (l node.Lease, found bool)
+	HasDefault(setting string) bool
+	CompactedAsEtcd(revision uint64) bool
+	View() *fsm.View
 
-	Remove(ctx context.Context, id string, force bool) error
-	SetVoting(ctx context.Context, id string, votes bool) error
-	MoveLeadership(ctx context.Context, id string) (leader string, err error)
+	Replayed() bool
+	StoredStatus(ctx context.Context) (node.Status, error)
+	StoredView(ctx context.Context) (*fsm.View, error)
 
-	Limits() fsm.Limits
-	Status() node.Status
-	Cluster() node.Cluster
-	Access() *access.Rules
+	EtcdID() uint64
+	AnnounceMember(ctx context.Context, a node.Announcement) (uint64, error)
+	SetPeerURLs(ctx context.Context, id uint64, urls []string) error
+	RemoveByEtcdID(ctx context.Context, id uint64) error
 }
 
 // Config configures a [Server].
@@ -108,8 +95,7 @@ type Config struct {
 type Server struct {
 	Config
 	node    Node
-	source  *node.Node // the node behind any wrapper; nil if there is none
-	cluster uint64     // the numeric id, as etcd uses it
+	cluster uint64 // the numeric id, as etcd uses it
 	methods map[string]*method
 	meters  map[string]*methodMeter
 	json    map[string]*jsonCall // by path
@@ -181,7 +167,7 @@ func New(c Config) *Server {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID)}
-	s.source, s.saving = c.Node.Status().Source(), make(chan struct{}, maxSnapshots)
+	s.saving = make(chan struct{}, maxSnapshots)
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
 	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
 	s.newGRPCServers()

@@ -55,9 +55,6 @@ func (s *Server) admitSnapshot(ctx context.Context, method string) error {
 
 // Snapshot implements pb.MaintenanceServer.
 func (s *Server) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
-	if s.source == nil {
-		return status.Error(codes.Unimplemented, "this node does not support snapshots")
-	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	var writing sync.WaitGroup
 	defer writing.Wait()
@@ -144,7 +141,7 @@ func (s *Server) viewToSave(ctx context.Context) (view *fsm.View, current bool, 
 			}
 		case time.Since(began) < quorumWait:
 			err = node.ErrNoLeader
-		case s.source.CaughtUp():
+		case s.node.CaughtUp():
 			view, err = s.authorizedView(ctx)
 		default:
 			view, err = s.storedView(ctx)
@@ -173,9 +170,9 @@ func (s *Server) currentView(ctx context.Context) (*fsm.View, error) {
 
 // authorizedView returns the node's state if the caller may save it, by rules that are at least as new.
 func (s *Server) authorizedView(ctx context.Context) (*fsm.View, error) {
-	view := s.source.View()
+	view := s.node.View()
 	err := callerIn(ctx).Check(access.NeedsBackup.Check)
-	if errors.Is(s.source.CheckAccessCurrent(), node.ErrTooStale) {
+	if errors.Is(s.node.CheckAccessCurrent(), node.ErrTooStale) {
 		err = errRulesOutdated
 	}
 	if err != nil {
@@ -188,7 +185,7 @@ func (s *Server) authorizedView(ctx context.Context) (*fsm.View, error) {
 // storedView returns the state after the log of a restarted node. The node does not know when it last
 // had a leader, so no permissions are recent enough.
 func (s *Server) storedView(ctx context.Context) (*fsm.View, error) {
-	view, err := s.source.StoredView(ctx)
+	view, err := s.node.StoredView(ctx)
 	if err == nil && (view.Access.Enforced() || s.node.Access().Enforced()) {
 		view.Release()
 		return nil, errRulesOutdated

@@ -92,17 +92,11 @@ func (s *Server) versionBefore(e *fsm.Event) *mvccpb.KeyValue {
 	return keyValue(&was)
 }
 
-// compactions is an optional interface of [Node], added in a later release.
-type compactions interface {
-	CompactedAsEtcd(revision uint64) bool
-}
-
 // hasPrevious reports whether the events of a revision include the previous versions. The node has
 // them for every event. etcd lacks them at the revision that a client has compacted to, and
 // Kubernetes' tests rely on that. Anywhere else, an event without them stalls Kubernetes' watch.
 func (s *Server) hasPrevious(revision uint64) bool {
-	n, tells := s.node.(compactions)
-	return !tells || !n.CompactedAsEtcd(revision-1)
+	return !s.node.CompactedAsEtcd(revision - 1)
 }
 
 // deliver sends the next changes to the watch that has waited longest.

@@ -161,12 +161,6 @@ const maxValue = 32 << 20
 // response is fragmented for clients that ask for that.
 func (s *Server) maxMessage() int { return max(maxRequest, s.node.Limits().Value) + maxOverhead }
 
-// defaults is an optional interface of [Node]. Without it, each value above the limit costs a log
-// entry; the state machine still keeps a limit that an administrator has set.
-type defaults interface {
-	HasDefault(setting string) bool
-}
-
 // allowLarger raises the cluster's value size limit to etcd's if c needs that and the limit
 // was never set. It changes the setting rather than the default, because replicas of earlier
 // releases would not share a new default. It reports whether the values of c fit now.
@@ -176,7 +170,7 @@ func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
 	if n <= initialValue || n > maxRequest {
 		return false
 	}
-	if d, tells := s.node.(defaults); s.node.Limits().Value != initialValue || tells && !d.HasDefault(setting) {
+	if s.node.Limits().Value != initialValue || !s.node.HasDefault(setting) {
 		return n <= s.node.Limits().Value // another request may have raised it
 	}
 	// The state machine decides, because an administrator's change may be in flight.

@@ -36,7 +36,7 @@ type Node interface {
 // can then try another node, and one whose deadline passes still knows that nothing was changed.
 // It is safe for concurrent use.
 type Retrier struct {
-	Node     Node        // nil means that nothing is repeated
+	Node     Node
 	Electing func() bool // reports whether a majority is electing a leader
 
 	failing atomic.Pointer[time.Time] // since when; nil if the last request reached a leader
@@ -45,10 +45,6 @@ type Retrier struct {
 // Do calls try, and calls it again while it asks for that and a leader may soon serve it. It returns the
 // last error, also if ctx ends.
 func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) error {
-	if r.Node == nil {
-		_, err := try()
-		return err
-	}
 	began, wait := time.Now(), maxWait
 	var failed time.Time // first
 	for {

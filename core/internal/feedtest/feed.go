@@ -79,3 +79,6 @@ func (f *Feed) SetHistoryRevisions(t testing.TB, revisions uint64) {
 	t.Helper()
 	f.Apply(t, command.Configure(&commandpb.Settings{HistoryRevisions: &revisions}))
 }
+
+// Compacted implements watch.Feed.
+func (f *Feed) Compacted() (oldest uint64, lossless uint32) { return f.State().Compacted() }

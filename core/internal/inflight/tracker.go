@@ -74,7 +74,10 @@ func New(cfg Config, n Node) *Tracker {
 	}
 }
 
-// A Holder lets [Of] find the tracker of the node that embeds it, without an exported method.
+// An Owner is a node that has a tracker. Its method is unexported, so that the node's users do not see it.
+type Owner interface{ tracker() *Tracker }
+
+// A Holder makes the type that embeds it an [Owner]. The zero value has no tracker.
 type Holder struct{ t *Tracker }
 
 // Hold returns the holder of t.
@@ -82,13 +85,8 @@ func Hold(t *Tracker) Holder { return Holder{t} }
 
 func (h Holder) tracker() *Tracker { return h.t }
 
-// Of returns the tracker of a node, or nil if it has none or a wrapper hides it.
-func Of(node any) *Tracker {
-	if h, ok := node.(interface{ tracker() *Tracker }); ok {
-		return h.tracker()
-	}
-	return nil
-}
+// Of returns the tracker of a node.
+func Of(node Owner) *Tracker { return node.tracker() }
 
 // Outcome is what became of an attempt.
 type Outcome int
