@@ -115,7 +115,7 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	r := &changeReader{ChangeQuery: q, state: s, log: s.history.from(s.history.floor), clock: s.clock.view(), journal: s.journal.view()}
-	if q.single() {
+	if q.IsSingle() {
 		r.current, _ = s.newest(bytesOf(q.From))
 	}
 	if q.HideCompacted {

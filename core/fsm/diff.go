@@ -55,7 +55,7 @@ func (s *State) diff(q DiffQuery, lock sync.Locker) (DiffPage, error) {
 	}
 	c := comparison{
 		state: s, lock: lock, Range: q.Range, then: Span{q.Then, max(q.Then, q.Last)}, now: page.Now,
-		pastOnly: q.Past, paged: !q.single(),
+		pastOnly: q.Past, paged: !q.IsSingle(),
 	}
 	err := c.each(func(p pair) bool {
 		switch {

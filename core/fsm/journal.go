@@ -238,7 +238,7 @@ func groupOf(key string) uint64 { return xxhash.Sum64String(directory(key)) % ke
 
 // groupsOf returns the part of lost that covers a range.
 func (j *journal) groupsOf(r Range) []uint64 {
-	if dir := directory(r.From); r.single() || dir != "" && r.To != "" && r.To <= Prefix(dir).To {
+	if dir := directory(r.From); r.IsSingle() || dir != "" && r.To != "" && r.To <= Prefix(dir).To {
 		g := groupOf(r.From)
 		return j.lost[g : g+1]
 	}

@@ -61,7 +61,7 @@ func TestOnlySmallRangesAreReadByKey(t *testing.T) {
 
 func TestRangeOfSingleKey(t *testing.T) {
 	for to, want := range map[string]bool{"a\x00": true, "a\x01": false, "b\x00": false, "a\x00\x00": false, "": false} {
-		if got := (Range{"a", to}).single(); got != want {
+		if got := (Range{"a", to}).IsSingle(); got != want {
 			t.Errorf("from a to %q: got %t, want %t", to, got, want)
 		}
 	}

@@ -41,7 +41,7 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 // older revision it examines the keys or the changes since, whichever is cheaper.
 func (s *State) countIn(q *pb.Scan) (keys int) {
 	r, revision := Range{string(q.GetFrom()), string(q.GetTo())}, q.GetRevision()
-	if r.single() {
+	if r.IsSingle() {
 		_, live := s.recordAt(q.GetFrom(), revision)
 		return int(number(live))
 	}
@@ -58,7 +58,7 @@ func (s *State) countIn(q *pb.Scan) (keys int) {
 func (s *State) recordsIn(q *pb.Scan) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		r := Range{string(q.GetFrom()), string(q.GetTo())}
-		if r.single() {
+		if r.IsSingle() {
 			if rec, live := s.recordAt(q.GetFrom(), q.GetRevision()); live {
 				yield(rec)
 			}

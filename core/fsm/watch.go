@@ -217,7 +217,7 @@ func (h *history) within(p Position, end uint64) (n uint64, skip int) {
 // unchanged reports whether r is a single live key that was last written before p. A restore brings
 // back old revisions, so they prove nothing across one.
 func (s *State) unchanged(r Range, p Position) bool {
-	if !r.single() || s.clock.restoredAfter(p.Revision) {
+	if !r.IsSingle() || s.clock.restoredAfter(p.Revision) {
 		return false
 	}
 	at, known := s.find(bytesOf(r.From))

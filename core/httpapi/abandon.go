@@ -2,21 +2,16 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/http"
 	"syscall"
 	"time"
-
-	"github.com/forkbikash/keyval/core/node"
 )
 
 // A client that times out closes its connection, and may then write a newer value. If the node sent the
 // abandoned write to the next leader, it could replace that value. So once a connection has reached EOF,
 // the node starts no attempt that follows a missing or lost leader. That includes a client that has only
 // half-closed, because the two cannot be told apart in time.
-
-var errAbandoned = fmt.Errorf("%w: a write is not sent to the next one once its client has closed or half-closed the connection", node.ErrNoLeader)
 
 // backlogTime is how long after a change of the leader a node may still read requests that arrived before it.
 // They wait in the sockets while the node is paused.

@@ -12,7 +12,6 @@ import (
 
 // PeerPort carries requests between nodes through the port of Raft, which clients do not use.
 type PeerPort interface {
-	leaderlink.PeerPort
 	service.PeerPort
 
 	// Node is like [Options.PeerNode], for a request that came through that port. It reports false
@@ -68,7 +67,7 @@ func (p *proof) CertificateUser() string {
 func (p *proof) Credentials() service.Credentials {
 	c := service.Credentials{Forwarded: forwarded(p.r), OnBehalfOf: p.r.Header.Get(api.HeaderUser), Authorization: p.r.Header.Get("Authorization")}
 	if c.OnBehalfOf != "" {
-		c.Checked = p.r.Header.Get(headerCredential)
+		c.Checked = p.r.Header.Get(leaderlink.HeaderCredential)
 	}
 	if c.Authorization == "" {
 		_, c.Token = loginCookie(p.r)

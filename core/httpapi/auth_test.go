@@ -133,7 +133,7 @@ func TestPasswordGuessesAreThrottled(t *testing.T) {
 		}
 		watch := httptest.NewRequest(http.MethodGet, "/watch", nil)
 		watch.SetBasicAuth("anna", "right")
-		open := h.CallerOf(watch)
+		open := callerOf(h, watch)
 		if _, err := open.User(t.Context()); err != nil || try("right").Code != http.StatusOK {
 			t.Fatalf("the correct password is refused: %v", err)
 		}

@@ -23,25 +23,18 @@ func echoCalls(ctx context.Context, from *Caller, name string, request []byte) (
 	return []byte(u.Name() + " " + string(request)), name == "fail"
 }
 
-// withCalls starts a leader that serves echoCalls, and edits its requests. The function that it returns
+// withCalls starts a leader that serves echoCalls. The function that it returns
 // makes a call at a follower, with the given header lines.
-func withCalls(t *testing.T, s *secured, o Options, edits ...func(*http.Request)) func(headers, name, request string) (string, bool, error) {
+func withCalls(t *testing.T, s *secured, o Options) func(headers, name, request string) (string, bool, error) {
 	o.Call = echoCalls
-	s.atLeader = serveBehind(t, New(s.stateNode, o), Listener, func(h http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			for _, edit := range edits {
-				edit(r)
-			}
-			h.ServeHTTP(w, r)
-		})
-	})
+	s.atLeader = serve(t, s.stateNode, o)
 	leader := at("n1", s.atLeader)
 	s.follower.follow(leader)
 	follower := New(followingNode{s.follower}, s.options(s.follower))
 	t.Cleanup(follower.Close)
 	return func(headers, name, request string) (string, bool, error) {
-		reply, refused, err := follower.CallerOf(&http.Request{Header: headerOf(headers)}).AtLeader(t.Context(), *leader, name, []byte(request))
-		return string(reply), refused, err
+		reply, err := callerOf(follower, &http.Request{Header: headerOf(headers)}).ForwardCall(t.Context(), *leader, name, []byte(request), nil)
+		return string(reply.Body), reply.Refused, err
 	}
 }
 
@@ -52,7 +45,7 @@ func TestForwardedCall(t *testing.T) {
 	var observed atomic.Int32
 	o.MaxBody = 2 << 20
 	o.Observe = func(route string, _ int, _ time.Duration) {
-		if route == pathCall {
+		if route == leaderlink.PathCall {
 			observed.Add(1)
 		}
 	}
@@ -64,7 +57,7 @@ func TestForwardedCall(t *testing.T) {
 		t.Errorf("an anonymous call: got %q, %v, %v, want it refused by the API", reply, refused, err)
 	}
 	_, _, err := forward(s.bearer["anna"], "put", strings.Repeat("1", o.MaxBody+1))
-	if e, is := errors.AsType[*AnswerError](err); !is || e.Status != http.StatusRequestEntityTooLarge {
+	if e, is := errors.AsType[*service.AnswerError](err); !is || e.Status != http.StatusRequestEntityTooLarge {
 		t.Errorf("a large call: got %v, want 413", err)
 	}
 	if got := observed.Load(); got != 3 {
@@ -84,37 +77,20 @@ func TestClientsCannotForwardCalls(t *testing.T) {
 	}
 }
 
-// The error of a forwarded call is no HTTP error, unless the follower or the leader is of an earlier
-// release.
+// The error of a forwarded call is no HTTP error.
 func TestErrorOfForwardedCall(t *testing.T) {
-	for _, tt := range []struct {
-		name  string
-		known bool // both nodes know the header
-		want  int32
-	}{
-		{"current members", true, http.StatusOK},
-		{"an earlier member", false, http.StatusUnprocessableEntity},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			s := newSecuredState(t)
-			o := s.options(s.stateNode)
-			var status atomic.Int32
-			o.Observe = func(route string, got int, _ time.Duration) {
-				if route == pathCall {
-					status.Store(int32(got))
-				}
-			}
-			forward := withCalls(t, s, o, func(r *http.Request) {
-				if !tt.known {
-					r.Header.Del(leaderlink.HeaderCallError)
-				}
-			})
-			if reply, refused, err := forward(s.bearer["anna"], "fail", "1"); reply != "anna 1" || !refused || err != nil {
-				t.Errorf("got %q, %v, %v, want the API's error", reply, refused, err)
-			}
-			if got := status.Load(); got != tt.want {
-				t.Errorf("got the status %d, want %d", got, tt.want)
-			}
-		})
+	s := newSecuredState(t)
+	o := s.options(s.stateNode)
+	var status atomic.Int32
+	o.Observe = func(route string, got int, _ time.Duration) {
+		if route == leaderlink.PathCall {
+			status.Store(int32(got))
+		}
+	}
+	if reply, refused, err := withCalls(t, s, o)(s.bearer["anna"], "fail", "1"); reply != "anna 1" || !refused || err != nil {
+		t.Errorf("got %q, %v, %v, want the API's error", reply, refused, err)
+	}
+	if got := status.Load(); got != http.StatusOK {
+		t.Errorf("got the status %d, want 200", got)
 	}
 }

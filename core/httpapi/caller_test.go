@@ -59,7 +59,7 @@ func TestCallerOutlastsLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runVirtual(t, false, func(t *testing.T, g *virtual) {
-				caller := g.handler.CallerOf(&http.Request{Header: headerOf(g.useToken(t, c.kind))})
+				caller := callerOf(g.handler, &http.Request{Header: headerOf(g.useToken(t, c.kind))})
 				ctx, end := context.WithCancelCause(t.Context())
 				defer caller.AfterRevoked(func(*access.User) error { return nil }, end)()
 				for _, step := range c.steps {
@@ -83,7 +83,7 @@ func TestCallerLogsIn(t *testing.T) {
 	s.setPassword(t, "pw")
 	h := New(s.stateNode, s.options(s.stateNode))
 	defer h.Close()
-	c := h.CallerOf(&http.Request{Header: http.Header{}})
+	c := callerOf(h, &http.Request{Header: http.Header{}})
 	if _, err := c.LogIn(t.Context(), "anna", "wrong"); err == nil {
 		t.Error("a wrong password was accepted")
 	}
@@ -107,15 +107,15 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 	o.PeerNode = nil
 	h := New(s.stateNode, o)
 	defer h.Close()
-	if _, err := h.MayEnforce(); err == nil {
+	if _, err := h.service.MayEnforce(true); err == nil {
 		t.Error("it is allowed although the members are unknown")
 	}
 	s.members = []node.Member{{Peer: node.Peer{ID: "n1"}}}
-	done, err := h.MayEnforce()
+	done, err := h.service.MayEnforce(true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.MayEnforce(); err == nil {
+	if _, err := h.service.MayEnforce(true); err == nil {
 		t.Error("it is allowed twice at once")
 	}
 	joins := make(chan int)
@@ -128,4 +128,9 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 	if len(s.joins) > 0 {
 		t.Errorf("%v joined", s.joins)
 	}
+}
+
+// callerOf returns the sender of r as another API sees it.
+func callerOf(h *Handler, r *http.Request) *Caller {
+	return h.CallerOn(r, r.Header.Get("Authorization"))
 }

@@ -132,7 +132,7 @@ func (h *Handler) getCluster(w *response, r *http.Request, _ string) error {
 	if known && leader.ID != h.node.ID() && leader.HTTPAddr != "" {
 		ctx, cancel := w.withTimeout(r, leaderViewTimeout)
 		defer cancel()
-		result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI()})
+		result, err := w.caller.Forward(ctx, leader, mux.Operation{Method: r.Method, Target: r.URL.RequestURI()})
 		if err == nil && result.Status == http.StatusOK {
 			h.relayResponse(w, leader, result)
 			return nil

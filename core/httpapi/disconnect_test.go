@@ -112,7 +112,7 @@ func TestHalfClosedWatch(t *testing.T) {
 				t.Errorf("the watch ended after %d comments: %v", comments, lines.Err())
 			}
 			_ = conn.Close()
-			waitUntil(t, "the watch has ended", func() bool { return h.watches.Count() == 0 })
+			waitUntil(t, "the watch has ended", func() bool { return h.service.Watches().Count() == 0 })
 		})
 	}
 }

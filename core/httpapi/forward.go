@@ -3,18 +3,16 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/core/service"
 )
 
 // Forward specifies what a follower does with a write.
@@ -77,18 +75,6 @@ func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 	return f
 }
 
-// referEarly is [service.Caller.ReferEarly], except that a client's request waits for an election.
-func (h *Handler) referEarly(w *response, r *http.Request) error {
-	try := func() (again bool, err error) {
-		err = w.caller.ReferEarly(func(leader node.Peer) error { return h.refer(w, r, leader) })
-		return errors.Is(err, node.ErrNoLeader), err
-	}
-	if again, err := try(); !again || forwarded(r) {
-		return err
-	}
-	return h.retrier.Do(r.Context(), try)
-}
-
 func wirePeer(p node.Peer) *api.Node {
 	return &api.Node{ID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr}
 }
@@ -110,23 +96,17 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 			passed[name] = given
 		}
 	}
-	if c.command.GetWrite() != nil || c.command.GetTxn() != nil {
-		ctx = leaderlink.WithGroup(ctx, fsm.GroupOfCommand(c.command))
-	}
-	var attempt *inflight.Attempt
+	o := mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: mux.FieldsOf(passed), Body: c.body}
+	var result *mux.Result
+	var applied *fsm.Result
+	var err error
 	if takesTag(c.command) {
-		attempt = h.writes.Forward(leader.ID)
-		defer attempt.End()
+		result, applied, err = w.caller.ForwardWrite(ctx, leader, o)
+	} else {
+		result, err = w.caller.Forward(ctx, leader, o)
 	}
-	fields := attempt.Prepend(mux.FieldsOf(passed))
-	result, err := h.forward(ctx, &w.caller, leader, &mux.Operation{Method: r.Method, Target: r.URL.RequestURI(), Fields: fields, Body: c.body})
-	if unanswered(err) || err == nil && result.Status == http.StatusGatewayTimeout {
-		switch applied, outcome := attempt.Await(ctx); outcome {
-		case inflight.Applied:
-			return h.sendResult(w, applied, c.reply)
-		case inflight.Lost:
-			return errLostWrite
-		}
+	if applied != nil {
+		return h.sendResult(w, *applied, c.reply)
 	}
 	if err != nil {
 		return err
@@ -161,16 +141,7 @@ type formerLeaderError struct {
 
 func (e *formerLeaderError) Error() string { return e.leader.ID + " is no longer the leader" }
 
-// foundNoLeader reports whether a request had no effect, and a new leader could serve it.
-func foundNoLeader(err error) bool {
-	if err == nil || errors.Is(err, node.ErrUnknownOutcome) {
-		return false
-	}
-	if e, is := errors.AsType[*leaderlink.NotServedError](err); is {
-		return e.Reason != leaderlink.TooLong && e.Reason != leaderlink.NotKeyval
-	}
-	return errors.Is(err, node.ErrNoLeader) || errors.As(err, new(*formerLeaderError))
-}
+func (e *formerLeaderError) Unwrap() error { return node.ErrNoLeader }
 
 // problemCode returns the code of an error response, or "" if it has none.
 func problemCode(result *mux.Result) string {
@@ -179,26 +150,12 @@ func problemCode(result *mux.Result) string {
 	return problem.Code
 }
 
-// forward sends o to the leader on behalf of a caller.
-func (h *Handler) forward(ctx context.Context, from *service.Caller, leader node.Peer, o *mux.Operation) (result *mux.Result, err error) {
-	fields := o.Fields
-	err = from.Relay(ctx, func(onBehalfOf, checked string) (unauthenticated bool, err error) {
-		o.Fields = withSender(fields, onBehalfOf, checked)
-		result, err = h.sendToLeader(ctx, leader, o)
-		if h.forwards.record(err); errors.Is(err, checkedstream.ErrDamaged) {
-			h.logDamage(leader.ID)
-		}
-		return err == nil && result.Status == http.StatusUnauthorized, err
-	})
-	return result, err
-}
-
 // relayResponse sends the leader's response to the client.
 func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Result) {
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
 	for name, values := range result.Fields.Header() {
-		if name != "Set-Cookie" { // an older leader puts a token there unencrypted
+		if name != "Set-Cookie" { // only this node knows whether the client's connection is encrypted
 			header[name] = values
 		}
 	}
@@ -208,4 +165,27 @@ func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Resul
 	}
 	w.WriteHeader(result.Status)
 	_, _ = w.Write(result.Body) // fails only if the client is gone
+}
+
+// takesTag reports whether c, which may be nil, is forwarded with a tag. See [service.Caller.ForwardWrite].
+func takesTag(c *commandpb.Command) bool {
+	return c != nil && c.GetKeepLease() == nil && c.GetRestoreBackup() == nil
+}
+
+// tagOf returns the tag of a request that checkTag has accepted, or the zero tag.
+func tagOf(r *http.Request) inflight.Tag {
+	if given := r.Header[inflight.Header]; len(given) == 1 {
+		if tag, ok := inflight.Parse([]byte(given[0])); ok {
+			return tag
+		}
+	}
+	return inflight.Tag{}
+}
+
+// checkTag refuses a tag that is malformed or comes from a client.
+func checkTag(w *response, r *http.Request) error {
+	if r.Header[inflight.Header] == nil || w.caller.Relayed() && tagOf(r) != (inflight.Tag{}) {
+		return nil
+	}
+	return badRequest(codeUnsupportedHeader, "only nodes may send the header %s: leave it out; nothing was changed", inflight.Header)
 }

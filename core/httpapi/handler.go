@@ -19,8 +19,6 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/failover"
-	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/opstream"
@@ -178,8 +176,6 @@ type Handler struct {
 	start   time.Time
 	service *service.Service
 	leader  *leaderlink.Link
-	retrier failover.Retrier // of the requests that need the leader
-	writes  *inflight.Tracker
 	streams *opstream.Server
 	watches *watch.Hub
 	chunks  *watch.Chunks // as Server-Sent Events
@@ -190,12 +186,10 @@ type Handler struct {
 
 	readDeadline sharedDeadline // of linearizable reads
 
-	forwards forwardCounts
 	restores restoreCache
 
 	streamFailures atomic.Uint64             // see Activity
 	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full
-	damageLogged   atomic.Pointer[time.Time] // see logDamage
 
 	revisions *keptRevisions
 
@@ -210,17 +204,12 @@ func New(n Node, o Options) *Handler {
 		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
 	h.clusterHeader = []string{h.clusterID}
-	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
-	h.leader.UsePeerPort(h.opts.PeerPort)
-	h.writes = inflight.Of(n)
-	h.retrier.Node, h.retrier.Electing = n, h.writes.Electing
 	h.start = h.opts.Now()
 	h.service = h.newService()
-	h.watches = watch.NewHub(n, watch.Limits{Watches: h.opts.MaxWatches, Bytes: h.opts.WatchMemory})
-	h.chunks = h.watches.NewChunks(appendEvent)
+	h.chunks = h.service.Watches().NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
-		Node: batchNode{n, h}, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
+		Node: batchNode{n, h}, ReadBarrier: h.service.Link().ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
 		MaxBody: h.maxBody, Memory: h.memory.free, Congested: n.Congested,
 	})
 	h.revisions = newKeptRevisions(n)
@@ -231,13 +220,13 @@ func New(n Node, o Options) *Handler {
 func (h *Handler) newService() *service.Service {
 	o := &h.opts
 	c := service.Config{
-		Node: h.node, Link: link{h.leader, h},
+		Node: h.node, ClusterID: h.clusterID, Dial: o.Dial, Watches: watch.Limits{Watches: o.MaxWatches, Bytes: o.WatchMemory},
 		Credentials: o.Credentials, PeerPort: o.PeerPort, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
 		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
-		Audit:   o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
+		Logger:  o.Logger, Audit: o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
 	}
 	if o.Trace != nil {
-		c.TraceWait = o.Trace.Wait
+		c.TraceWait, c.TraceForward = o.Trace.Wait, o.Trace.PassOn
 	}
 	s := service.New(c)
 	if o.Call != nil || o.Command != nil {
@@ -256,31 +245,29 @@ func (h *Handler) rules() *access.Rules { return h.node.Access() }
 // refuses new ones. Streams of operations end after serving the operations already received.
 // Register it with the server's RegisterOnShutdown, or a graceful shutdown would wait for them.
 func (h *Handler) EndStreams() {
-	h.watches.End()
+	h.service.Watches().End()
 	h.streams.End()
 }
 
 // Reconnect makes future requests to the leader use new connections. Call it when the behavior of
 // Options.Dial has changed.
-func (h *Handler) Reconnect() { h.leader.Reconnect() }
+func (h *Handler) Reconnect() { h.service.Link().Reconnect() }
 
 // Preconnect makes h keep connections to all voters until it is closed, so that it can forward to a new
 // leader while DNS or a firewall prevents new ones. Call it at most once.
-func (h *Handler) Preconnect() { h.leader.Preconnect(h.node.Cluster) }
+func (h *Handler) Preconnect() { h.service.Link().Preconnect(h.node.Cluster) }
 
 // Ping returns an error unless h can forward requests to a member. It is meant for [node.Config.Ping].
 func (h *Handler) Ping(ctx context.Context, member node.Peer) error {
-	return h.leader.Ping(ctx, member)
+	return h.service.Link().Ping(ctx, member)
 }
 
 // Close ends the watches, lets their clients know, and drops the connection to the
 // leader.
 func (h *Handler) Close() {
 	h.streams.End()
-	h.watches.Close()
 	h.revisions.close()
 	h.service.Close()
-	h.leader.Close()
 }
 
 // recoverPanic responds with 500 to a panic in a handler. If the response has already started, it

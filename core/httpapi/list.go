@@ -467,7 +467,7 @@ func (h *Handler) pageFromPeer(w *response, r *http.Request, info readInfo, l li
 	}
 	target := r.URL.EscapedPath() + "?" + query.Encode()
 	id, body := h.firstAnswer(ctx, func(ctx context.Context, member node.Peer) ([]byte, error) {
-		body, err := h.leader.GetFor(ctx, onBehalfOf, member, target, reserve)
+		body, err := h.service.Link().GetFor(ctx, onBehalfOf, member, target, reserve)
 		if err != nil {
 			h.opts.Logger.Debug("cannot get a page of a listing from another node", "node", member.ID, "revision", l.Revision, "error", err)
 		}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -81,26 +80,15 @@ type Activity struct {
 // Activity returns the current gauges and counters.
 func (h *Handler) Activity() Activity {
 	a := Activity{
-		Watches: h.watches.Count(), WatchesBehind: h.watches.Behind(),
-		Forwarded: h.forwards.answered.Load(), Unforwarded: h.forwards.failed.Load(),
+		Watches: h.service.Watches().Count(), WatchesBehind: h.service.Watches().Behind(),
 		RateLimited: h.service.RateLimited(), StreamFailures: h.streamFailures.Load(),
 	}
+	a.Forwarded, a.Unforwarded = h.service.Forwarded()
 	a.StreamWrites, a.StreamReads = h.streams.Batched()
 	if at := h.lastBackup.Load(); at != nil {
 		a.BackedUp = *at
 	}
 	return a
-}
-
-// forwardCounts counts the requests that this node has forwarded to the leader.
-type forwardCounts struct{ answered, failed atomic.Uint64 }
-
-func (c *forwardCounts) record(err error) {
-	if err != nil {
-		c.failed.Add(1)
-		return
-	}
-	c.answered.Add(1)
 }
 
 // getDiagnostics returns the result of Options.Diagnose, plus the node's id and timestamps.
@@ -206,26 +194,6 @@ func (w *response) endTrace() {
 		end.Revision, _ = strconv.ParseUint(reported[0], 10, 64)
 	}
 	w.traceEnd(end)
-}
-
-// sendToLeader is [leaderlink.Link.Do] with tracing.
-func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
-	if h.opts.Trace == nil || h.opts.Trace.PassOn == nil {
-		return h.leader.Do(ctx, leader, o)
-	}
-	header, end := h.opts.Trace.PassOn(ctx, leader)
-	if end == nil {
-		return h.leader.Do(ctx, leader, o)
-	}
-	followed := *o
-	followed.Fields = slices.Concat(o.Fields, mux.FieldsOf(header))
-	result, err := h.leader.Do(ctx, leader, &followed)
-	if err != nil {
-		end(0, err)
-		return nil, err
-	}
-	end(result.Status, nil)
-	return result, nil
 }
 
 // isAdminRequest reports whether r is a write that is audited whatever its outcome. Res is nil if r

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"net/http"
 	"time"
 
@@ -133,7 +134,7 @@ func write[A any](h *Handler, parse func(r *http.Request, arg string) (A, error)
 		if err != nil {
 			return err
 		}
-		if err := h.referEarly(w, r); err != nil {
+		if err := w.caller.ReferEarly(r.Context(), func(leader node.Peer) error { return h.refer(w, r, leader) }); err != nil {
 			return err
 		}
 		body, err := readBody(w, r)
@@ -308,49 +309,25 @@ type leaderCall struct {
 func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func(ctx context.Context) error) error {
 	ctx, cancel := w.withTimeout(r, c.timeout)
 	defer cancel()
-	elsewhere := func(leader node.Peer, refer bool) error {
-		if refer {
-			return h.refer(w, r, leader)
-		}
-		return h.relay(ctx, w, r, leader, c)
-	}
-	if forwarded(r) { // its follower waits
-		return w.caller.OnLeader(ctx, c.referable, here, elsewhere)
-	}
-	var unknown error // of a renewal, which is safe to repeat
-	tried := false
-	abandoned := func() bool {
-		retry := tried
-		tried = true
-		return !isRead(r) && w.client.abandoned(retry)
-	}
-	err := h.retrier.Do(ctx, func() (again bool, err error) {
-		begun := false
-		err = w.caller.OnLeader(ctx, c.referable, func(ctx context.Context) error {
-			if abandoned() {
-				return errAbandoned
+	call := service.Call{
+		Here: here, Referable: c.referable, Idempotent: c.command.GetKeepLease() != nil,
+		HasSteps: !c.referable, // as a leadership transfer has
+		Elsewhere: func(ctx context.Context, leader node.Peer, refer bool) error {
+			if refer {
+				return h.refer(w, r, leader)
 			}
-			begun = !c.referable // it may have several steps, as a leadership transfer has
-			return here(ctx)
-		}, func(leader node.Peer, refer bool) error {
-			if abandoned() {
-				return errAbandoned
-			}
-			return elsewhere(leader, refer)
-		})
-		tried = true
-		if c.command.GetKeepLease() != nil && errors.Is(err, node.ErrUnknownOutcome) {
-			unknown = err
-			return true, err
-		}
-		return !begun && foundNoLeader(err) && !errors.Is(err, errAbandoned), err
-	})
-	if !isRead(r) {
-		w.client.abandoned(false) // for the writes behind this one
+			return h.relay(ctx, w, r, leader, c)
+		},
 	}
-	if unknown != nil && foundNoLeader(err) {
-		return unknown
+	var changes iter.Seq[fsm.Range]
+	if c.command != nil {
+		changes = service.ChangesOf(c.command)
 	}
+	if !isRead(r) && !forwarded(r) {
+		call.Abandoned = w.client.abandoned
+		defer w.client.abandoned(false) // for the writes behind this one
+	}
+	err := w.caller.Serve(ctx, changes, call)
 	if refused, is := errors.AsType[*formerLeaderError](err); is {
 		h.relayResponse(w, refused.leader, refused.result)
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -60,9 +61,9 @@ func TestTagIsNeverIgnored(t *testing.T) {
 		fields mux.Fields
 		want   string
 	}{
-		"a follower":         {follower, withSender(tag(), user, ""), codeNoLeader},
-		"with a trace":       {follower, withSender(tag().With("Traceparent", "x"), user, ""), codeNoLeader},
-		"a malformed tag":    {follower, withSender(append(tag(), '0'), user, ""), codeUnsupportedHeader},
+		"a follower":         {follower, leaderlink.WithSender(tag(), user, ""), codeNoLeader},
+		"with a trace":       {follower, leaderlink.WithSender(tag().With("Traceparent", "x"), user, ""), codeNoLeader},
+		"a malformed tag":    {follower, leaderlink.WithSender(append(tag(), '0'), user, ""), codeUnsupportedHeader},
 		"a client":           {client, tag(), codeUnsupportedHeader},
 		"a client as a node": {client, tag().With(api.HeaderForwardedBy, "n2"), codeUnsupportedHeader},
 	} {

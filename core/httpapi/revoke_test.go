@@ -384,7 +384,7 @@ func TestNewLeaderLearnsThatAccessIsEnforced(t *testing.T) {
 func TestIdleCallsAreNotRechecked(t *testing.T) {
 	runVirtual(t, false, func(t *testing.T, g *virtual) {
 		var checks atomic.Int64
-		c := g.handler.CallerOf(&http.Request{Header: headerOf(g.bearer["anna"])})
+		c := callerOf(g.handler, &http.Request{Header: headerOf(g.bearer["anna"])})
 		defer c.AfterRevoked(func(*access.User) error { checks.Add(1); return nil }, func(error) {})()
 		time.Sleep(time.Second)
 		before := checks.Load()

@@ -195,8 +195,8 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 
 		leaderlink.PathReadIndex: {get: h.getReadIndex},
 		pathChecksums:            {get: h.getChecksums},
-		pathTokenUse:             {post: h.postTokenUse, routine: methods},
-		pathCall:                 {post: h.postCall, anyQuery: true, routine: methods},
+		leaderlink.PathTokenUse:  {post: h.postTokenUse, routine: methods},
+		leaderlink.PathCall:      {post: h.postCall, anyQuery: true, routine: methods},
 	}
 }
 

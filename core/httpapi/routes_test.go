@@ -91,7 +91,7 @@ func (d described) names(in string, calls ...describedCall) []string {
 func TestOpenAPIListsEveryCall(t *testing.T) {
 	d, h := description(), New(newStateNode(), Options{})
 	offered := h.routes.named()
-	for _, path := range []string{leaderlink.PathReadIndex, pathChecksums, pathTokenUse, pathCall} { // are for other nodes
+	for _, path := range []string{leaderlink.PathReadIndex, pathChecksums, leaderlink.PathTokenUse, leaderlink.PathCall} { // are for other nodes
 		delete(offered, path)
 	}
 	if got, want := slices.Sorted(maps.Keys(d.Paths)), slices.Sorted(maps.Keys(offered)); !slices.Equal(got, want) {

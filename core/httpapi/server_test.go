@@ -242,7 +242,7 @@ func TestWatchReleasesItsConnectionSlot(t *testing.T) {
 		}
 		_ = conn.(*net.TCPConn).SetLinger(0) // it is gone at once
 		_ = conn.Close()
-		waitUntil(t, "the watch has ended", func() bool { return h.watches.Count() == 0 })
+		waitUntil(t, "the watch has ended", func() bool { return h.service.Watches().Count() == 0 })
 	}
 }
 

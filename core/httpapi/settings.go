@@ -224,7 +224,7 @@ func (h *Handler) checkMembersChangeable(ctx context.Context, w *response) error
 			continue
 		}
 		asking.Go(func() {
-			if body, err := h.leader.GetFor(ctx, onBehalfOf, m.Peer, "/encryption", func(int) error { return nil }); err == nil {
+			if body, err := h.service.Link().GetFor(ctx, onBehalfOf, m.Peer, "/encryption", func(int) error { return nil }); err == nil {
 				_ = json.Unmarshal(body, &answers[i]) // on error the member counts as silent
 			}
 		})

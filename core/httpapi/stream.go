@@ -18,6 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -34,7 +35,7 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
 	h.setCommon(header)
 	common := header.Clone()
-	conn.Reader, conn.results = checkedstream.Accept(r, header, conn.write, func() { h.logDamage(r.RemoteAddr) })
+	conn.Reader, conn.results = checkedstream.Accept(r, header, conn.write, func() { h.service.LogDamage(r.RemoteAddr) })
 	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
 		header.Set("Connection", "close")
 	}
@@ -50,14 +51,6 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
 	h.streams.Serve(ctx, conn, operations{quota, h, r, common})
 	return nil
-}
-
-// logDamage logs, at most once a minute, that the stream from or to another node was damaged.
-func (h *Handler) logDamage(peer string) {
-	last := h.damageLogged.Load()
-	if (last == nil || time.Since(*last) >= time.Minute) && h.damageLogged.CompareAndSwap(last, new(time.Now())) {
-		h.opts.Logger.Warn("rejected data that was damaged in transit: check the network hardware between the nodes", "peer", peer)
-	}
 }
 
 // operationsConn is the connection of a stream. Once its read deadline has passed, net/http does
@@ -97,7 +90,7 @@ type operations struct {
 
 // Sender implements [opstream.API].
 func (s operations) Sender(fields mux.Fields) (id uint64, c access.Credential, rest mux.Fields, ok bool) {
-	onBehalfOf, checked, rest := cutSender(fields)
+	onBehalfOf, checked, rest := leaderlink.CutSender(fields)
 	id, c, named, ok := s.from.BatchSender(onBehalfOf, checked)
 	if !named {
 		rest = fields
@@ -116,6 +109,14 @@ func (s operations) MayRead(id uint64, key string) bool { return s.from.BatchMay
 // Relays implements [opstream.API].
 func (s operations) Relays() bool { return s.stream.Header[api.HeaderForwardedBy] != nil }
 
+// Order implements [opstream.API]. A follower orders its own clients' writes.
+func (s operations) Order(ctx context.Context, commands []*commandpb.Command) (_ context.Context, end func()) {
+	if s.Relays() {
+		return ctx, func() {}
+	}
+	return s.h.service.OrderBatch(ctx, commands)
+}
+
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.
 type batchNode struct {
 	Node
@@ -125,7 +126,7 @@ type batchNode struct {
 func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
 	client, _ := n.h.streamDeparture(ctx)
 	if client.abandoned(false) {
-		return nil, errAbandoned
+		return nil, service.ErrAbandoned
 	}
 	defer client.abandoned(false) // after a failure, the stream serves each write as if it had just arrived
 	return n.h.service.ProposeAll(ctx, commands)
@@ -135,7 +136,7 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, reserved int64) {
 	w := newRecorder()
 	name, isCall := callName(o)
-	onBehalfOf, checked, rest := cutSender(o.Fields)
+	onBehalfOf, checked, rest := leaderlink.CutSender(o.Fields)
 	if tag, rest := inflight.Cut(rest); isCall && len(rest) == 0 && s.from.Relayed() {
 		ctx := inflight.NewContext(ctx, tag)
 		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {

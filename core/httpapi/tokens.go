@@ -11,7 +11,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,7 +19,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -365,21 +363,6 @@ func loginCipher(key []byte) cipher.AEAD {
 		panic(err) // the block is AES
 	}
 	return aead
-}
-
-// pathTokenUse is where followers report token use to the leader.
-const pathTokenUse = "/token-use"
-
-func (l link) RecordUses(ctx context.Context, leader node.Peer, uses map[uint64]int64) error {
-	body, err := json.Marshal(uses)
-	if err != nil {
-		return err
-	}
-	result, err := l.Do(ctx, leader, &mux.Operation{Method: http.MethodPost, Target: pathTokenUse, Body: body})
-	if err == nil && result.Status != http.StatusNoContent {
-		err = fmt.Errorf("the leader answered %d", result.Status)
-	}
-	return err
 }
 
 func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {

@@ -56,7 +56,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 		after = *q.since
 	}
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
-	_, err = h.leader.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadStale, MinRevision: after.Revision})
+	_, err = h.service.Link().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadStale, MinRevision: after.Revision})
 	cancel()
 	var lost *failure // the first event for an EventSource
 	if err != nil {
@@ -68,7 +68,7 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	if err := w.caller.Allow(r.Context(), service.ToRead(q.keys)); err != nil {
 		return err
 	}
-	watched, err := h.WatchGroup(&w.caller).Join(q.keys, q.since)
+	watched, err := w.caller.WatchGroup().Join(q.keys, q.since)
 	if err != nil {
 		return h.watchFailure(err)
 	}

@@ -521,7 +521,7 @@ func TestEventSourceReconnects(t *testing.T) {
 	closed.Close()
 	full := New(newFed(), Options{MaxWatches: 1})
 	defer full.Close()
-	only, err := full.watches.Join(fsm.Range{}, nil)
+	only, err := full.service.Watches().Join(fsm.Range{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

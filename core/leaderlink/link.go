@@ -25,9 +25,15 @@ const (
 	openTimeout = 2 * dialTimeout
 )
 
+const (
+	// PathCall is where the leader serves the calls of another API that followers forward.
+	PathCall = "/call"
+	// PathTokenUse is where followers report the use of tokens.
+	PathTokenUse = "/token-use"
+)
+
 // HeaderCallError marks the result of a forwarded call whose body is an error of the call's API. A link
-// sends it when it opens a stream, to say that it knows it. Earlier releases do not, and expect the
-// status 422 instead.
+// also sends it when it opens a stream, because the last release's leaders use it only then.
 const HeaderCallError = "Keyval-Call-Error"
 
 // Node is what a link needs from its node.

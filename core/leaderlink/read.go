@@ -64,7 +64,7 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 func (l *Link) linearize(ctx context.Context, o node.ReadOptions) error {
 	revision := o.MinRevision
 	o.MinRevision = 0
-	err := l.reads.Do(ctx, func() (again bool, err error) {
+	err := l.reads.Do(ctx, false, func() (again bool, err error) {
 		_, err = l.node.ReadBarrier(ctx, o)
 		_, notServed := errors.AsType[*NotServedError](err)
 		return notServed || errors.Is(err, node.ErrNoLeader), err

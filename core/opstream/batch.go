@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -239,7 +240,7 @@ func (s *stream) awaitReads(p *plainReads) {
 	defer cancel()
 	age, err := s.ReadBarrier(ctx, p.options)
 	if err != nil {
-		s.serveEach(&p.plain)
+		s.serveEach(s.ctx, &p.plain)
 		return
 	}
 	s.sendReads(p, age)
@@ -396,14 +397,17 @@ func (s *stream) proposeLoop() {
 }
 
 func (s *stream) servePlain(p *plainWrites) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.Timeout)
+	ordered, end := s.api.Order(s.ctx, p.commands)
+	ctx, cancel := context.WithTimeout(ordered, s.Timeout)
 	defer cancel()
 	results, err := s.Node.ProposeAll(ctx, p.commands)
 	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
 		// Nothing was changed, so the API can forward or refuse each operation.
-		s.serveEach(&p.plain)
+		s.serveEach(ordered, &p.plain)
+		end()
 		return
 	}
+	end()
 	s.writes.Add(uint64(len(p.operations)))
 	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
 	responses, count, bytes := buffer.Get(), len(p.operations), p.bytes
@@ -431,11 +435,13 @@ func (s *stream) servePlain(p *plainWrites) {
 	buffer.Put(responses)
 }
 
-// serveEach serves the operations of a started batch individually.
-func (s *stream) serveEach(p *plain) {
+// serveEach serves the operations of a started batch individually, and waits for them.
+func (s *stream) serveEach(ctx context.Context, p *plain) {
+	var serving sync.WaitGroup
 	for i := range p.operations {
-		s.serving.Go(func() { s.serve(s.ctx, &p.operations[i]) })
+		serving.Go(func() { s.serve(ctx, &p.operations[i]) })
 	}
+	serving.Wait()
 }
 
 func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {

@@ -86,6 +86,10 @@ type API interface {
 	// End is called when operations have their results, including those that were not served.
 	End(count int)
 
+	// Order gives a batch of writes its place among the node's writes. They are proposed, or served one by
+	// one, in the returned context, and then end is called.
+	Order(ctx context.Context, commands []*commandpb.Command) (_ context.Context, end func())
+
 	// Relays reports whether the stream comes from another node, and so carries the operations of
 	// many clients.
 	Relays() bool

@@ -56,6 +56,10 @@ func (fakeAPI) End(int)                         {}
 func (fakeAPI) Relays() bool                    { return false }
 func (fakeAPI) Command(*mux.Operation) *Command { return nil }
 
+func (fakeAPI) Order(ctx context.Context, _ []*commandpb.Command) (context.Context, func()) {
+	return ctx, func() {}
+}
+
 func (fakeAPI) Alone(ctx context.Context, _ *mux.Operation) (context.Context, bool) {
 	return ctx, false
 }

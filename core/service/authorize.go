@@ -348,7 +348,7 @@ func (s *Service) SyncRules(ctx context.Context) (ok bool) {
 			n.mu.Unlock()
 			ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 			defer cancel()
-			_, p.err = s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+			_, p.err = s.link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 		})
 	}
 	n.mu.Unlock()
@@ -386,7 +386,7 @@ func (c *Caller) AwaitRules(ctx context.Context) error {
 	if leader, known := s.cfg.Node.Leader(); known && leader.ID != s.cfg.Node.ID() && !s.rules().Enforced() {
 		return nil // this node vouches for no user, so the leader decides
 	}
-	if _, err := s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+	if _, err := s.link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return outdated
 	}
 	return nil

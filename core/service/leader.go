@@ -4,80 +4,172 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strconv"
-	"time"
+	"fmt"
+	"iter"
 
-	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Link is how a follower reaches the leader.
-type Link interface {
-	// ReadBarrier is the node's, except that a follower asks the leader for its read index.
-	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
-	// Call carries a call to the leader's [Caller.ServeCall], through from's [Caller.Relay].
-	Call(ctx context.Context, from *Caller, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error)
-	// RecordUses carries token uses to the leader's [Service.RecordUses].
-	RecordUses(ctx context.Context, leader node.Peer, uses map[uint64]int64) error
+// A Call is a request that may need the leader.
+type Call struct {
+	// Name, if set, is the name by which [Caller.Admit] admits a call that any node may be able to serve.
+	// Without it, [Caller.Enter] has admitted the call, and only the leader can serve it.
+	Name string
+
+	// Here serves the call on this node. If that fails only because another node leads, Elsewhere is
+	// called. It must forward the call or, if refer is true, refer the client to the leader.
+	Here      func(ctx context.Context) error
+	Elsewhere func(ctx context.Context, leader node.Peer, refer bool) error
+
+	Referable  bool // it obeys [Config.Refer]
+	Patient    bool // it waits for a leader until its context ends, and not only for an election
+	Idempotent bool // it is repeated even if it may have had an effect
+	HasSteps   bool // Here is not repeated, because it may fail after some of its steps
+
+	// Abandoned reports whether the client of a write has left while the leader changed. No attempt starts
+	// then, because it could replace a newer write of that client. Retry says that an earlier attempt has
+	// failed. It may be nil.
+	Abandoned func(retry bool) bool
 }
 
-// Serve is the pipeline for a call that [Caller.Begin] has counted. It admits the call and calls here,
-// which proposes or reads. If that fails only because another node leads, it calls atLeader, which
-// should use [Caller.AtLeader]. A forwarded call is not forwarded again.
-func (c *Caller) Serve(ctx context.Context, call string, here func() error, atLeader func(node.Peer) error) error {
-	err := c.Admit(ctx, call)
-	if err == nil {
-		err = here()
+// ErrAbandoned is the error of a call whose [Call.Abandoned] has reported true.
+var ErrAbandoned = fmt.Errorf("%w: a write is not sent to the next one once its client has closed or half-closed the connection", node.ErrNoLeader)
+
+// Serve serves a call on the node that can. A call that no leader has accepted waits for one, and is then
+// authorized and routed again. If it was forwarded, its follower does that.
+//
+// Changes lists the keys that the call may change, or is nil. Such a call does not overtake an earlier one to the
+// same keys that an election has delayed.
+func (c *Caller) Serve(ctx context.Context, changes iter.Seq[fsm.Range], call Call) error {
+	if c.origin.Forwarded {
+		return c.route(ctx, &call, call.Here, call.Elsewhere)
 	}
-	if leader, moved := leaderIn(err); moved && !c.origin.Forwarded {
-		return atLeader(leader)
+	t := turnIn(ctx)
+	if t == nil && changes != nil {
+		t = c.s.order.arrive(changes)
+		defer t.end()
+	}
+	var retry, begun bool
+	var unknown error // of an idempotent call
+	ready := func(leader string) error {
+		if err := t.await(ctx, c.s.cfg.Node.Term(), leader); err != nil {
+			return err
+		}
+		if call.Abandoned != nil && call.Abandoned(retry) {
+			return ErrAbandoned
+		}
+		return nil
+	}
+	here := func(ctx context.Context) error {
+		if err := ready(""); err != nil {
+			return err
+		}
+		begun, retry = call.HasSteps, retry || call.Name == "" // a leader that refers a call elsewhere has failed
+		return call.Here(ctx)
+	}
+	elsewhere := func(ctx context.Context, leader node.Peer, refer bool) error {
+		if err := ready(leader.ID); err != nil {
+			return err
+		}
+		return call.Elsewhere(withGroup(ctx, changes), leader, refer)
+	}
+	err := c.s.Retry(ctx, call.Patient, func() (again bool, err error) {
+		begun = false
+		err = c.route(ctx, &call, here, elsewhere)
+		if call.Idempotent && errors.Is(err, node.ErrUnknownOutcome) {
+			unknown, again = err, true
+		} else {
+			again = !begun && FoundNoLeader(err)
+		}
+		if retry = true; again {
+			t.delay()
+		}
+		return again, err
+	})
+	if unknown != nil && (FoundNoLeader(err) || errors.Is(err, ErrAbandoned)) {
+		return unknown
 	}
 	return err
 }
 
-// OnLeader serves a request that [Caller.Enter] has admitted and that needs the leader. Once the
-// request is authorized by current rules, it calls here if this node leads, and otherwise elsewhere.
-// That must forward the request or, if refer is true, refer the client to the leader. Only a request
-// that is referable obeys [Config.Refer].
-func (c *Caller) OnLeader(ctx context.Context, referable bool, here func(context.Context) error, elsewhere func(leader node.Peer, refer bool) error) error {
-	leader, known := c.s.cfg.Node.Leader()
-	if !known {
-		return c.s.noLeader()
-	}
-	if err := c.AwaitRules(ctx); err != nil {
+// route makes one attempt of a call.
+func (c *Caller) route(ctx context.Context, call *Call, here func(context.Context) error, elsewhere func(context.Context, node.Peer, bool) error) error {
+	leader, local, err := c.admitAttempt(ctx, call)
+	if err != nil {
 		return err
 	}
-	if err := c.Recheck(); err != nil {
-		return err
-	}
-	if leader.ID == c.s.cfg.Node.ID() {
-		err := here(ctx)
+	if local {
+		err = here(ctx)
 		var moved bool
-		if leader, moved = leaderIn(err); !moved {
+		if leader, moved = leaderIn(err); !moved || call.Name != "" && c.origin.Forwarded {
 			return err
 		}
 	}
-	return elsewhere(leader, c.refers(referable))
+	return elsewhere(ctx, leader, c.refers(call.Referable))
+}
+
+// admitAttempt authorizes a call by current rules. It returns the leader, unless the attempt begins here.
+func (c *Caller) admitAttempt(ctx context.Context, call *Call) (leader node.Peer, local bool, err error) {
+	if call.Name != "" {
+		return leader, true, c.Admit(ctx, call.Name)
+	}
+	leader, known := c.s.cfg.Node.Leader()
+	if !known {
+		return leader, false, c.s.noLeader()
+	}
+	if err = c.AwaitRules(ctx); err == nil {
+		err = c.Recheck()
+	}
+	return leader, leader.ID == c.s.cfg.Node.ID(), err
+}
+
+// Retry calls try, and calls it again while it asks for that and an election may soon help. If patient is true,
+// it does so until ctx ends. It returns the last error.
+func (s *Service) Retry(ctx context.Context, patient bool, try func() (again bool, err error)) error {
+	return s.retrier.Do(ctx, patient, try)
+}
+
+// FoundNoLeader reports whether a call has had no effect, and a new leader could serve it.
+func FoundNoLeader(err error) bool {
+	if err == nil || errors.Is(err, node.ErrUnknownOutcome) || errors.Is(err, ErrAbandoned) {
+		return false
+	}
+	if e, is := errors.AsType[*leaderlink.NotServedError](err); is {
+		return e.Reason != leaderlink.TooLong
+	}
+	return errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrNotCaughtUp) || errors.As(err, new(*node.NotLeaderError))
+}
+
+// withGroup names the group of a write's first key, by which the link keeps a flood from delaying others.
+func withGroup(ctx context.Context, changes iter.Seq[fsm.Range]) context.Context {
+	if changes != nil {
+		for r := range changes {
+			return leaderlink.WithGroup(ctx, fsm.GroupOf(r.From))
+		}
+	}
+	return ctx
 }
 
 // noLeader returns [node.ErrNoLeader], with the reason if the node is halted.
 func (s *Service) noLeader() error { return cmp.Or(s.cfg.Node.Halted(), node.ErrNoLeader) }
 
-// ReferEarly calls refer if [Caller.OnLeader] would refer a referable request to the leader. It saves
+// ReferEarly calls refer if [Caller.Serve] would refer a referable call to the leader. It saves
 // reading the request's body.
-func (c *Caller) ReferEarly(refer func(leader node.Peer) error) error {
+func (c *Caller) ReferEarly(ctx context.Context, refer func(leader node.Peer) error) error {
 	if !c.refers(true) {
 		return nil
 	}
-	switch leader, known := c.s.cfg.Node.Leader(); {
-	case !known:
-		return c.s.noLeader()
-	case leader.ID != c.s.cfg.Node.ID():
-		return refer(leader)
-	}
-	return nil
+	return c.s.Retry(ctx, false, func() (again bool, err error) {
+		switch leader, known := c.s.cfg.Node.Leader(); {
+		case !known:
+			return !c.origin.Forwarded, c.s.noLeader()
+		case leader.ID != c.s.cfg.Node.ID():
+			return false, refer(leader)
+		}
+		return false, nil
+	})
 }
 
 // refers reports whether a follower refers the caller to the leader. While access is enforced it
@@ -93,104 +185,4 @@ func leaderIn(err error) (leader node.Peer, moved bool) {
 		return node.Peer{}, false
 	}
 	return e.Leader, true
-}
-
-var errForwarded = errors.New("a forwarded call is not forwarded again")
-
-// Forward is like [Caller.Relay], but omits the credential.
-//
-// Deprecated: Use [Caller.Relay], with which the leader notices a revocation that this node has missed.
-func (c *Caller) Forward(ctx context.Context, send func(onBehalfOf string) (unauthenticated bool, err error)) error {
-	return c.Relay(ctx, func(onBehalfOf, _ string) (bool, error) { return send(onBehalfOf) })
-}
-
-// Relay calls send, which must pass the call to another node with the given [Credentials.OnBehalfOf]
-// and [Credentials.Checked], and report whether that node demands authentication. Only then can send
-// be called again.
-func (c *Caller) Relay(ctx context.Context, send func(onBehalfOf, checked string) (unauthenticated bool, err error)) error {
-	if c.origin.Forwarded {
-		return errForwarded
-	}
-	for {
-		version := c.s.rules().Changes()
-		onBehalfOf, credential, err := c.onBehalfOf()
-		if err != nil {
-			return err
-		}
-		unauthenticated, err := send(onBehalfOf, formatCredential(credential))
-		if err != nil || !unauthenticated || onBehalfOf != "" {
-			return err
-		}
-		if changed, _ := c.s.refreshRules(ctx, version); !changed {
-			return nil
-		}
-		// Access control was just enabled and nothing was changed, so retry with the user.
-	}
-}
-
-// OnBehalfOf returns the [Credentials.OnBehalfOf] with which this node acts for the caller.
-func (c *Caller) OnBehalfOf() (string, error) {
-	user, _, err := c.onBehalfOf()
-	return user, err
-}
-
-func (c *Caller) onBehalfOf() (user string, credential access.Credential, err error) {
-	if !c.s.rules().Enforced() {
-		if c.origin.isPeer() && !c.origin.Forwarded { // the leader may already enforce access
-			return "0", credential, nil
-		}
-		return "", credential, nil
-	}
-	from, err := c.sender()
-	switch {
-	case err != nil:
-		return "", credential, err
-	case from.node:
-		return "0", credential, nil
-	case from.user == nil:
-		return "", credential, nil
-	}
-	return strconv.FormatUint(from.user.ID(), 10), from.credential, nil
-}
-
-// AtLeader forwards a call to the leader, at most once, which serves it with its [Calls]. The error
-// comes from the [Link], or says why the leader rejected the call. If refused is true, reply is an
-// error of the call's API.
-func (c *Caller) AtLeader(ctx context.Context, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error) {
-	return c.s.cfg.Link.Call(ctx, c, leader, name, request)
-}
-
-// Calls is the leader's side of [Caller.AtLeader].
-type Calls struct {
-	// Call serves a forwarded call. If refused is true, reply is an error.
-	Call func(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool)
-	// Command converts such a call to a command and a function that builds its reply, so that calls
-	// that arrive together can be proposed as a batch. It returns a nil command if Call must serve it.
-	Command func(name string, request []byte) (c *commandpb.Command, reply func(*fsm.Result) []byte)
-}
-
-// Register sets the API that serves forwarded calls. Only the first call has an effect.
-func (s *Service) Register(calls Calls) { s.calls.CompareAndSwap(nil, &calls) }
-
-// ServeCall serves a call that the caller, which must be a node, has forwarded.
-func (c *Caller) ServeCall(ctx context.Context, name string, request []byte) (reply []byte, refused bool, err error) {
-	if err := c.require(ctx, access.NeedsNode); err != nil {
-		return nil, false, err
-	}
-	calls := c.s.calls.Load()
-	if calls == nil || calls.Call == nil {
-		return nil, false, &Error{NoAPI, "this node serves no other API"}
-	}
-	reply, refused = calls.Call(ctx, c, name, request)
-	return reply, refused, nil
-}
-
-// BatchCall is [Calls.Command] for a call on the caller's stream. It returns a nil command unless the
-// caller may forward calls.
-func (c *Caller) BatchCall(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
-	calls := c.s.calls.Load()
-	if calls == nil || calls.Command == nil || c.s.rules().Enforced() && !c.own.isPeer() {
-		return nil, nil
-	}
-	return calls.Command(name, request)
 }

@@ -92,7 +92,11 @@ func (c *Caller) actor(ctx context.Context, as *access.User) (user uint64, crede
 }
 
 // ProposeAll proposes a batch of commands, each with what [Caller.BatchSender] has returned.
+// The context of a client's batch must come from [Service.OrderBatch].
 func (s *Service) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
+	if err := turnIn(ctx).await(ctx, s.cfg.Node.Term(), ""); err != nil {
+		return nil, err
+	}
 	return s.cfg.Node.ProposeAll(ctx, commands)
 }
 
@@ -104,7 +108,7 @@ func (s *Service) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time
 			defer func() { end(err) }()
 		}
 	}
-	return s.cfg.Link.ReadBarrier(ctx, o)
+	return s.link.ReadBarrier(ctx, o)
 }
 
 const (
@@ -170,7 +174,7 @@ func (u *tokenUses) record(ctx context.Context, uses map[tokenRef]int64) error {
 		return node.ErrNoLeader
 	}
 	// A restore may be committed, but not applied here yet.
-	if _, err := u.s.cfg.Link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+	if _, err := u.s.link.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return err
 	}
 	byID := make(map[uint64]int64, len(uses))
@@ -185,7 +189,7 @@ func (u *tokenUses) record(ctx context.Context, uses map[tokenRef]int64) error {
 	case leader.ID == u.s.cfg.Node.ID():
 		return u.s.RecordUses(ctx, byID)
 	}
-	return u.s.cfg.Link.RecordUses(ctx, leader, byID)
+	return u.s.forwardUses(ctx, leader, byID)
 }
 
 // RecordUses proposes when tokens were last used, in Unix milliseconds by token id.

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -23,9 +26,16 @@ func (r restoring) ReadBarrier(context.Context, node.ReadOptions) (time.Duration
 	return 0, nil
 }
 
-func (r restoring) RecordUses(_ context.Context, _ node.Peer, uses map[uint64]int64) error {
+func (r restoring) Leader() (node.Peer, bool) { return node.Peer{ID: r.ID()}, true }
+
+func (r restoring) ProposeAll(_ context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
+	uses := map[uint64]int64{}
+	for _, c := range commands {
+		use := c.GetChangeAccess().GetUseToken()
+		uses[use.GetId()] = use.GetUsedMs()
+	}
 	r.sent <- uses
-	return nil
+	return nil, nil
 }
 
 // After a restore, a token's id may be that of a token from the backup.
@@ -33,7 +43,7 @@ func TestTokenUseIsNotRecordedForRestoredToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, true, false)
 		link := restoring{f, newFixture(t, true, false), make(chan map[uint64]int64, 2)}
-		f.s.cfg.Link = link
+		f.s.cfg.Node, f.s.link = link, leaderlink.New(link, "", nil)
 		f.s.cfg.Credentials.Rules = f.s.rules // follows f.State
 		use := func(bearer string) (id uint64, recorded map[uint64]int64) {
 			_, token, err := f.s.cfg.Credentials.Token(strings.TrimPrefix(bearer, "Bearer "))

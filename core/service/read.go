@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// NeedsLeader reports whether a read must go through [Caller.OnLeader]. Any node serves the others.
+// NeedsLeader reports whether a read must go through [Caller.Serve]. Any node serves the others.
 func NeedsLeader(o node.ReadOptions) bool {
 	return o.Consistency == node.ReadLeader || o.Consistency == node.ReadStrong
 }

@@ -3,6 +3,8 @@ package service
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +15,8 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/failover"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -41,8 +45,12 @@ type Node interface {
 
 // Config is what a [Service] needs. Every field is required unless its comment says otherwise.
 type Config struct {
-	Node Node
-	Link Link
+	Node      Node
+	ClusterID string
+	// Dial connects to the HTTP address of another node. Nil means plain TCP.
+	Dial leaderlink.Dial
+	// Watches limits the watches of all APIs.
+	Watches watch.Limits
 
 	// Credentials checks passwords and tokens. [New] sets its Used hook. If it is nil, clients
 	// cannot log in and access cannot be enforced.
@@ -58,7 +66,11 @@ type Config struct {
 
 	// TraceWait is called before a read waits for its barrier. It and its result may be nil.
 	TraceWait func(ctx context.Context, o node.ReadOptions) (end func(err error))
+	// TraceForward is called before an operation is forwarded to the leader, with which the header is
+	// sent. It and end may be nil.
+	TraceForward func(ctx context.Context, leader node.Peer) (header http.Header, end func(status int, err error))
 
+	Logger  *slog.Logger
 	Audit   *audit.Trail  // nil disables auditing
 	Timeout time.Duration // how long a login waits for current rules
 	Now     func() time.Time
@@ -67,6 +79,7 @@ type Config struct {
 // PeerPort is a port at which only nodes call. It allows access control without certificates that
 // tell nodes from clients.
 type PeerPort interface {
+	leaderlink.PeerPort
 	// CheckMembers returns an error if a member would forward calls to another port. It may block
 	// for a few seconds.
 	CheckMembers() error
@@ -77,6 +90,12 @@ type PeerPort interface {
 // Service is the state that the APIs of a node share. It is safe for concurrent use.
 type Service struct {
 	cfg        Config
+	link       *leaderlink.Link
+	retrier    failover.Retrier
+	writes     *inflight.Tracker
+	order      writeOrder
+	forwards   forwardStats
+	watches    *watch.Hub
 	limiter    ratelimit.Limiter
 	tokenCache *tokenCache
 	revoker    *revoker
@@ -90,6 +109,11 @@ type Service struct {
 // New returns a service. Close it when the node stops.
 func New(c Config) *Service {
 	s := &Service{cfg: c, tokenCache: newTokenCache(), background: newBackground()}
+	s.link = leaderlink.New(c.Node, c.ClusterID, c.Dial)
+	s.link.UsePeerPort(c.PeerPort)
+	s.writes = inflight.Of(c.Node)
+	s.retrier.Node, s.retrier.Electing = c.Node, s.writes.Electing
+	s.watches = watch.NewHub(c.Node, c.Watches)
 	s.revoker = newRevoker(s)
 	if c.Credentials != nil {
 		c.Credentials.Used = (&tokenUses{s: s}).add
@@ -97,8 +121,23 @@ func New(c Config) *Service {
 	return s
 }
 
-// Close stops the background tasks.
-func (s *Service) Close() { s.background.close() }
+// Close ends the watches and the background tasks, and drops the connection to the leader.
+func (s *Service) Close() {
+	s.watches.Close()
+	s.background.close()
+	s.link.Close()
+}
+
+// Link returns the node's connection to the other members.
+func (s *Service) Link() *leaderlink.Link { return s.link }
+
+// Watches returns the node's watch hub.
+func (s *Service) Watches() *watch.Hub { return s.watches }
+
+// WatchGroup returns a group whose watches count against the caller's share, on all APIs.
+func (c *Caller) WatchGroup() *watch.Group {
+	return c.s.watches.NewGroupFor(watch.Owner{Client: c.Client(), Conn: c.Addr()})
+}
 
 func (s *Service) rules() *access.Rules { return s.cfg.Node.Access() }
 

@@ -8,11 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
@@ -22,6 +24,7 @@ import (
 // fixture is the follower n2 of a cluster whose only user is root. It allows one request at a time.
 type fixture struct {
 	*fsm.State
+	inflight.Holder
 	unused
 	s     *Service
 	index uint64
@@ -35,15 +38,12 @@ type fixture struct {
 // unused supplies the methods that no test calls.
 type unused struct{ deeper }
 
-type deeper struct {
-	Node
-	Link
-}
+type deeper struct{ Node }
 
 func newFixture(t testing.TB, enforced, refer bool) *fixture {
 	f := &fixture{State: fsm.New()}
 	f.s = New(Config{
-		Node: f, Link: f, Refer: refer, Now: time.Now,
+		Node: f, Refer: refer, Now: time.Now,
 		Credentials: credentials.NewChecker(credentials.Config{Rules: f.Access}),
 	})
 	t.Cleanup(f.s.Close)
@@ -85,7 +85,8 @@ func (f *fixture) ReadBarrier(context.Context, node.ReadOptions) (time.Duration,
 	return 0, f.barrierErr
 }
 
-func (*fixture) RecordUses(context.Context, node.Peer, map[uint64]int64) error { return nil }
+func (*fixture) Term() uint64                    { return 1 }
+func (*fixture) LeaderChange() node.LeaderChange { return node.LeaderChange{Leader: "n1"} }
 
 // client is a [Proof].
 type client struct {
@@ -173,10 +174,10 @@ func TestFollowerForwardsOrRefers(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := !tt.want
-			err := c.OnLeader(t.Context(), tt.referable, nil, func(_ node.Peer, refer bool) error {
+			err := c.Serve(t.Context(), nil, Call{Referable: tt.referable, Elsewhere: func(_ context.Context, _ node.Peer, refer bool) error {
 				got = refer
 				return nil
-			})
+			}})
 			if err != nil || got != tt.want {
 				t.Errorf("got refer = %v, %v, want %v", got, err, tt.want)
 			}
@@ -186,7 +187,7 @@ func TestFollowerForwardsOrRefers(t *testing.T) {
 
 func TestForwardedCallIsNotForwardedAgain(t *testing.T) {
 	c := newFixture(t, false, false).request(t, client{presented: Credentials{Forwarded: true}})
-	if err := c.Forward(t.Context(), nil); !errors.Is(err, errForwarded) {
+	if _, err := c.Forward(t.Context(), node.Peer{}, mux.Operation{}); !errors.Is(err, errForwarded) {
 		t.Errorf("got %v, want %v", err, errForwarded)
 	}
 }
@@ -195,9 +196,13 @@ func TestCallThatMayCommitIsNotForwarded(t *testing.T) {
 	moved := &node.NotLeaderError{Leader: node.Peer{ID: "n1"}}
 	for failure, want := range map[error]bool{moved: true, errors.Join(moved, node.ErrUnknownOutcome): false} {
 		got := false
-		_ = newFixture(t, false, false).request(t, client{}).Serve(t.Context(), "/etcdserverpb.KV/Put", func() error { return failure }, func(node.Peer) error {
-			got = true
-			return nil
+		_ = newFixture(t, false, false).request(t, client{}).Serve(t.Context(), nil, Call{
+			Name: "/etcdserverpb.KV/Put",
+			Here: func(context.Context) error { return failure },
+			Elsewhere: func(context.Context, node.Peer, bool) error {
+				got = true
+				return nil
+			},
 		})
 		if got != want {
 			t.Errorf("after %q: forwarded: %t, want %t", failure, got, want)

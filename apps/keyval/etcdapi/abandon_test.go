@@ -109,7 +109,7 @@ func TestAbandonedLockLeavesQueueDespiteElection(t *testing.T) {
 
 func TestReadIsNeverAbandoned(t *testing.T) {
 	ctx := withClient(t.Context(), func(bool) bool { return true })
-	if isAbandoned(ctx, pb.KV_Range_FullMethodName, true) {
+	if clientOf(ctx, pb.KV_Range_FullMethodName) != nil {
 		t.Error("a half-closed client's read does not wait for an election")
 	}
 }

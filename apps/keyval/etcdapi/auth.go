@@ -52,7 +52,7 @@ func (s *Server) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.A
 		}
 		return nil, rpctypes.ErrGRPCRootRoleNotExist
 	}
-	done, err := s.HTTP.Service().MayEnforce(true)
+	done, err := s.service.MayEnforce(true)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		s.HTTP.Service().Checker().Issued(token.Val.(string))
+		s.service.Checker().Issued(token.Val.(string))
 		return &pb.AuthenticateResponse{Header: s.header(s.node.Revision()), Token: token.Val.(string)}, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -180,7 +180,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 
 // tokenOf returns the user's cached token, or a new one.
 func (s *Server) tokenOf(ctx context.Context, u *access.User, r *pb.AuthenticateRequest) (string, error) {
-	if text := s.tokens.find(s.HTTP.Service().Checker(), u.ID()); text != "" {
+	if text := s.tokens.find(s.service.Checker(), u.ID()); text != "" {
 		return text, nil
 	}
 	text, err := s.issue(ctx, u, r)

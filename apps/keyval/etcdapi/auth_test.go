@@ -53,7 +53,7 @@ func (s *session) wantToken(what, token string, valid bool, at ...*virtualNode) 
 }
 
 func TestTokenExpiresWithoutUse(t *testing.T) {
-	withTokenTTLs(t, slices.Repeat([]time.Duration{idleTTL}, 3), func(t *testing.T, s *session) {
+	withTokenTTLs(t, slices.Repeat([]time.Duration{idleTTL}, 3), func(_ *testing.T, s *session) {
 		anna, _ := s.leader().Access().User("anna")
 		var others []string
 		for _, token := range []*commandpb.Token{
@@ -122,7 +122,7 @@ func TestFrequentLoginsEvictNoValidToken(t *testing.T) {
 			t.Error("a client got a token that is about to expire")
 		}
 		time.Sleep(idleTTL + time.Second)
-		if s.newToken() == s.newToken() {
+		if one, other := s.newToken(), s.newToken(); one == other {
 			t.Error("two clients share a token, although the user's other logins have expired")
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +21,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
@@ -106,20 +103,11 @@ func (s *Server) authenticate(ctx context.Context, method string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	for { // this node's rules may be outdated
-		err := c.Admit(ctx, method)
-		if err == nil || errors.As(err, new(*access.DeniedError)) {
-			return nil
-		}
-		if !noLeader(err) {
-			return asStatus(err)
-		}
-		select {
-		case <-time.After(electionPause):
-		case <-ctx.Done():
-			return outOfTime(ctx)
-		}
+	err := s.awaitLeader(ctx, func() error { return c.Admit(ctx, method) }) // this node's rules may be outdated
+	if errors.As(err, new(*access.DeniedError)) {
+		return nil
 	}
+	return asStatus(err)
 }
 
 type untilSentKey struct{}
@@ -169,59 +157,59 @@ func (s *Server) needsLeader(ctx context.Context) error {
 	return nil
 }
 
-// electionPause is the interval between checks for a leader.
-const electionPause = 10 * time.Millisecond
-
-// serve passes a request through the service, with [Caller.Serve]. Like etcd,
-// it waits while there is no leader. It never retries a request that may have had an effect, nor a write
-// whose client has left.
-func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
+// serve passes a request through the service. Like etcd, it waits while there is no leader.
+func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (answer any, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	c := callerIn(ctx)
-	var answer any
-	retry := false
-	here := func() (err error) {
-		if isAbandoned(ctx, name, retry) {
-			return rpctypes.ErrGRPCNoLeader
-		}
-		answer, err = handler(ctx, request)
-		return err
+	call := service.Call{
+		Name: name, Patient: true, Abandoned: clientOf(ctx, name),
+		Here: func(ctx context.Context) (err error) {
+			answer, err = handler(ctx, request)
+			return err
+		},
+		Elsewhere: func(ctx context.Context, leader node.Peer, _ bool) (err error) {
+			answer, err = s.forward(ctx, leader, name, request.(proto.Message))
+			return err
+		},
 	}
-	atLeader := func(leader node.Peer) (err error) {
-		if isAbandoned(ctx, name, retry) {
-			return rpctypes.ErrGRPCNoLeader
+	c, enforced := callerIn(ctx), s.node.Access().Enforced()
+	err = c.Serve(ctx, keysChanged(request), call)
+	// The leader requires authentication, which this node did not know, so it named no user.
+	if err != nil && !enforced && !c.Forwarded() && sameStatus(err, rpctypes.ErrGRPCUserEmpty) && s.barrier(ctx, false) == nil && s.node.Access().Enforced() {
+		if c == s.anonymous {
+			c = s.newCaller(ctx)
+			ctx = withCaller(ctx, c)
 		}
-		answer, err = s.forward(ctx, leader, name, request.(proto.Message))
-		return err
+		err = c.Serve(ctx, keysChanged(request), call)
 	}
-	for {
-		enforced := s.node.Access().Enforced()
-		err := c.Serve(ctx, name, here, atLeader)
-		if err != nil && isHealthProbe(c, request, err) {
+	if err != nil && isHealthProbe(c, request, err) {
+		err = s.awaitLeader(ctx, func() (err error) {
 			answer, err = s.serveHealthProbe(ctx, name, request, handler)
-		}
-		if err == nil {
-			return answer, nil
-		}
-		// The leader requires authentication, which this node did not know, so it named no user.
-		if !enforced && !c.Forwarded() && sameStatus(err, rpctypes.ErrGRPCUserEmpty) && s.barrier(ctx, false) == nil && s.node.Access().Enforced() {
-			if c == s.anonymous {
-				c = s.newCaller(ctx)
-				ctx = withCaller(ctx, c) //nolint:fatcontext // at most once
-			}
-			continue
-		}
-		if !noLeader(err) || c.Forwarded() {
-			return nil, asStatus(err)
-		}
-		retry = true
-		select {
-		case <-time.After(electionPause):
-		case <-ctx.Done():
-			return nil, outOfTime(ctx)
-		}
+			return err
+		})
 	}
+	switch {
+	case err == nil:
+		return answer, nil
+	case service.FoundNoLeader(err) && !c.Forwarded():
+		return nil, outOfTime(ctx)
+	}
+	return nil, asStatus(err)
+}
+
+// awaitLeader calls try until it has found a leader, or the call's time is over.
+func (s *Server) awaitLeader(ctx context.Context, try func() error) error {
+	if callerIn(ctx).Forwarded() {
+		return try()
+	}
+	err := s.service.Retry(ctx, true, func() (bool, error) {
+		err := try()
+		return service.FoundNoLeader(err), err
+	})
+	if service.FoundNoLeader(err) {
+		return outOfTime(ctx)
+	}
+	return err
 }
 
 // isHealthProbe reports whether a refused request lists the alarms for a valid certificate without a
@@ -246,15 +234,6 @@ func (s *Server) serveHealthProbe(ctx context.Context, name string, request any,
 	return handler(ctx, request)
 }
 
-// noLeader reports whether the request had no effect and a new leader may serve it soon.
-func noLeader(err error) bool {
-	if errors.Is(err, node.ErrUnknownOutcome) {
-		return false
-	}
-	return errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrNotCaughtUp) ||
-		errors.As(err, new(*node.NotLeaderError)) || errors.As(err, new(*leaderlink.NotServedError))
-}
-
 // outOfTime returns the error for a call that waited too long. A client whose own deadline has
 // passed notices that itself.
 func outOfTime(ctx context.Context) error {
@@ -270,23 +249,17 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	if err != nil {
 		return nil, err
 	}
-	if key := firstChange(request); key != nil {
-		ctx = leaderlink.WithGroup(ctx, fsm.GroupOf(string(key)))
-	}
-	var reply []byte
-	var refused bool
-	var applied *fsm.Result
+	var unknown func([]byte) bool
 	if answerFrom[name] != nil {
-		reply, refused, applied, err = s.HTTP.ForwardWrite(ctx, callerIn(ctx), leader, name, body, leavesUnknown)
-	} else {
-		reply, refused, err = callerIn(ctx).AtLeader(ctx, leader, name, body)
+		unknown = leavesUnknown
 	}
-	if refused {
-		err = decodeRefusal(reply)
+	reply, err := callerIn(ctx).ForwardCall(ctx, leader, name, body, unknown)
+	if reply.Refused {
+		err = decodeRefusal(reply.Body)
 	}
 	switch {
-	case applied != nil:
-		return answerFrom[name](s, request, applied), nil
+	case reply.Applied != nil:
+		return answerFrom[name](s, request, reply.Applied), nil
 	case err != nil && suitsNextLeader(name, err):
 		return nil, node.ErrNoLeader
 	case err != nil:
@@ -298,7 +271,7 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 		_ = s.barrier(ctx, false)
 	}
 	answer := s.methods[name].answer.New().Interface()
-	if err := proto.Unmarshal(reply, answer); err != nil {
+	if err := proto.Unmarshal(reply.Body, answer); err != nil {
 		return nil, err
 	}
 	// Clients learn from the header which member they have asked. Talos removes that member.
@@ -306,25 +279,6 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 		a.GetHeader().MemberId = s.member()
 	}
 	return answer, nil
-}
-
-// firstChange returns the first key that a request may change, or nil. See [fsm.GroupOfCommand].
-func firstChange(request proto.Message) []byte {
-	switch r := request.(type) {
-	case *pb.PutRequest:
-		return r.GetKey()
-	case *pb.DeleteRangeRequest:
-		return r.GetKey()
-	case *pb.TxnRequest:
-		for _, o := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
-			for _, nested := range []proto.Message{o.GetRequestPut(), o.GetRequestDeleteRange(), o.GetRequestTxn()} {
-				if key := firstChange(nested); key != nil {
-					return key
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // Call serves a call that a follower has forwarded: see [service.Calls].
@@ -422,17 +376,16 @@ func (s *Server) serveStream(by any, on grpc.ServerStream, info *grpc.StreamServ
 func (s *Server) admitStream(ctx context.Context, method string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	for {
+	outdated := false
+	err := s.service.Retry(ctx, true, func() (bool, error) {
 		err := callerIn(ctx).Admit(ctx, method)
-		if !errors.Is(err, node.ErrNotCaughtUp) && !errors.Is(err, node.ErrTooStale) {
-			return err
-		}
-		select {
-		case <-time.After(electionPause):
-		case <-ctx.Done():
-			return outOfTime(ctx)
-		}
+		outdated = errors.Is(err, node.ErrNotCaughtUp) || errors.Is(err, node.ErrTooStale)
+		return outdated, err
+	})
+	if outdated {
+		return outOfTime(ctx)
 	}
+	return err
 }
 
 // calledStream is a stream whose context carries the caller.
@@ -459,11 +412,6 @@ var longLived = map[string]bool{
 
 // IsLongLived reports whether a call runs for as long as its client wants.
 func IsLongLived(method string) bool { return longLived[method] }
-
-// Lasts is the former name of [IsLongLived].
-//
-// Deprecated: Use [IsLongLived].
-func Lasts(method string) bool { return IsLongLived(method) }
 
 func kindOf(call string) ratelimit.Kind {
 	if longLived[call] {
@@ -545,6 +493,9 @@ func subcall[Q proto.Message, A any](ctx context.Context, s *Server, name string
 	}
 	return got.(A), nil
 }
+
+// electionPause is the interval between checks for a leader.
+const electionPause = 10 * time.Millisecond
 
 // repeat retries a call if the leader failed before it responded. The call must be idempotent.
 func repeat[A any](ctx context.Context, call func() (A, error)) (A, error) {

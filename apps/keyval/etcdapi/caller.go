@@ -49,7 +49,7 @@ func (s *Server) newCaller(ctx context.Context) *Caller {
 	}
 	if info := connInfoOf(ctx); info.http2 != nil && info.opener == nil {
 		proof := &connProof{info.http2, authorization}
-		return s.HTTP.Service().NewCaller(service.Origin{Addr: info.http2.remoteAddr, Encrypted: true, Proof: proof})
+		return s.service.NewCaller(service.Origin{Addr: info.http2.remoteAddr, Encrypted: true, Proof: proof})
 	}
 	return s.HTTP.CallerOn(carrierOf(ctx), authorization)
 }

@@ -345,7 +345,7 @@ type following struct {
 // follow calls take with the changes in a range after a revision, until take returns false. It
 // also returns nil if the history was lost, so the caller must check again for what it awaits.
 func (s *Server) follow(ctx context.Context, keys fsm.Range, revision int64, take func([]fsm.Event) (more bool, err error)) error {
-	w, err := s.HTTP.WatchGroup(callerIn(ctx)).Join(keys, &fsm.Position{Revision: uint64(revision) - 1})
+	w, err := callerIn(ctx).WatchGroup().Join(keys, &fsm.Position{Revision: uint64(revision) - 1})
 	if err != nil {
 		return err
 	}

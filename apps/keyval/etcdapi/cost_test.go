@@ -209,7 +209,7 @@ func newCostTrial(t *testing.T, scale int) *costTrial {
 	c.change(command.RevokeLease(100, 0))
 	c.fill("anna/", 2, 0)
 	for i := range 500 * scale {
-		w, err := c.at.server.HTTP.Watches().Join(fsm.Prefix(fmt.Sprint("ben/", i)), nil)
+		w, err := c.at.server.service.Watches().Join(fsm.Prefix(fmt.Sprint("ben/", i)), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

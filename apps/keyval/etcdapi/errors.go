@@ -13,7 +13,6 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -76,7 +75,7 @@ func asStatus(err error) error {
 	var compacted *fsm.CompactedError
 	var moved *node.NotLeaderError
 	var notServed *leaderlink.NotServedError
-	var answered *httpapi.AnswerError
+	var answered *service.AnswerError
 	var denied *access.DeniedError
 	var exceeded *ratelimit.ExceededError
 	var refused *node.Refusal
@@ -138,7 +137,7 @@ func serviceCode(r service.Reason) codes.Code {
 
 // answeredStatus converts an error that the leader returned before the call reached its etcd
 // API.
-func answeredStatus(e *httpapi.AnswerError) error {
+func answeredStatus(e *service.AnswerError) error {
 	switch e.Status {
 	case http.StatusServiceUnavailable:
 		return rpctypes.ErrGRPCNoLeader

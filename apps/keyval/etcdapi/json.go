@@ -115,7 +115,8 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 	unknown := err != nil && mayYetCommit(err)
-	switch left := isAbandoned(ctx, c.name, unknown); {
+	client := clientOf(ctx, c.name)
+	switch left := client != nil && client(unknown); {
 	case left && unknown: // other clients get etcd's 503
 		answerErrorWith(w, http.StatusGatewayTimeout, err)
 	case err != nil:

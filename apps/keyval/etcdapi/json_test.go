@@ -258,9 +258,9 @@ func TestJSONWatchEndsOnDisconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
-	await(t, "the watch has begun", func() bool { return n.server.HTTP.Watches().Count() == 1 })
+	await(t, "the watch has begun", func() bool { return n.server.service.Watches().Count() == 1 })
 	leave()
-	await(t, "the watch has ended", func() bool { return n.server.HTTP.Watches().Count() == 0 })
+	await(t, "the watch has ended", func() bool { return n.server.service.Watches().Count() == 0 })
 }
 
 // A client that disconnects while it waits for a lock leaves the queue, as with gRPC.

@@ -127,7 +127,7 @@ func (s *Server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Mem
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.HTTP.Service().MayJoin() // an installer would wait in vain for a node that cannot join
+	done, err := s.service.MayJoin() // an installer would wait in vain for a node that cannot join
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (s *Server) barrier(ctx context.Context, serializable bool) error {
 	if serializable && s.hasCaughtUp() {
 		return nil
 	}
-	_, err := s.HTTP.Service().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	_, err := s.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 	return err
 }
 

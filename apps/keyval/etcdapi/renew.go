@@ -161,7 +161,7 @@ func (s *Server) renewTogether(ctx context.Context, batch []*renewal) bool {
 		}
 	}
 	header := s.header(s.node.Revision())
-	results, err := s.HTTP.Service().ProposeAll(ctx, commands)
+	results, err := s.service.ProposeAll(ctx, commands)
 	if err != nil {
 		return false
 	}

@@ -2,6 +2,8 @@ package etcdapi
 
 import (
 	"context"
+	"iter"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -13,7 +15,7 @@ import (
 )
 
 // answerFrom lists the calls that are one command, and builds their responses from its result. A follower
-// can thus answer them without the leader's response: see httpapi.Handler.ForwardWrite.
+// can thus answer them without the leader's response: see [service.Caller.ForwardWrite].
 var answerFrom = map[string]func(s *Server, request proto.Message, r *fsm.Result) proto.Message{
 	pb.KV_Put_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
 		return s.answerPut(r)
@@ -43,10 +45,37 @@ func withClient(ctx context.Context, abandoned func(retry bool) bool) context.Co
 	return context.WithValue(ctx, clientKey{}, abandoned)
 }
 
-// isAbandoned reports whether the next attempt of a call must not start.
-func isAbandoned(ctx context.Context, name string, retry bool) bool {
-	abandoned, _ := ctx.Value(clientKey{}).(func(bool) bool)
-	return abandoned != nil && name != pb.KV_Range_FullMethodName && abandoned(retry)
+// clientOf returns the [service.Call.Abandoned] of a call.
+func clientOf(ctx context.Context, name string) (abandoned func(retry bool) bool) {
+	if name != pb.KV_Range_FullMethodName {
+		abandoned, _ = ctx.Value(clientKey{}).(func(bool) bool)
+	}
+	return abandoned
+}
+
+// keysChanged returns the keys that a request may change, or nil if it is of a kind that changes none.
+func keysChanged(request any) iter.Seq[fsm.Range] {
+	switch request.(type) {
+	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest:
+		return func(yield func(fsm.Range) bool) { eachChange(request, yield) }
+	}
+	return nil
+}
+
+func eachChange(request any, yield func(fsm.Range) bool) bool {
+	switch r := request.(type) {
+	case *pb.PutRequest:
+		return r == nil || yield(fsm.Single(string(r.Key)))
+	case *pb.DeleteRangeRequest:
+		return r == nil || yield(rangeOf(r.Key, r.RangeEnd))
+	case *pb.TxnRequest:
+		for _, o := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
+			if !eachChange(o.GetRequestPut(), yield) || !eachChange(o.GetRequestDeleteRange(), yield) || !eachChange(o.GetRequestTxn(), yield) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // mayYetCommit reports whether the status of a write leaves its outcome unknown.

@@ -2,9 +2,11 @@ package etcdapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -76,6 +79,82 @@ func callsOf(t *testing.T, w *virtualCluster, n *virtualNode) map[string]func() 
 		"conditional PUT: 200":  put("/key/new", mux.Fields(nil).With("If-None-Match", "*")),
 		"failed condition: 412": put("/key/missing", mux.Fields(nil).With("If-Match", "*")),
 		"rejected PUT: 404":     put("/key/leased?lease=99", nil),
+	}
+}
+
+// A client behind a proxy has given up on each write before it sends the next, but the node sees no sign of that.
+func TestDelayedWritesKeepTheirOrder(t *testing.T) {
+	for name, at := range map[string]int{"at the old leader": 0, "at a follower": 1, "at the other follower": 2} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 0, func(t *testing.T, w *virtualCluster) {
+				leader := w.open(node.Config{
+					ID: "n0", RaftAddr: "n0", HTTPAddr: "n0:80", ClusterID: "test", Bootstrap: true,
+					Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots),
+					Timing: node.Timing{HeartbeatTimeout: 9 * time.Second}, // it leads until it is replaced
+				})
+				w.start("n1", false)
+				w.start("n2", false)
+				n, ctx := w.nodes[at], t.Context()
+				n.server.Timeout = time.Minute
+				web := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.dial(ctx, addr) }}
+				stream, err := mux.Open(ctx, web, "http://"+n.ID(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(stream.Abort)
+				put := func(target string) func(value []byte) error {
+					return func(value []byte) error {
+						r, err := stream.Do(ctx, &mux.Operation{Method: "PUT", Target: target, Body: value}, time.Time{})
+						if err == nil && r.Status != http.StatusOK {
+							err = errors.New(string(r.Body))
+						}
+						return err
+					}
+				}
+				writes := []func(value []byte) error{put("/key/k"), put("/key/k?prev=true"), func(value []byte) error {
+					_, err := n.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: value})
+					return err
+				}}
+				if err := writes[0](nil); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				before := n.Revision()
+
+				leader.trans.DisconnectAll()
+				var writing sync.WaitGroup
+				const count = 30
+				for i := range count {
+					writing.Go(func() {
+						if err := writes[i%len(writes)]([]byte{byte(i)}); err != nil {
+							t.Errorf("write %d: %v", i, err)
+						}
+					})
+					time.Sleep(time.Millisecond)
+				}
+				writing.Wait()
+				time.Sleep(time.Second)
+				events, _, err := n.Events(fsm.Single("k"), fsm.Position{Revision: before}, 2*count)
+				var got []byte
+				for _, e := range events {
+					got = append(got, e.Value...)
+				}
+				if err != nil || len(got) != count || !slices.IsSorted(got) {
+					t.Errorf("got the values %v, %v; want %d in order", got, err, count)
+				}
+			})
+		})
+	}
+}
+
+func TestKeysChanged(t *testing.T) {
+	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a")}}}
+	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("b")}}}
+	del := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("c"), RangeEnd: []byte("d")}}}
+	nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{del}}}}
+	got := slices.Collect(keysChanged(&pb.TxnRequest{Success: []*pb.RequestOp{get, put}, Failure: []*pb.RequestOp{nested}}))
+	if want := []fsm.Range{fsm.Single("a"), {From: "c", To: "d"}}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

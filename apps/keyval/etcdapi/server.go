@@ -95,6 +95,7 @@ type Config struct {
 type Server struct {
 	Config
 	node    Node
+	service *service.Service
 	cluster uint64 // the numeric id, as etcd uses it
 	methods map[string]*method
 	meters  map[string]*methodMeter
@@ -166,10 +167,10 @@ func New(c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID)}
+	s := &Server{Config: c, node: c.Node, service: c.HTTP.Service(), cluster: idOf(c.Node.Status().ClusterID)}
 	s.saving = make(chan struct{}, maxSnapshots)
-	s.changes = s.newWatchChanges(c.HTTP.Watches())
-	s.anonymous = c.HTTP.Service().NewCaller(service.Origin{})
+	s.changes = s.newWatchChanges(s.service.Watches())
+	s.anonymous = s.service.NewCaller(service.Origin{})
 	s.newGRPCServers()
 	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
@@ -179,7 +180,7 @@ func New(c Config) *Server {
 	s.meters = s.newMeters()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
 	s.conns, s.tlsConns, s.sockets = newListener(), newListener(), newSockets()
-	c.HTTP.Service().Register(service.Calls{Call: s.Call, Command: s.Command})
+	s.service.Register(service.Calls{Call: s.Call, Command: s.Command})
 	go func() { _ = s.grpc.Serve(s.conns) }() // until it is stopped
 	go func() { _ = s.tls.Serve(s.tlsConns) }()
 	return s

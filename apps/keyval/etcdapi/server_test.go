@@ -26,6 +26,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // serveTLS serves a node over HTTPS as well, and returns the gRPC server and the HTTPS server.
@@ -200,7 +201,7 @@ func TestHeldWritesWait(t *testing.T) {
 		return err
 	}
 	held.Store(true)
-	if err := put(); !noLeader(err) || n.Revision() != 0 {
+	if err := put(); !service.FoundNoLeader(err) || n.Revision() != 0 {
 		t.Errorf("got %v at revision %d, want a write that waits", err, n.Revision())
 	}
 	held.Store(false)
@@ -257,7 +258,7 @@ func TestExplicitValueLimitIsNotRaised(t *testing.T) {
 		wantError(t, "a put of 1.2 MB", err, rpctypes.ErrGRPCRequestTooLarge)
 	}
 	// This server does not see the setting, as if it were applied just after the check.
-	late := &Server{Config: nodes[0].server.Config, node: struct{ Node }{nodes[0].Node}}
+	late := &Server{service: nodes[0].server.service, Config: nodes[0].server.Config, node: struct{ Node }{nodes[0].Node}}
 	if late.allowLarger(t.Context(), mutationCommand(putOf(large))) || nodes[0].Limits().Value != initialValue {
 		t.Errorf("the limit is %d, want %d", nodes[0].Limits().Value, initialValue)
 	}
@@ -278,7 +279,7 @@ func (n alwaysCompacted) List(fsm.Query) (fsm.Page, error) {
 func TestReadsOfNewestRevisionAreRetried(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	put(t, n, "a", "1")
-	ctx, s := withCaller(t.Context(), n.server.anonymous), &Server{Config: n.server.Config}
+	ctx, s := withCaller(t.Context(), n.server.anonymous), &Server{service: n.server.service, Config: n.server.Config}
 	once := alwaysCompacted{n.Node, func() { s.node = n.Node }}
 	for _, revision := range []int64{0, -1} {
 		s.node = once

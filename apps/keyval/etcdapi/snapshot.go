@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 const (
@@ -146,7 +147,7 @@ func (s *Server) viewToSave(ctx context.Context) (view *fsm.View, current bool, 
 		default:
 			view, err = s.storedView(ctx)
 		}
-		if err == nil || !noLeader(err) {
+		if !service.FoundNoLeader(err) {
 			return view, false, err
 		}
 		select {

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 )
 
 // A transaction can replace all keys. A read before its first write reports the previous revision.
@@ -104,28 +103,5 @@ func TestTxnOverLargeRange(t *testing.T) {
 	r := must[*pb.DeleteRangeResponse](t)(nodes[1].DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: from, RangeEnd: to, PrevKv: true}, whole))
 	if len(r.PrevKvs) != keys || len(r.PrevKvs[keys-1].Value) != 1<<20 {
 		t.Errorf("a deletion returns %d keys, want %d", len(r.PrevKvs), keys)
-	}
-}
-
-func TestFirstChange(t *testing.T) {
-	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("read")}}}
-	put := &pb.PutRequest{Key: []byte("put")}
-	deletion := &pb.DeleteRangeRequest{Key: []byte("deleted")}
-	inner := &pb.TxnRequest{Failure: []*pb.RequestOp{get, {Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: deletion}}}}
-	nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: inner}}
-	for _, c := range []struct {
-		request proto.Message
-		want    string
-	}{
-		{put, "put"},
-		{deletion, "deleted"},
-		{&pb.TxnRequest{Success: []*pb.RequestOp{get, {Request: &pb.RequestOp_RequestPut{RequestPut: put}}}, Failure: []*pb.RequestOp{nested}}, "put"},
-		{&pb.TxnRequest{Success: []*pb.RequestOp{get, nested}}, "deleted"},
-		{&pb.TxnRequest{Success: []*pb.RequestOp{get}}, ""},
-		{&pb.LeaseGrantRequest{TTL: 1}, ""},
-	} {
-		if got := firstChange(c.request); string(got) != c.want {
-			t.Errorf("firstChange(%v) = %q, want %q", c.request, got, c.want)
-		}
 	}
 }

@@ -60,7 +60,7 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 		return err
 	}
 	ws := &watchStream{
-		s: s, ctx: to.Context(), to: to, group: s.HTTP.WatchGroup(callerIn(to.Context())),
+		s: s, ctx: to.Context(), to: to, group: callerIn(to.Context()).WatchGroup(),
 		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{}, userChanged: make(chan struct{}, 1),
 	}
 	defer ws.leave()
@@ -77,12 +77,12 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 func (s *Server) awaitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	for s.barrier(ctx, true) != nil {
-		select {
-		case <-time.After(electionPause):
-		case <-ctx.Done():
-			return outOfTime(ctx)
-		}
+	err := s.service.Retry(ctx, true, func() (bool, error) {
+		err := s.barrier(ctx, true)
+		return err != nil, err
+	})
+	if err != nil {
+		return outOfTime(ctx)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (ws *watchStream) serve(requests <-chan *pb.WatchRequest, failed <-chan err
 		case err = <-failed:
 		case <-ws.ctx.Done():
 			err = context.Cause(ws.ctx)
-		case <-ws.s.HTTP.Watches().Ended():
+		case <-ws.s.service.Watches().Ended():
 			err = watch.ErrClosed
 		}
 		if err != nil {

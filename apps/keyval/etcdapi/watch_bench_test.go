@@ -86,7 +86,7 @@ func BenchmarkManyWatches(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			await(b, "all watches have begun", func() bool { return n.server.HTTP.Watches().Count() == test.watches })
+			await(b, "all watches have begun", func() bool { return n.server.service.Watches().Count() == test.watches })
 			held, before := liveHeap()-empty, processorTime(b)
 			for b.Loop() {
 				if _, err := n.Put(b.Context(), &pb.PutRequest{Key: key(rand.IntN(test.watches)), Value: []byte("value")}); err != nil {

@@ -388,7 +388,7 @@ func TestWatchEndsAtShutdown(t *testing.T) {
 		s.want("after CloseSend", "0 at 2, a=1 2/2 v1")
 		n.server.HTTP.EndStreams()
 		s.want("stopped", "end: "+rpctypes.ErrGRPCStopped.Error())
-		if n := n.server.HTTP.Watches().Count(); n != 0 {
+		if n := n.server.service.Watches().Count(); n != 0 {
 			t.Errorf("%d watches are left", n)
 		}
 		if errors.Is(s.err, io.EOF) {
@@ -622,7 +622,7 @@ func TestNoProgressNotificationBeforePendingEvent(t *testing.T) {
 		w.await("the node has caught up", n.server.hasCaughtUp)
 		ws := &watchStream{
 			s: n.server, ctx: context.WithValue(t.Context(), callerKey{}, n.server.callerOf(t.Context())), to: sent,
-			group: n.server.HTTP.Watches().NewGroup(), all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{},
+			group: n.server.service.Watches().NewGroup(), all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{},
 		}
 		defer ws.leave()
 		for _, k := range []string{"changed", "idle"} {

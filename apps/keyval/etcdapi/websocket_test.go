@@ -89,7 +89,7 @@ func (s *socket) expectClose(want websocket.StatusCode) {
 
 func awaitWatches(t *testing.T, n *testNode, want int) {
 	t.Helper()
-	await(t, "the number of watches", func() bool { return n.server.HTTP.Watches().Count() == want })
+	await(t, "the number of watches", func() bool { return n.server.service.Watches().Count() == want })
 }
 
 func TestWebSocketWatch(t *testing.T) {

@@ -54,7 +54,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	web.RegisterOnShutdown(h.EndStreams)
 	s.gate.wait("this node has not caught up with a leader since it started") // a secured node may still refuse clients
 	s.gate.serve(s.security.Protect(served, ports.API{
-		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.ReadBarrier, Reconnect: h.Reconnect, GRPC: etcd,
+		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.Service().ReadBarrier, Reconnect: h.Reconnect, GRPC: etcd,
 	}))
 	s.onClose(func() error {
 		defer h.Close()

@@ -23,8 +23,9 @@ const (
 	// maxUnreachable is how long requests wait for a known leader to be replaced, from the first that
 	// failed. By then the node would have timed out, so the leader is probably alive.
 	maxUnreachable = 2 * maxWait
-	// retryInterval is for failures that end without an election, such as a reset connection.
-	retryInterval = 50 * time.Millisecond
+	// retryInterval is for failures that end without a change of the leader: a connection was reset, or
+	// a new leader has yet to apply its first entry.
+	retryInterval = 10 * time.Millisecond
 )
 
 // Node reports the changes of the leader.
@@ -42,16 +43,16 @@ type Retrier struct {
 	failing atomic.Pointer[time.Time] // since when; nil if the last request reached a leader
 }
 
-// Do calls try, and calls it again while it asks for that and a leader may soon serve it. It returns the
-// last error, also if ctx ends.
-func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) error {
+// Do calls try, and calls it again while it asks for that and a leader may soon serve it. A patient request
+// also waits through a longer outage. Do returns the last error, also if ctx ends.
+func (r *Retrier) Do(ctx context.Context, patient bool, try func() (again bool, err error)) error {
 	began, wait := time.Now(), maxWait
 	var failed time.Time // first
 	for {
 		before := r.Node.LeaderChange()
 		again, err := try()
 		if !again {
-			if r.failing.Load() != nil {
+			if !patient && r.failing.Load() != nil {
 				r.failing.Store(nil)
 			}
 			return err
@@ -63,7 +64,10 @@ func (r *Retrier) Do(ctx context.Context, try func() (again bool, err error)) er
 			wait = electionWait
 		}
 		if now := r.Node.LeaderChange(); now.Next == before.Next || now.Leader == "" {
-			left := min(max(wait-time.Since(began), minWait-time.Since(failed)), r.patience(now, wait))
+			left := retryInterval
+			if !patient {
+				left = min(max(wait-time.Since(began), minWait-time.Since(failed)), r.patience(now, wait))
+			}
 			if left <= 0 {
 				return err
 			}

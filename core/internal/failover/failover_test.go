@@ -48,7 +48,7 @@ func TestRetrier(t *testing.T) {
 				r := Retrier{Node: n, Electing: func() bool { return c.electing }}
 				for i, want := range c.waits {
 					began := time.Now()
-					err := r.Do(ctx, func() (bool, error) {
+					err := r.Do(ctx, false, func() (bool, error) {
 						if n.LeaderChange().Leader == "new" {
 							return false, nil
 						}
@@ -68,7 +68,7 @@ func TestRequestOfPausedLeaderStillWaits(t *testing.T) {
 		n := new(fakeNode)
 		n.change.Store(&node.LeaderChange{Leader: "self"})
 		r := Retrier{Node: n, Electing: func() bool { return false }}
-		err := r.Do(t.Context(), func() (bool, error) {
+		err := r.Do(t.Context(), false, func() (bool, error) {
 			if n.LeaderChange().Leader != "self" {
 				return false, nil
 			}

@@ -249,7 +249,8 @@ func notCaughtUp(id string, hasLeader bool, err error) *api.Problem {
 func (c *clusterCA) readBarrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	return c.api.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	_, err := c.api.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	return err
 }
 
 // isMember reports whether n is a member, and whether it votes.

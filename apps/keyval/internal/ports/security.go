@@ -57,7 +57,7 @@ type Identity struct {
 type API struct {
 	Starting    http.HandlerFunc // answers a request that the node cannot serve yet
 	Credentials *credentials.Checker
-	ReadBarrier func(context.Context, node.ReadOptions) error
+	ReadBarrier func(context.Context, node.ReadOptions) (age time.Duration, err error)
 	Reconnect   func()          // replaces the stream to the leader
 	GRPC        *etcdapi.Server // takes the connections that carry only gRPC; may be nil
 }

@@ -1,4 +1,4 @@
-package httpapi
+package leaderlink
 
 import (
 	"bytes"
@@ -7,17 +7,17 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// headerCredential accompanies [api.HeaderUser], and holds [service.Credentials.Checked]. Earlier
-// releases ignore it.
-const headerCredential = "Keyval-Credential" //nolint:gosec // a name
+// HeaderCredential accompanies [api.HeaderUser], and identifies the credential that the follower has
+// checked.
+const HeaderCredential = "Keyval-Credential" //nolint:gosec // a name
 
 var (
 	userField       = []byte("\n" + api.HeaderUser + ": ")
-	credentialField = []byte("\n" + headerCredential + ": ")
+	credentialField = []byte("\n" + HeaderCredential + ": ")
 )
 
-// withSender puts the user and the credential of a forwarded operation before its other fields.
-func withSender(fields mux.Fields, onBehalfOf, checked string) mux.Fields {
+// WithSender puts the user and the credential of a forwarded operation before its other fields.
+func WithSender(fields mux.Fields, onBehalfOf, checked string) mux.Fields {
 	if onBehalfOf == "" {
 		return fields
 	}
@@ -28,8 +28,8 @@ func withSender(fields mux.Fields, onBehalfOf, checked string) mux.Fields {
 	return append(all, fields...)
 }
 
-// cutSender reverses withSender.
-func cutSender(fields mux.Fields) (onBehalfOf, checked []byte, rest mux.Fields) {
+// CutSender reverses WithSender.
+func CutSender(fields mux.Fields) (onBehalfOf, checked []byte, rest mux.Fields) {
 	if onBehalfOf, rest = cutField(fields, userField); onBehalfOf != nil {
 		checked, rest = cutField(rest, credentialField)
 	}

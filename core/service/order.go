@@ -1,0 +1,233 @@
+package service
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// A client that gives up on a write may then send a newer value. Behind a proxy the node does not learn that,
+// and still sends the first write to the next leader. It must not land after the second.
+//
+// So when the leader changes or an attempt finds none, all open writes count as delayed. A write is not sent until
+// the delayed writes that arrived before it and may change the same keys have ended. Writes to other keys do not
+// wait, and outside an election a write only enters and leaves a list.
+
+// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them are
+// sent together, as usual. Otherwise the queue of a busy key would never end.
+const maxFollowers = 16
+
+var errDelayed = fmt.Errorf("%w: an earlier write to the same keys is still waiting for one", node.ErrNoLeader)
+
+// writeOrder orders the open writes of a node's own clients. Its zero value is ready for use.
+type writeOrder struct {
+	mu     sync.Mutex
+	term   uint64    // of the last attempt
+	leader string    // to which a write was last forwarded
+	open   list.List // of the turns that are not delayed, in the order of their arrival
+
+	keys   map[string]*turn      // the last delayed turn of each key
+	ranges map[*turn][]fsm.Range // the delayed turns that change ranges
+}
+
+// A turn is the place of one write, or of a batch that arrived together. A nil *turn never waits.
+type turn struct {
+	order   *writeOrder
+	changes iter.Seq[fsm.Range]
+
+	// These are guarded by order.mu.
+	place *list.Element // in order.open; nil if the turn is delayed
+	after []*turn
+	depth int // how many turns stand between it and one that an election has delayed, plus one
+	keys  []string
+	done  chan struct{} // of a delayed turn; closed once it and those before it have ended
+}
+
+// arrive returns the turn of a write. The caller must end it.
+func (o *writeOrder) arrive(changes iter.Seq[fsm.Range]) *turn {
+	t := &turn{order: o, changes: changes}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.keys)+len(o.ranges) > 0 {
+		t.after = o.conflicts(t)
+	}
+	for _, earlier := range t.after {
+		t.depth = max(t.depth, earlier.depth+1)
+	}
+	if 0 < t.depth && t.depth <= maxFollowers {
+		o.enqueue(t)
+	} else {
+		t.place = o.open.PushBack(t)
+	}
+	return t
+}
+
+// conflicts returns the delayed turns that t must follow. They in turn follow any others.
+func (o *writeOrder) conflicts(t *turn) []*turn {
+	found := map[*turn]bool{}
+	for r := range t.changes {
+		if !r.IsSingle() {
+			for key, last := range o.keys {
+				if r.Contains(key) {
+					found[last] = true
+				}
+			}
+		} else if last := o.keys[r.From]; last != nil {
+			found[last] = true
+		}
+		for other, ranges := range o.ranges {
+			if slices.ContainsFunc(ranges, func(s fsm.Range) bool { return r.Contains(s.From) || s.Contains(r.From) }) {
+				found[other] = true
+			}
+		}
+	}
+	return slices.Collect(maps.Keys(found))
+}
+
+// enqueue makes later writes to the keys of t follow it.
+func (o *writeOrder) enqueue(t *turn) {
+	if o.keys == nil {
+		o.keys, o.ranges = map[string]*turn{}, map[*turn][]fsm.Range{}
+	}
+	t.done = make(chan struct{})
+	for r := range t.changes {
+		if r.IsSingle() {
+			o.keys[r.From], t.keys = t, append(t.keys, r.From)
+		} else {
+			o.ranges[t] = append(o.ranges[t], r)
+		}
+	}
+}
+
+// delayAll marks all open writes as delayed.
+func (o *writeOrder) delayAll() {
+	for o.open.Len() > 0 {
+		t := o.open.Remove(o.open.Front()).(*turn)
+		t.place, t.after, t.depth = nil, o.conflicts(t), 0
+		o.enqueue(t)
+	}
+}
+
+// delay records that an attempt of t has found no leader.
+func (t *turn) delay() {
+	if t == nil {
+		return
+	}
+	t.order.mu.Lock()
+	defer t.order.mu.Unlock()
+	t.order.delayAll()
+}
+
+// await waits until an attempt of t may begin. Leader is empty if this node makes it itself. A node whose
+// disk hangs follows a new leader before it has saved the new term.
+func (t *turn) await(ctx context.Context, term uint64, leader string) error {
+	if t == nil {
+		return nil
+	}
+	o := t.order
+	o.mu.Lock()
+	if leader = cmp.Or(leader, o.leader); term > o.term || leader != o.leader {
+		o.term, o.leader = max(term, o.term), leader
+		o.delayAll()
+	}
+	after := t.after
+	o.mu.Unlock()
+	for _, earlier := range after {
+		select {
+		case <-earlier.done:
+		case <-ctx.Done():
+			return errDelayed
+		}
+	}
+	return nil
+}
+
+// end must be called once t makes no further attempt.
+func (t *turn) end() {
+	o := t.order
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if t.place != nil {
+		o.open.Remove(t.place)
+		return
+	}
+	go t.release(t.after)
+}
+
+// release lets later writes follow t. It may have ended before its own turn had come.
+func (t *turn) release(after []*turn) {
+	for _, earlier := range after {
+		<-earlier.done
+	}
+	o := t.order
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, key := range t.keys {
+		if o.keys[key] == t {
+			delete(o.keys, key)
+		}
+	}
+	delete(o.ranges, t)
+	t.after = nil // or a chain would keep all its turns in memory
+	close(t.done)
+}
+
+type turnKey struct{}
+
+func turnIn(ctx context.Context) *turn {
+	t, _ := ctx.Value(turnKey{}).(*turn)
+	return t
+}
+
+// OrderBatch gives a client's writes that have arrived together one place among the node's writes. Pass the
+// context to [Service.ProposeAll] and, if that has had no effect, to [Caller.Serve] for each write. Then call end.
+func (s *Service) OrderBatch(ctx context.Context, commands []*commandpb.Command) (_ context.Context, end func()) {
+	t := s.order.arrive(ChangesOf(commands...))
+	return context.WithValue(ctx, turnKey{}, t), t.end
+}
+
+// ChangesOf returns the keys that commands may change, for [Caller.Serve].
+func ChangesOf(commands ...*commandpb.Command) iter.Seq[fsm.Range] {
+	return func(yield func(fsm.Range) bool) {
+		for _, c := range commands {
+			if r := c.GetRevert(); r != nil && !yield(fsm.Range{From: string(r.GetFrom()), To: string(r.GetTo())}) {
+				return
+			}
+			for _, m := range c.GetWrite().GetMutations() {
+				if !yield(changeOf(m)) {
+					return
+				}
+			}
+			if !eachChange(c.GetTxn(), yield) {
+				return
+			}
+		}
+	}
+}
+
+func eachChange(t *commandpb.Txn, yield func(fsm.Range) bool) bool {
+	for _, branch := range [...][]*commandpb.Operation{t.GetSuccess(), t.GetFailure()} {
+		for _, o := range branch {
+			if m := o.GetMutation(); m != nil && !yield(changeOf(m)) || o.GetTxn() != nil && !eachChange(o.GetTxn(), yield) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func changeOf(m *commandpb.Mutation) fsm.Range {
+	if r := m.GetDeleteRange(); r != nil {
+		return fsm.Range{From: string(m.GetKey()), To: string(r.GetTo())}
+	}
+	return fsm.Single(string(m.GetKey()))
+}

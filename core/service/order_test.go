@@ -1,0 +1,131 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// mustWait reports whether an attempt of t, in a term and to a leader, has to wait.
+func mustWait(t *turn, term uint64, leader string) bool {
+	synctest.Wait() // for the turns that have ended
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return t.await(ctx, term, leader) != nil
+}
+
+// settledOrder returns an order whose writes go to n1 in term 1, and a function that begins one.
+func settledOrder() (*writeOrder, func(...fsm.Range) *turn) {
+	o := &writeOrder{term: 1, leader: "n1"}
+	return o, func(changes ...fsm.Range) *turn { return o.arrive(slices.Values(changes)) }
+}
+
+func TestWhichWritesWait(t *testing.T) {
+	a, b, folder := fsm.Single("x/a"), fsm.Single("y"), fsm.Prefix("x/")
+	for name, c := range map[string]struct {
+		first, second []fsm.Range
+		term          uint64
+		leader        string
+		failed, want  bool
+	}{
+		"no election":              {[]fsm.Range{a}, []fsm.Range{a}, 1, "n1", false, false},
+		"no election, on leader":   {[]fsm.Range{a}, []fsm.Range{a}, 1, "", false, false},
+		"a new term":               {[]fsm.Range{a}, []fsm.Range{a}, 2, "", false, true},
+		"a leader before its term": {[]fsm.Range{a}, []fsm.Range{a}, 1, "n3", false, true},
+		"a failed attempt":         {[]fsm.Range{a}, []fsm.Range{a}, 1, "n1", true, true},
+		"another key":              {[]fsm.Range{a}, []fsm.Range{b}, 2, "n3", true, false},
+		"one key in common":        {[]fsm.Range{b, a}, []fsm.Range{fsm.Single("z"), a}, 2, "n3", true, true},
+		"a range, then its key":    {[]fsm.Range{folder}, []fsm.Range{a}, 2, "n3", true, true},
+		"a key, then its range":    {[]fsm.Range{a}, []fsm.Range{folder}, 2, "n3", true, true},
+		"a range, then all keys":   {[]fsm.Range{folder}, []fsm.Range{{}}, 2, "n3", true, true},
+		"a range and another key":  {[]fsm.Range{folder}, []fsm.Range{b}, 2, "n3", true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o, arrive := settledOrder()
+				first := arrive(c.first...)
+				if c.failed {
+					first.delay()
+				}
+				second := arrive(c.second...)
+				if got := mustWait(second, c.term, c.leader); got != c.want {
+					t.Errorf("the second write waits: %t, want %t", got, c.want)
+				}
+				if mustWait(first, c.term, c.leader) {
+					t.Error("the first write waits for the second")
+				}
+				first.end()
+				if mustWait(second, c.term, c.leader) {
+					t.Error("the second write waits after the first has ended")
+				}
+				second.end()
+				if synctest.Wait(); o.open.Len()+len(o.keys)+len(o.ranges) > 0 {
+					t.Errorf("turns are left: %d, %v, %v", o.open.Len(), o.keys, o.ranges)
+				}
+			})
+		})
+	}
+}
+
+func TestWriteThatGivesUpKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, arrive := settledOrder()
+		key := fsm.Single("a")
+		first, second, third := arrive(key), arrive(key), arrive(key)
+		first.delay()
+		second.end()
+		if !mustWait(third, 1, "n1") {
+			t.Error("the third write overtakes the first")
+		}
+		first.end()
+		third.end()
+	})
+}
+
+// Later writes keep their order too, but a busy key soon takes concurrent writes again.
+func TestQueueOfBusyKeyEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, arrive := settledOrder()
+		turns := []*turn{arrive(fsm.Single("a"))}
+		turns[0].delay()
+		for range 2 * maxFollowers {
+			turns = append(turns, arrive(fsm.Single("a")))
+		}
+		for i, turn := range turns {
+			last := turns[len(turns)-1]
+			if got, want := mustWait(last, 1, "n1"), i <= maxFollowers; got != want {
+				t.Errorf("after %d writes have ended, the last waits: %t, want %t", i, got, want)
+			}
+			if i < maxFollowers && !mustWait(turns[i+1], 1, "n1") {
+				t.Errorf("write %d overtakes write %d", i+1, i)
+			}
+			turn.end()
+		}
+	})
+}
+
+func TestChangesOf(t *testing.T) {
+	mutation := func(m *commandpb.Mutation) []*commandpb.Operation {
+		return []*commandpb.Operation{{Step: &commandpb.Operation_Mutation{Mutation: m}}}
+	}
+	nested := &commandpb.Txn{Success: mutation(command.Delete([]byte("e")))}
+	got := slices.Collect(ChangesOf(
+		command.Write(command.Put([]byte("a"), nil), command.DeleteRange([]byte("b"), []byte("c"))),
+		command.KeepLease(1),
+		&commandpb.Command{Op: &commandpb.Command_Txn{Txn: &commandpb.Txn{
+			Success: mutation(command.Put([]byte("d"), nil)),
+			Failure: []*commandpb.Operation{{Step: &commandpb.Operation_Txn{Txn: nested}}},
+		}}},
+		&commandpb.Command{Op: &commandpb.Command_Revert{Revert: &commandpb.Revert{From: []byte("f")}}},
+	))
+	want := []fsm.Range{fsm.Single("a"), {From: "b", To: "c"}, fsm.Single("d"), fsm.Single("e"), {From: "f"}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
