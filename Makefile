@@ -32,7 +32,7 @@ KEYVAL     = bin/keyval
 HOST       = localhost
 
 cluster: build ## run three local nodes until Ctrl-C: DIR=data LOG_STORE=wal HOST=localhost
-	@HOST='$(HOST)' sh scripts/cluster.sh '$(KEYVAL)' '$(DIR)' $(LOG_STORE:%=-log-store=%)
+	@HOST='$(HOST)' sh tools/scripts/cluster.sh '$(KEYVAL)' '$(DIR)' $(LOG_STORE:%=-log-store=%)
 
 clean: ### delete all build output, including the tools
 	rm -rf bin dist
@@ -42,7 +42,7 @@ clean: ### delete all build output, including the tools
 # The race detector needs cgo and a C compiler. CI always enables it.
 RACE      ?= $(filter true,$(CI))
 TESTFLAGS ?=
-TESTS      = GO='$(GO)' RACE='$(RACE)' sh scripts/test.sh
+TESTS      = GO='$(GO)' RACE='$(RACE)' sh tools/scripts/test.sh
 
 test: tools-test ## run the quick tests that a change can affect: PKG=./core/node RACE=1 TESTFLAGS='-run NAME'
 	@$(TESTS) quick '$(or $(PKG),work)' $(TESTFLAGS)
@@ -61,7 +61,7 @@ LEVEL ?= quick
 
 stress: COUNT = 20
 stress: override TESTFLAGS += -count=$(COUNT)
-stress: TESTS := sh scripts/busy.sh env $(TESTS)
+stress: TESTS := sh tools/scripts/busy.sh env $(TESTS)
 stress: $(if $(filter long,$(LEVEL)),test-long,test) ## repeat tests on busy processors: PKG=./client COUNT=20 LEVEL=long TESTFLAGS='-run NAME'
 
 slowest: tools-test ### list the slowest tests of the last make test, or of make test-long with LEVEL=long
@@ -78,12 +78,12 @@ generate: tools-buf tools-generate ### generate Go from the .proto files
 	PATH="$$CLONE/bin/tools/generate:$$PATH" bin/tools/buf/buf generate
 
 reference: ## generate docs/reference from the program and openapi.json
-	$(GO) test ./apps/keyval/walkthrough -count=1 -run TestReference -update
+	$(GO) test ./apps/keyval/internal/cli/manual/reference -count=1 -run TestReference -update
 
 tidy: ## complete each go.mod and go.sum (plain go mod tidy cannot)
 	cd tools && GOWORK=off $(MODULES) tidy
 
-include bench/bench.mk deploy/deploy.mk robustness/robustness.mk tools/tools.mk
+include bench/bench.mk deploy/deploy.mk apps/keyval/robustness/robustness.mk tools/tools.mk
 
 # No target with a plain name is a file.
 .PHONY: FORCE $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))

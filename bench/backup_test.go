@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 	"github.com/forkbikash/keyval/client"
 )
 

@@ -4,7 +4,7 @@
 
 # $(call go-bench,DIRECTORY,FLAGS) runs Go benchmarks, and names the result after the target. With
 # -count, the rounds would not alternate.
-go-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
+go-bench = sh tools/scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@' \
 	sh -ec 'for round in 1 2 3; do $(GO) test -C $(1) -tags long -run "^$$" $(2); done'
 
 bench-commit: ## compare log stores, cluster sizes and networks, in five minutes
@@ -14,13 +14,13 @@ STEADY_FLAGS ?=
 
 # This benchmark has its own rounds.
 bench-steady: ## measure the log stores' tail latency across truncations, in twenty minutes: STEADY_FLAGS=-steady.duration=1m
-	@sh scripts/measured.sh docs/bench/steady.txt 'make $@$(if $(STEADY_FLAGS), STEADY_FLAGS="$(STEADY_FLAGS)")' \
+	@sh tools/scripts/measured.sh docs/bench/steady.txt 'make $@$(if $(STEADY_FLAGS), STEADY_FLAGS="$(STEADY_FLAGS)")' \
 		$(GO) test -C bench -run '^$$' -bench Steady -timeout 0 -steady.value=128,16KiB,512KiB -steady.duration=10s -steady.series $(STEADY_FLAGS)
 
 STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
 
 bench-log-stores: ## compare single operations of the log stores, in a minute
-	@$(call go-bench,robustness/external/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
+	@$(call go-bench,apps/keyval/robustness/external/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
 
 bench-backup: ## measure writes during backups of a million keys, in six minutes
 	@$(call go-bench,bench,-bench Backup -benchtime 1x)
@@ -28,7 +28,7 @@ bench-backup: ## measure writes during backups of a million keys, in six minutes
 PEERS_FLAGS ?=
 
 # $(call peers-bench,FLAGS) runs bench/peers, and names the result after the target.
-peers-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
+peers-bench = sh tools/scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
 	sh -c 'cd bench/peers && exec $(GO) run . -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(1) $(PEERS_FLAGS)'
 
 bench-peers: build tools-etcd ## measure keyval and etcd, in four minutes: PEERS_FLAGS='-rounds 1'
@@ -43,13 +43,13 @@ bench-millions: build ## measure the memory, disk and restart of two million key
 FAILOVER_FLAGS ?=
 
 bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in ten minutes (needs strace): FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'
-	@sh scripts/measured.sh docs/bench/failover.txt 'make $@$(if $(FAILOVER_FLAGS), FAILOVER_FLAGS="$(FAILOVER_FLAGS)")' \
+	@sh tools/scripts/measured.sh docs/bench/failover.txt 'make $@$(if $(FAILOVER_FLAGS), FAILOVER_FLAGS="$(FAILOVER_FLAGS)")' \
 		sh -c 'cd bench/peers && exec $(GO) run ./failover -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(FAILOVER_FLAGS)'
 
 KUBERNETES_FLAGS ?=
 
 # $(call kubernetes-bench,NAME,FLAGS) runs a benchmark of bench/peers/kubernetes, and names the result after the target.
-kubernetes-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(KUBERNETES_FLAGS), KUBERNETES_FLAGS="$(KUBERNETES_FLAGS)")' \
+kubernetes-bench = sh tools/scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(KUBERNETES_FLAGS), KUBERNETES_FLAGS="$(KUBERNETES_FLAGS)")' \
 	sh -c 'cd bench/peers && exec $(GO) run ./kubernetes $(1) -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(2) $(KUBERNETES_FLAGS)'
 
 bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval and etcd under a real control plane, in seven minutes: KUBERNETES_FLAGS='-tls off,on'
@@ -76,4 +76,4 @@ BENCH ?= .
 COUNT ?= 6
 
 bench-compare: tools-generate ## compare speed with another revision: BASE=main PKG=./bench BENCH=Commit COUNT=6
-	@GO='$(GO)' sh scripts/benchcompare.sh "$$CLONE/bin/tools/generate/benchstat" '$(BASE)' '$(or $(PKG),./bench)' '$(BENCH)' '$(COUNT)'
+	@GO='$(GO)' sh tools/scripts/benchcompare.sh "$$CLONE/bin/tools/generate/benchstat" '$(BASE)' '$(or $(PKG),./bench)' '$(BENCH)' '$(COUNT)'

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -14,9 +13,8 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/apps/keyval/certs"
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
-	"github.com/forkbikash/keyval/apps/keyval/snapshots"
+	"github.com/forkbikash/keyval/apps/keyval/lab"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -156,7 +154,7 @@ func (c *cluster) open(i int) (*node.Node, error) {
 	c.closers = append(c.closers, store.Close)
 	log := &auditedLog{Store: store, dir: logs, fail: onFail}
 	c.logs = append(c.logs, log)
-	snaps, err := snapshots.Open(home, slog.New(slog.DiscardHandler))
+	snaps, err := lab.OpenSnapshots(home)
 	if err != nil {
 		return nil, err
 	}
@@ -240,22 +238,9 @@ func (c *cluster) runBackward(steps ...func() error) error {
 
 // certificates returns a TLS configuration that all nodes share.
 func (c *cluster) certificates() (*tls.Config, error) {
-	ca, err := certs.CreateAuthority(c.dir, time.Hour)
-	if err != nil {
-		return nil, err
+	config, done, err := lab.LoopbackTLS(c.dir)
+	if err == nil {
+		c.closers = append(c.closers, done)
 	}
-	authority, err := certs.OpenAuthority(c.dir)
-	if err != nil {
-		return nil, err
-	}
-	files := certs.Files{CA: ca, Cert: filepath.Join(c.dir, "node.crt"), Key: filepath.Join(c.dir, "node.key")}
-	if _, err := authority.Issue(files.Cert, files.Key, time.Hour, "127.0.0.1"); err != nil {
-		return nil, err
-	}
-	source, err := certs.Open(files, certs.Options{})
-	if err != nil {
-		return nil, err
-	}
-	c.closers = append(c.closers, source.Close)
-	return source.TLS(), nil
+	return config, err
 }

@@ -76,11 +76,11 @@ func TestImportsNoEngine(t *testing.T) {
 func TestImportsOfKeyval(t *testing.T) {
 	const api = keyval + "client/api"
 	known := map[string][]string{
-		keyval + "core/httpapi":                {api},
-		keyval + "core/leaderlink":             {api},
-		keyval + "core/opstream":               {api},
-		keyval + "core/internal/raftguard":     {keyval + "transport/guard"},
-		keyval + "core/internal/checkedstream": {api, keyval + "transport/checksum"},
+		keyval + "core/httpapi":                   {api},
+		keyval + "core/leaderlink":                {api},
+		keyval + "core/httpapi/internal/opstream": {api},
+		keyval + "core/node/internal/raftguard":   {keyval + "transport/guard"},
+		keyval + "core/internal/checkedstream":    {api, keyval + "transport/checksum"},
 	}
 	for _, p := range list(t) {
 		for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
@@ -95,7 +95,7 @@ func TestImportsOfKeyval(t *testing.T) {
 // What several APIs over a node share knows none of them, and none of the others. Watches
 // need no HTTP either.
 func TestSharedPartsStandAlone(t *testing.T) {
-	shared := []string{keyval + "core/leaderlink", keyval + "core/opstream", keyval + "core/watch"}
+	shared := []string{keyval + "core/leaderlink", keyval + "core/httpapi/internal/opstream", keyval + "core/watch"}
 	for _, p := range list(t) {
 		if !slices.Contains(shared, p.ImportPath) {
 			continue
@@ -125,7 +125,7 @@ func TestServiceImportsNoProtocol(t *testing.T) {
 			t.Errorf("core/service imports %s", path)
 		}
 	}
-	banned := []string{"google.golang.org/grpc", keyval + "client", keyval + "core/httpapi", keyval + "core/leaderlink", keyval + "core/opstream"}
+	banned := []string{"google.golang.org/grpc", keyval + "client", keyval + "core/httpapi", keyval + "core/leaderlink", keyval + "core/httpapi/internal/opstream"}
 	for _, dep := range all[i].Deps {
 		if slices.ContainsFunc(banned, func(root string) bool { return within(dep, root) }) {
 			t.Errorf("core/service depends on %s", dep)
@@ -136,8 +136,8 @@ func TestServiceImportsNoProtocol(t *testing.T) {
 // A component of the node declares what it needs. Neither it nor its tests use a node, a running Raft or
 // another component.
 func TestComponentsStandAlone(t *testing.T) {
-	components := []string{keyval + "core/internal/expiry", keyval + "core/internal/inflight", keyval + "core/internal/members", keyval + "core/internal/purge", keyval + "core/internal/reach"}
-	banned := append([]string{keyval + "core/node", keyval + "core/internal/raftguard"}, components...)
+	components := []string{keyval + "core/node/internal/expiry", keyval + "core/internal/inflight", keyval + "core/node/internal/members", keyval + "core/node/internal/purge", keyval + "core/node/internal/reach"}
+	banned := append([]string{keyval + "core/node", keyval + "core/node/internal/raftguard"}, components...)
 	all := list(t)
 	for _, component := range components {
 		i := slices.IndexFunc(all, func(p listed) bool { return p.ImportPath == component })

@@ -28,10 +28,10 @@ package: build cross $(ETCD_DIST) ## build archives, .deb, .rpm, images and modu
 		-keyval bin/keyval $(if $(ETCD_IMAGE),-etcd-image) $(PLATFORMS)
 
 tools-debian:
-	sh scripts/debianroot.sh
+	sh tools/scripts/debianroot.sh
 
 OLD_PACKAGES  = bin/releases/$(RELEASED)-packages
-SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./robustness/walkthrough -packages "$$CLONE/dist/packages"
+SYSTEMD_TESTS = $(GO) test -tags long -vet=off -count=1 -timeout 30m ./apps/keyval/robustness/walkthrough -packages "$$CLONE/dist/packages"
 
 test-packages: tools-debian tools-deploy
 	$(MAKE) package PLATFORMS=linux/amd64 ETCD_IMAGE=
@@ -57,11 +57,11 @@ publish: ## build and publish a release's packages, images and chart: VERSION=v0
 		{ echo 'usage: make publish VERSION=v0.2.0 REGISTRY=registry.example/team' >&2; exit 2; }
 	$(MAKE) package
 	$(MAKE) chart IMAGE='$(REGISTRY)/keyval'
-	sh scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
+	sh tools/scripts/publish.sh '$(VERSION)' '$(REGISTRY)' '$(PACKAGES)'
 
 chart: ## add the Helm chart to dist/packages, after make package: IMAGE=registry.example/keyval
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' -chart '$(or $(IMAGE),keyval)'
 
 kubernetes-check: build tools-kubernetes tools-helm ## run the chart and the manifests under Kubernetes' controllers: needs root, ip and age
-	cd robustness/external/deploy && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
+	cd apps/keyval/robustness/external/deploy && KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -vet=off -count=1 -timeout 1h -parallel 3 -v -run '^Test(Chart|Controllers)' . -controllers $(TESTFLAGS)

@@ -7,14 +7,14 @@ MODULES := $(GO) run ./modules
 lint-go: GOLANGCI = "$$CLONE/bin/tools/lint/golangci-lint"
 lint-go: tools-lint
 	$(GOLANGCI) run $$(sed -n 's|^[[:space:]]*\(\./[^ ]*\).*|\1/...|p' go.work)
-	CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI) run ./apps/keyval/timerslack
+	CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI) run ./apps/keyval/internal/server/timerslack
 	for module in tools tools/package; do \
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
 	done
 
 lint-proto: tools-buf tools-generate
 	bin/tools/buf/buf lint
-	PATH="$$CLONE/bin/tools/generate:$$PATH" sh scripts/generated.sh bin/tools/buf/buf
+	PATH="$$CLONE/bin/tools/generate:$$PATH" sh tools/scripts/generated.sh bin/tools/buf/buf
 
 lint-shell:
 	git ls-files -z '*.sh' .ci/run | xargs -0 shellcheck
@@ -26,7 +26,7 @@ tools-js: $(JS_TOOLS)/.package-lock.json
 
 lint-js: tools-js ## check the types of the pages' JavaScript, and lint it
 	$(JS_TOOLS)/.bin/tsc -p tools/js
-	$(JS_TOOLS)/.bin/eslint -c tools/js/eslint.config.js apps/keyval/ui/assets apps/keyval/demo/page
+	$(JS_TOOLS)/.bin/eslint -c tools/js/eslint.config.js apps/keyval/internal/web/ui/assets apps/keyval/internal/web/demo/page
 
 $(JS_TOOLS)/.package-lock.json: tools/js/package-lock.json
 	cd tools/js && npm ci --ignore-scripts --prefer-offline --no-audit --no-fund
@@ -60,20 +60,20 @@ RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae7
 RELEASED ?= $(lastword $(RELEASES))
 
 promises: tools-promises ## check compatibility with earlier releases
-	@sh scripts/promises.sh '$(GO)' "$$CLONE/bin/tools/promises" $(RELEASED)
+	@sh tools/scripts/promises.sh '$(GO)' "$$CLONE/bin/tools/promises" $(RELEASED)
 
 VULNDB ?= https://vuln.go.dev
 
 # The modules that users run or import. The rest of the workspace tests and measures them.
 vulncheck: tools-vuln ## look for known vulnerabilities in code that keyval calls: VULNDB=file:///a/copy
-	@sh scripts/vulncheck.sh 'bin/tools/vuln/govulncheck' '$(VULNDB)' \
-		-C apps/keyval $(foreach module,apps/keyval apps/keyval-sqlite client core logstore rafttransport sqlitestore storage transport,github.com/forkbikash/keyval/$(module)/...)
+	@sh tools/scripts/vulncheck.sh 'bin/tools/vuln/govulncheck' '$(VULNDB)' \
+		-C apps/keyval $(foreach module,apps/keyval apps/keyval-sqlite client core logstore rafttransport storage storage/sqlitestore transport,github.com/forkbikash/keyval/$(module)/...)
 
 require: # make the modules require each other at VERSION
 	cd tools && GOWORK=off $(MODULES) require $(VERSION)
 
 release: ## print the release commands, or run them: VERSION=v0.2.0 DRY_RUN=0
-	@GO='$(GO)' VERSION='$(if $(filter command line environment,$(origin VERSION)),$(VERSION))' DRY_RUN=$(or $(DRY_RUN),1) sh scripts/release.sh
+	@GO='$(GO)' VERSION='$(if $(filter command line environment,$(origin VERSION)),$(VERSION))' DRY_RUN=$(or $(DRY_RUN),1) sh tools/scripts/release.sh
 
 # The tools. Each group is a separate module, so that their dependencies do not conflict. The go
 # command rebuilds a tool only when its inputs have changed.
@@ -93,11 +93,11 @@ tools-deploy: ## install actionlint and docker-compose from conda-forge: needs m
 	@$(call conda,deploy,actionlint==1.7.12 docker-compose==5.5.1)
 
 tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests
-	@sh scripts/unpack.sh prometheus prometheus
+	@sh tools/scripts/unpack.sh prometheus prometheus
 
 tools-etcd34: ## unpack Debian 12's etcd 3.4, for the tests of the conversion
-	@sh scripts/unpack.sh etcd-server etcd34/server-package
-	@sh scripts/unpack.sh etcd-client etcd34/client-package
+	@sh tools/scripts/unpack.sh etcd-server etcd34/server-package
+	@sh tools/scripts/unpack.sh etcd-client etcd34/client-package
 
 KUBERNETES := 1.34.3
 

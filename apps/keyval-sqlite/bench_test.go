@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/logstore/logstoretest"
-	"github.com/forkbikash/keyval/sqlitestore"
 	"github.com/forkbikash/keyval/storage/boltstore"
+	"github.com/forkbikash/keyval/storage/sqlitestore"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 

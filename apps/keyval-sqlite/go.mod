@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104194101-e235ac7afc49
 	github.com/forkbikash/keyval/logstore v0.0.0-20270104174827-414911409a06
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20270104110056-583806e6d49b
+	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270104110056-583806e6d49b
 	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7
 )
 

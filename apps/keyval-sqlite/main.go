@@ -4,7 +4,7 @@ package main
 
 import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/sqlitestore"
+	"github.com/forkbikash/keyval/storage/sqlitestore"
 )
 
 func main() {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
-	"github.com/forkbikash/keyval/sqlitestore"
 	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/sqlitestore"
 )
 
 // guarded opens the store as the program does. With the strict guard, the process exits at the first

@@ -66,6 +66,6 @@
 //
 //   - fleet: runs clusters of real processes, for tests and benchmarks
 //   - internal/freeport: checks that an address is free
-//   - process: empty; the end-to-end tests of the binary are in robustness/program
+//   - process: empty; the end-to-end tests of the binary are in apps/keyval/robustness/program
 //   - walkthrough: generates docs/reference
 package main

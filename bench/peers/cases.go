@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 )
 
 // nodes is the size of the clusters.

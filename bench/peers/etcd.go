@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"go.etcd.io/etcd/client/v3"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 

@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 	"github.com/forkbikash/keyval/client"
 )
 

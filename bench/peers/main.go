@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 )
 
 func main() {

@@ -16,12 +16,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/etcd/client/v3"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 )
 
 // A Peer is a store to be measured.

@@ -8,9 +8,9 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
-	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/service"
 )
 

@@ -9,7 +9,7 @@
 // routes.go names each route's own steps, and they are in the file named after its resource.
 //
 // It parses and answers. Package core/service decides who may do what, how often, and on which node.
-// Below that, core/leaderlink reaches the leader, core/watch schedules watches, and core/opstream
+// Below that, core/leaderlink reaches the leader, core/watch schedules watches, and core/httpapi/internal/opstream
 // batches the operations of POST /stream.
 //
 // This is the edge where time, sockets and untrusted bytes come in. The app

@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/buffer"
+	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )

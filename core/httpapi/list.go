@@ -18,8 +18,8 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )

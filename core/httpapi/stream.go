@@ -16,10 +16,10 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
-	"github.com/forkbikash/keyval/core/opstream"
 	"github.com/forkbikash/keyval/core/service"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/core/opstream"
 )
 
 func openStream(t *testing.T, s *httptest.Server) *mux.Conn {

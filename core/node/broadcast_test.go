@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 )
 
 // Followers show a write as soon as it is acknowledged, even if no later entry carries the commit

@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/peers"
-	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 	"github.com/forkbikash/keyval/core/tick"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/purge"
+	"github.com/forkbikash/keyval/core/node/internal/purge"
 )
 
 // ErrLogGone means that this node's log lacks a requested entry: it was deleted after a snapshot, or

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
 
 // A node whose disk hangs soon refuses a linearizable read, which another node can serve.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/expiry"
+	"github.com/forkbikash/keyval/core/node/internal/expiry"
 )
 
 // Lease is a lease as a node sees it.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/core/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
 	"github.com/forkbikash/keyval/core/tick"
 )
 

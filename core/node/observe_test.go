@@ -13,7 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
 
 func TestOnCommitIsCalled(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/core/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
 
 // A node that takes a member's id inherits nothing that the others knew about that member.

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 )
 
 // readIndexOf asks the presumed leader as nodes do over HTTP, which partitions of the Raft network

@@ -12,7 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/purge"
+	"github.com/forkbikash/keyval/core/node/internal/purge"
 )
 
 // A restarted node has the state of its last snapshot until a leader tells it which entries of its

@@ -16,10 +16,10 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/blockcache"
-	"github.com/forkbikash/keyval/core/internal/expiry"
 	"github.com/forkbikash/keyval/core/internal/inflight"
-	"github.com/forkbikash/keyval/core/internal/purge"
 	"github.com/forkbikash/keyval/core/internal/throttle"
+	"github.com/forkbikash/keyval/core/node/internal/expiry"
+	"github.com/forkbikash/keyval/core/node/internal/purge"
 )
 
 // replica adapts the state machine to hashicorp/raft. Its index is the one that readers see; Raft's

@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 )
 
 // lateLink is a transport with notices, whose pipelines to n1 deliver everything late. Heartbeats

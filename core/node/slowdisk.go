@@ -14,8 +14,8 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/core/internal/peers"
-	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 	"github.com/forkbikash/keyval/core/tick"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/peers"
+	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
 
 // The current leader's request is honored, even from an older release, which names no term.

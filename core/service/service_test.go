@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// Most of the service is tested through the APIs, in core/httpapi and apps/keyval/etcdapi.
+// Most of the service is tested through the APIs, in core/httpapi and apps/keyval/internal/etcd/etcdapi.
 
 // fixture is the follower n2 of a cluster whose only user is root. It allows one request at a time.
 type fixture struct {

@@ -19,7 +19,7 @@ func hasVerifier(s raft.LogStore) bool {
 func isBuiltin(s raft.LogStore) bool {
 	return findLayer(reflect.ValueOf(s), maxLayers, func(layer reflect.Value) (found, descend bool) {
 		switch strings.TrimPrefix(layer.Type().PkgPath(), "github.com/forkbikash/keyval/") {
-		case "storage/boltstore", "storage/walstore", "storage/pebblestore", "sqlitestore":
+		case "storage/boltstore", "storage/walstore", "storage/pebblestore", "storage/sqlitestore":
 			return true, false
 		case "storage/stall", "storage/shadow", "storage/internal/optional":
 			return false, true

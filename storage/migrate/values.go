@@ -75,7 +75,7 @@ type nodeKey struct {
 	isNumber bool // stores differ in how they encode numbers
 }
 
-// nodeKeys lists all of them. TestMigrationKeepsEveryKey in robustness/program fails if a node uses another.
+// nodeKeys lists all of them. TestMigrationKeepsEveryKey in apps/keyval/robustness/program fails if a node uses another.
 var nodeKeys = []nodeKey{
 	{"keyval/Purged", true},  // the last purge that the node has finished
 	{"keyval/Copy", true},    // the data is a copy of another node's, and must not vote

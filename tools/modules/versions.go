@@ -15,7 +15,7 @@ import (
 
 // imported lists the directories of the modules that users import.
 var imported = []string{
-	"apps/keyval", "bench", "client", "core", "logstore", "rafttransport", "sqlitestore", "storage", "transport",
+	"apps/keyval", "bench", "client", "core", "logstore", "rafttransport", "storage", "storage/sqlitestore", "transport",
 }
 
 // requirements returns m's requirements of the workspace's modules.

@@ -30,12 +30,12 @@ const (
 
 // linuxFiles maps those names to their paths in the repository.
 var linuxFiles = map[string]string{
-	unitName:         "scripts/keyval.service",
+	unitName:         "deploy/package/keyval.service",
 	configName:       "deploy/package/keyval.env",
 	backupUnitName:   "deploy/package/keyval-backup.service",
 	backupTimerName:  "deploy/package/keyval-backup.timer",
 	backupConfigName: "deploy/package/keyval-backup.env",
-	backupScriptName: "scripts/backup.sh",
+	backupScriptName: "deploy/package/backup.sh",
 
 	archiveUnitName:   "deploy/package/keyval-archive.service",
 	archiveConfigName: "deploy/package/keyval-archive.env",

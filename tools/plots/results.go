@@ -15,7 +15,7 @@ import (
 // results holds the contents of a file in Go's benchmark format.
 type results struct {
 	all     []result
-	headers []map[string]string // what scripts/measured.sh wrote above each run: date, commit, command, cpu and cpus
+	headers []map[string]string // what tools/scripts/measured.sh wrote above each run: date, commit, command, cpu and cpus
 	rounds  int                 // how often the most frequent benchmark was run
 	tables  map[string]string   // Markdown tables in the file, by their first cell
 	series  []series

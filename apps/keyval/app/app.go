@@ -13,12 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
-	"github.com/forkbikash/keyval/apps/keyval/offline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/offline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/apps/keyval/server"
 	"github.com/forkbikash/keyval/client"
 )
 

@@ -18,10 +18,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/certs"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/apps/keyval/server"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/guard"

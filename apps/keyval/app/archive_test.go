@@ -19,7 +19,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // archived runs commands while the node is being archived, and returns the archive's quoted directory.

@@ -14,12 +14,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/address"
-	"github.com/forkbikash/keyval/apps/keyval/authority"
-	"github.com/forkbikash/keyval/apps/keyval/certs"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 )
 
 const certHelp = `keyval cert creates certificates: for nodes, to encrypt Raft and HTTP, and for clients, to

@@ -12,10 +12,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/address"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/demo"
-	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo"
+	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo/cluster"
 )
 
 const demoHead = `keyval demo shows how Raft works. It runs a whole cluster in this process and serves a web page that

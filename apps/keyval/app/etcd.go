@@ -11,10 +11,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
-	"github.com/forkbikash/keyval/apps/keyval/etcdflags"
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/etcdflags"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // etcdName is the name of the etcd command. A program invoked under this name runs that command.

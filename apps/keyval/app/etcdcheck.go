@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/address"
-	"github.com/forkbikash/keyval/apps/keyval/certs"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/etcdflags"
-	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcdcheck"
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/etcdflags"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdcheck"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // checkName is the word after etcd that makes it a check. etcd itself takes only flags.

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// robustness/etcd/conversion tests the check on real members.
+// apps/keyval/robustness/etcd/conversion tests the check on real members.
 func TestEtcdCheckWithoutMember(t *testing.T) {
 	dir := t.TempDir()
 	wal := filepath.Join(dir, "member", "wal")

@@ -7,9 +7,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/clientcmd"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/manual"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual"
 )
 
 const helpHead = `keyval is a key-value store that is replicated across machines with Raft.

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/certs"
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"

@@ -13,10 +13,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/hangup"
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/hangup"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // serveCommand is keyval DIR, and keyval serve DIR.
@@ -189,7 +189,7 @@ func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
 
 // crashBySignal makes a panic on any goroutine end the process with SIGABRT. Go's default exit code
 // for a panic is 2, the same as for a usage error, so systemd would not restart the node
-// (RestartPreventExitStatus in scripts/keyval.service). Log stores and hashicorp/raft panic on disk
+// (RestartPreventExitStatus in deploy/package/keyval.service). Log stores and hashicorp/raft panic on disk
 // failures.
 func crashBySignal() {
 	if os.Getenv("GOTRACEBACK") != "crash" { // a user who sets this wants the core dump

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/logqueue"
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // outputs holds the queues that a node writes to, so that an output that is not read blocks neither the

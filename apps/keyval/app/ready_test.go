@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 )
 
 // commandFirst moves a command's flags from before its name to after it, where the parser expects

@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 // A dry run gives the verdict and the warnings of the restore itself.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcdsnap"
-	"github.com/forkbikash/keyval/apps/keyval/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 

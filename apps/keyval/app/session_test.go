@@ -15,12 +15,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/apps/keyval/server"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // TestClientCommands replays sessions with a node. The files list each command, its output, and its

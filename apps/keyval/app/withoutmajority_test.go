@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/client/api"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 )

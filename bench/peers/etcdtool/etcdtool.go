@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 )
 
 // Run runs program and returns the last summary that it printed. It returns an error if

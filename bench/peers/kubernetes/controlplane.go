@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // cpuTime reads the process's CPU clock. The 10 ms ticks of [fleet.Process.CPU] are too

@@ -5,7 +5,7 @@ package main
 import (
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 func cpuTime(p *fleet.Process) time.Duration { return p.CPU() }

@@ -14,7 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 

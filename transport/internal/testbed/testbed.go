@@ -23,7 +23,7 @@ import (
 )
 
 // Ports come from below the ephemeral range. A process reserves a range of them by
-// listening at its first port. The ranges end where those of apps/keyval/fleet begin,
+// listening at its first port. The ranges end where those of apps/keyval/lab/fleet begin,
 // whose tests run at the same time.
 const (
 	firstPort  = 12<<10 + 512 // above the default ports of keyval

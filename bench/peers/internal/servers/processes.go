@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // Processes is a group of programs that keep their files in one directory.

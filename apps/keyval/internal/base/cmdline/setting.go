@@ -1,0 +1,166 @@
+package cmdline
+
+import (
+	"crypto/tls"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+)
+
+// A Setting is a flag and its environment variable. It stores the raw text and parses it only in
+// Resolve, so that flags, variables and defaults are all validated the same way.
+type Setting struct {
+	Name    string
+	Arg     string // placeholder for the value in the help; empty for a boolean flag
+	Usage   string
+	Default string   // not parsed if empty
+	Shown   string   // shown as the default in the help, in place of Default
+	NoEnv   bool     // it has no environment variable
+	Words   []string // the allowed values, for shell completion; empty if not enumerable
+	Parse   func(string) error
+
+	text  string
+	from  source
+	label string // the name in error messages, if it differs from the flag's
+}
+
+// source is where a setting's text came from. Later constants take precedence.
+type source int
+
+const (
+	fromDefault source = iota
+	fromEnv
+	fromFlag
+)
+
+// Set records the text from the command line. Together with String and IsBoolFlag it implements
+// flag.Value.
+func (s *Setting) Set(text string) error {
+	s.text, s.from, s.label = text, fromFlag, ""
+	return nil
+}
+
+// Preset sets the text as if by the flag, unless the flag was given. Error messages call the
+// setting label.
+func (s *Setting) Preset(label, text string) {
+	if s.from != fromFlag {
+		s.text, s.from, s.label = text, fromFlag, label
+	}
+}
+
+func (s *Setting) String() string { return s.text }
+
+// IsBoolFlag reports whether the flag can be given without a value.
+func (s *Setting) IsBoolFlag() bool { return s.Arg == "" }
+
+// Env returns the name of the environment variable.
+func (s *Setting) Env() string {
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(s.Name, "-", "_"))
+}
+
+// Resolve parses the flag, or else the environment variable, or else the default. An empty variable
+// counts as unset.
+func (s *Setting) Resolve(getenv func(string) string) error {
+	if s.from != fromFlag {
+		s.text = s.Default
+		if v := getenv(s.Env()); v != "" && !s.NoEnv {
+			s.text, s.from = v, fromEnv
+		}
+	}
+	if s.from == fromDefault && s.text == "" {
+		return nil
+	}
+	if err := s.Parse(s.text); err != nil {
+		return Usagef("%s %q: %w", s.Label(), s.text, err)
+	}
+	return nil
+}
+
+// Given reports whether the setting was given on the command line.
+func (s *Setting) Given() bool { return s.from == fromFlag }
+
+// Chosen reports whether the setting was given on the command line or in the environment.
+func (s *Setting) Chosen() bool { return s.from != fromDefault }
+
+// Overrides reports whether s came from a source of higher precedence than other: a flag overrides
+// a variable, which overrides the default.
+func (s *Setting) Overrides(other *Setting) bool { return s.from > other.from }
+
+// Label returns the name under which the user gave the setting, for error messages.
+func (s *Setting) Label() string {
+	if s.label != "" {
+		return s.label
+	}
+	if s.from == fromEnv {
+		return s.Env()
+	}
+	return "-" + s.Name
+}
+
+// Flag returns the setting as a cli.Flag. Several commands can share it, and it takes effect
+// wherever it is given.
+func (s *Setting) Flag() cli.Flag {
+	return &cli.GenericFlag{Name: s.Name, Value: s}
+}
+
+// TLS holds the flags of commands that connect to nodes over HTTPS.
+type TLS struct{ files certs.Files }
+
+// Settings returns the flags.
+func (t *TLS) Settings() []*Setting {
+	return []*Setting{
+		{
+			Name: "ca", Arg: "FILE",
+			Usage: "CA certificate that signed the nodes' HTTPS certificates; with it, addresses default to https://",
+			Shown: "the system's CAs",
+			Parse: Text(&t.files.CA, CheckFile),
+		},
+		{
+			Name: "cert", Arg: "FILE",
+			Usage: "client certificate, for nodes that require one",
+			Parse: Text(&t.files.Cert, CheckFile),
+		},
+		{
+			Name: "key", Arg: "FILE",
+			Usage: "private key for -cert",
+			Parse: Text(&t.files.Key, CheckFile),
+		},
+	}
+}
+
+// Variables returns the names of the flags' environment variables.
+func (t *TLS) Variables() (names []string) {
+	for _, s := range t.Settings() {
+		names = append(names, s.Env())
+	}
+	return names
+}
+
+// Config returns the client's TLS configuration, or nil if none of the flags was given.
+func (t *TLS) Config() (*tls.Config, error) {
+	if t.files == (certs.Files{}) {
+		return nil, nil
+	}
+	if (t.files.Cert == "") != (t.files.Key == "") {
+		return nil, Usagef("-cert and -key go together: specify both or neither")
+	}
+	conf, err := certs.ForClient(t.files)
+	if err != nil {
+		return nil, Usagef("certificates: %w", err)
+	}
+	return conf, nil
+}
+
+// Authorities returns the CA certificates from -ca in PEM format, or "" if it was not given.
+func (t *TLS) Authorities() (string, error) {
+	if t.files.CA == "" {
+		return "", nil
+	}
+	pem, err := certs.ReadPEM(t.files.CA)
+	if err != nil {
+		return "", Usagef("-ca: %w", err)
+	}
+	return string(pem), nil
+}

@@ -1,0 +1,392 @@
+package clientcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// archiveReverter is one run of keyval revert -archive. The cluster does not have the earlier values, so
+// the command compares them itself, and writes the differences in transactions.
+type archiveReverter struct {
+	*session
+	client.RevertOptions
+	cmd       *command
+	from      archiveSource
+	age       ageOptions
+	namespace string
+
+	done    api.Reverted
+	changed []string // keys that were left alone, because they changed after the comparison
+	others  uint64   // keys that needed no revert at the expected revision, but do now
+}
+
+// registry is the prefix of Kubernetes' objects.
+const registry = "/registry/"
+
+var namespacePattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+
+func (r *archiveReverter) settings() []*cmdline.Setting {
+	return append(r.from.settings(), r.age.identitySetting("archive"), &cmdline.Setting{
+		Name: "namespace", Arg: "NAME", NoEnv: true, Usage: "with -archive, a Kubernetes namespace and all objects in it",
+		Parse: cmdline.Text(&r.namespace, func(name string) error {
+			if !namespacePattern.MatchString(name) {
+				return errors.New("must be the name of one Kubernetes namespace")
+			}
+			return nil
+		}),
+	})
+}
+
+// parseExpected also accepts r0 with -archive, which can revert into an empty cluster.
+func (r *archiveReverter) parseExpected(text string) error {
+	if r.from.given() && strings.TrimPrefix(text, "r") == "0" {
+		return nil
+	}
+	return revisionNumber(&r.ExpectedRevision)(text)
+}
+
+func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) error {
+	defer sizing.PaceCommand()()
+	r.session = s
+	if _, err := f.target(s, r.cmd.name); r.namespace == "" && err != nil {
+		return err
+	}
+	switch {
+	case r.namespace != "" && (len(s.args) > 0 || f.flag.Given() || f.all):
+		return cmdline.Usagef("-namespace cannot be combined with a KEY, -prefix or -all")
+	case !r.from.at.given():
+		return errNoRevertTarget
+	}
+	limits, err := s.readLimits(ctx) // fails before a long replay if the cluster is unreachable
+	if err != nil {
+		return err
+	}
+	then, err := r.from.restore(ctx, s, &r.age)
+	if err != nil {
+		return err
+	}
+	if id := s.anyStatus(ctx).ClusterID; id != "" && id != then.Cluster {
+		s.note("warning: the archive is of another cluster, %s", then.Cluster)
+	}
+	r.done = api.Reverted{To: then.State.Revision(), DryRun: r.DryRun}
+	differences, err := r.compare(ctx, then.State, f)
+	if err != nil {
+		return err
+	}
+	if len(r.changed) > 0 && !r.Partial {
+		return r.conflict()
+	}
+	batches, err := r.plan(differences, limits.settings)
+	if err == nil {
+		err = r.checkGrowth(ctx, batches, limits.settings)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was reverted, because %w", err)
+	}
+	if len(differences) == 0 && s.meantFolder(ctx) {
+		return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
+	}
+	if r.namespace != "" {
+		s.note("only the namespace's objects return: not the data of deleted volumes, external resources such as load balancers, or cluster-wide objects such as PersistentVolumes")
+	}
+	if r.DryRun {
+		return r.preview(differences, batches, then.Timeline)
+	}
+	return r.apply(ctx, batches)
+}
+
+// keySet holds versions by key.
+type keySet map[string]*api.KeyValue
+
+// share returns kv, with the memory of the set's value if that is equal.
+func (s keySet) share(kv api.KeyValue) *api.KeyValue {
+	if known := s[kv.Key]; sameValue(known, &kv) {
+		kv.Value = known.Value
+	}
+	return &kv
+}
+
+// compare returns how the selected keys differ from the archive, at the expected revision or now.
+func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targetFlags) (differences []api.Difference, err error) {
+	scope := fsm.Prefix(f.prefix)
+	switch {
+	case len(r.args) > 0:
+		scope = fsm.Single(r.args[0])
+	case r.namespace != "":
+		scope = fsm.Prefix(registry)
+		if _, _, found := state.Get([]byte(r.namespaceKey())); !found {
+			return nil, fmt.Errorf("nothing was reverted, because the namespace %s did not exist at r%d: check its name, or choose another time", r.namespace, r.done.To)
+		}
+	}
+	then, err := r.readArchived(state, scope)
+	if err != nil {
+		return nil, err
+	}
+	now, revision, err := r.readCluster(ctx, scope, then)
+	if err != nil {
+		return nil, err
+	}
+	r.done.Revision = revision
+	expected, deleted := now, map[string]bool{}
+	if r.cmd.flag("-expect").Given() && r.ExpectedRevision != revision {
+		if expected, err = r.readExpected(ctx, scope, now); err != nil {
+			return nil, err
+		}
+		if deleted, err = r.readDeleted(ctx, scope); err != nil {
+			return nil, err
+		}
+	}
+	all := maps.Clone(then)
+	maps.Copy(all, expected)
+	maps.Copy(all, now)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		switch d := (api.Difference{Key: key, Before: then[key], After: expected[key]}); {
+		case sameValue(d.Before, d.After):
+			if !sameValue(d.Before, now[key]) && !isLeased(api.Difference{Before: d.Before, After: now[key]}) {
+				r.others++
+			}
+		case isLeased(d), sameValue(d.After, now[key]) && modRevision(d.After) == modRevision(now[key]) && !deleted[key]:
+			differences = append(differences, d)
+		case !sameValue(d.Before, now[key]): // otherwise an interrupted revert has written it
+			r.changed = append(r.changed, key)
+		}
+	}
+	return differences, nil
+}
+
+func sameValue(a, b *api.KeyValue) bool {
+	return a == b || a != nil && b != nil && bytes.Equal(a.Value, b.Value)
+}
+
+func modRevision(kv *api.KeyValue) uint64 {
+	if kv == nil {
+		return 0
+	}
+	return kv.ModRevision
+}
+
+func isLeased(d api.Difference) bool {
+	return d.Before != nil && d.Before.Lease != "" || d.After != nil && d.After.Lease != ""
+}
+
+func (r *archiveReverter) namespaceKey() string { return registry + "namespaces/" + r.namespace }
+
+// selects reports whether a key in the scope is reverted. A namespace has a prefix below each resource.
+func (r *archiveReverter) selects(key string) bool {
+	return r.namespace == "" || key == r.namespaceKey() || strings.HasPrefix(key, fsm.GroupOf(key)+r.namespace+"/")
+}
+
+func (r *archiveReverter) readArchived(state *fsm.State, scope fsm.Range) (keySet, error) {
+	for keys := (keySet{}); ; {
+		page, err := state.List(fsm.Query{Range: scope})
+		for _, kv := range page.Items {
+			if !r.selects(kv.Key) {
+				continue
+			}
+			if kv.Value == nil { // nil would mean that it was left out
+				kv.Value = []byte{}
+			}
+			keys[kv.Key] = &api.KeyValue{Key: kv.Key, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version}
+			if kv.Lease != 0 {
+				keys[kv.Key].Lease = strconv.FormatUint(kv.Lease, 10)
+			}
+		}
+		if scope.From = page.Next; err != nil || page.Next == "" {
+			return keys, err
+		}
+	}
+}
+
+// readCluster returns the selected keys, which share their memory with known where they can.
+func (r *archiveReverter) readCluster(ctx context.Context, scope fsm.Range, known keySet, options ...client.ReadOption) (keys keySet, revision uint64, err error) {
+	keys = keySet{}
+	for page, err := range r.List(ctx, client.Between(scope.From, scope.To), append(options, client.PageSize(pageSize), client.Linearizable())...) {
+		if err != nil {
+			return nil, 0, err
+		}
+		revision = page.Revision
+		for _, kv := range page.Items {
+			if r.selects(kv.Key) {
+				keys[kv.Key] = known.share(kv)
+			}
+		}
+	}
+	return keys, revision, nil
+}
+
+var errExpectedGone = cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster no longer has the expected revision; repeat the dry run")}
+
+// readExpected returns the keys as the dry run saw them.
+func (r *archiveReverter) readExpected(ctx context.Context, scope fsm.Range, now keySet) (keySet, error) {
+	switch {
+	case r.ExpectedRevision == 0:
+		return nil, nil
+	case r.ExpectedRevision > r.done.Revision:
+		return nil, cmdline.Usagef("nothing was reverted, because -expect names a revision that does not exist yet; repeat the dry run")
+	}
+	keys, _, err := r.readCluster(ctx, scope, now, client.AtRevision(r.ExpectedRevision))
+	if errors.Is(err, client.ErrCompacted) || errors.Is(err, client.ErrHistoryIncomplete) {
+		err = errExpectedGone
+	}
+	return keys, err
+}
+
+// readDeleted returns the keys that were deleted after the dry run. One that was also created since then
+// would look unchanged.
+func (r *archiveReverter) readDeleted(ctx context.Context, scope fsm.Range) (map[string]bool, error) {
+	deleted := map[string]bool{}
+	for page, err := range r.History(ctx, client.Between(scope.From, scope.To), client.Since(client.Revision(r.ExpectedRevision)), client.PageSize(pageSize), client.Linearizable()) {
+		if err != nil {
+			return nil, err
+		}
+		if page.Complete.Revision > r.ExpectedRevision {
+			return nil, errExpectedGone
+		}
+		for _, c := range page.Changes {
+			if c.After == nil {
+				deleted[c.Key] = true
+			}
+		}
+	}
+	return deleted, nil
+}
+
+// plan divides the differences into transactions. Deletions come first, because they free quota. The other
+// keys follow in the order of their creation, so that an owner returns before what depends on it.
+func (r *archiveReverter) plan(differences []api.Difference, limits map[string]uint64) ([][]rewrite, error) {
+	var writes []rewrite
+	for _, d := range differences {
+		if !isLeased(d) {
+			writes = append(writes, rewrite{key: d.Key, now: d.After, want: d.Before})
+		}
+	}
+	r.done.Skipped = uint64(len(differences) - len(writes))
+	created := func(w rewrite) uint64 { return cmp.Or(w.want, &api.KeyValue{}).CreateRevision }
+	slices.SortStableFunc(writes, func(a, b rewrite) int { return cmp.Compare(created(a), created(b)) })
+	batches, why, err := divide(writes, limits)
+	if len(batches) > 1 {
+		r.note("warning: this revert is not atomic: %s", why)
+	}
+	return batches, err
+}
+
+func (r *archiveReverter) count(batch []rewrite) {
+	for _, w := range batch {
+		if w.want == nil {
+			r.done.Deleted++
+		} else {
+			r.done.Written++
+		}
+	}
+}
+
+func (r *archiveReverter) preview(differences []api.Difference, batches [][]rewrite, timeline string) error {
+	for _, d := range differences {
+		var err error
+		if r.format == formatJSON {
+			err = r.json(d)
+		} else {
+			_, err = r.stdout.WriteString(describeRevert(&d))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.count(slices.Concat(batches...))
+	if r.cmd.flag("-expect").Given() {
+		r.done.Revision = r.ExpectedRevision
+	}
+	// The printed command names a revision, which other timelines may have too.
+	if err := r.cmd.flag("-timeline").Set(timeline); err != nil {
+		return err
+	}
+	return r.finish()
+}
+
+func (r *archiveReverter) apply(ctx context.Context, batches [][]rewrite) error {
+	for _, batch := range batches {
+		for len(batch) > 0 {
+			var err error
+			switch batch, err = r.commit(ctx, batch); {
+			case err != nil:
+				return r.interrupted(ctx, err)
+			case len(r.changed) > 0 && !r.Partial && r.written() == 0:
+				return r.conflict()
+			}
+		}
+	}
+	if r.done.Skipped > 0 {
+		r.note("warning: skipped %s with a lease, now or then: -dry-run lists them", keyCount(r.done.Skipped))
+	}
+	return r.finish()
+}
+
+func (r *archiveReverter) written() uint64 { return r.done.Written + r.done.Deleted }
+
+// commit writes a batch, unless one of its keys has changed. It then returns the other keys.
+func (r *archiveReverter) commit(ctx context.Context, batch []rewrite) (rest []rewrite, err error) {
+	revision, err := r.commitRewrites(ctx, batch)
+	if err == nil {
+		r.done.Revision = revision
+		r.count(batch)
+	}
+	if !isConflict(err) {
+		return nil, err
+	}
+	for _, w := range batch {
+		switch now, err := r.Get(ctx, w.key, client.Linearizable()); {
+		case err != nil && !errors.Is(err, client.ErrNotFound):
+			return nil, err
+		case now.ModRevision == modRevision(w.now):
+			rest = append(rest, w)
+		default:
+			r.changed = append(r.changed, w.key)
+		}
+	}
+	return rest, nil
+}
+
+func (r *archiveReverter) describeChanged() string {
+	return fmt.Sprintf("%s changed in the meantime: %s", keyCount(uint64(len(r.changed))), firstKeyNames(r.changed))
+}
+
+func (r *archiveReverter) conflict() error {
+	return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s; repeat the dry run, or use -partial to skip those", r.describeChanged())}
+}
+
+// interrupted says how far the revert got before an error.
+func (r *archiveReverter) interrupted(ctx context.Context, err error) error {
+	if r.written() == 0 {
+		return err
+	}
+	return partlyDone(ctx, err, keyCount(r.written())+" reverted")
+}
+
+func (r *archiveReverter) finish() error {
+	if r.others > 0 {
+		r.note("warning: skipped %s that changed only after the dry run: repeat it to see them", keyCount(r.others))
+	}
+	r.done.Skipped += uint64(len(r.changed)) + r.others
+	if err := r.reverted(r.cmd, r.done, r.from.at.time); err != nil || len(r.changed) == 0 {
+		return err
+	}
+	if r.Partial {
+		r.note("warning: %s; those were skipped", r.describeChanged())
+		return nil
+	}
+	return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("%s; all other keys were reverted: repeat the dry run to see the rest", r.describeChanged())}
+}

@@ -1,0 +1,393 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const importAbout = `Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
+fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
+  keyval      objects with "key" and "value", as from keyval export, list -o json and GET /keys
+  json, yaml  an object of keys and values; nested names are joined, so {"db": {"pool": 20}} sets db/pool.
+              Numbers and booleans keep their text, and an array is one value, in JSON. For Traefik, json:index and
+              yaml:index store each element under its index, as in servers/0/url. JSON may have comments
+  csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
+              options can follow, as in csv:no-header,semicolon,trim
+  env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it. env:unquoted
+              takes all that follows the equals sign, as docker run --env-file does
+  etcd        the output of etcdctl get --prefix "" -w json
+  consul      the output of consul kv export
+  redis       the output of redis-cli --csv HGETALL
+  properties  a Java properties file; it is detected only by its extension
+
+Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
+they would become permanent. If an import fails or is interrupted, run the same command again to finish it.
+
+With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
+It writes up to max_operations keys and 4MiB at one revision, and warns if there are more. It lists the
+keys that it added or changed and those that the file lacks, and prints the command that undoes it. Only
+-dry-run shows values. See docs/cli.md.
+
+Without -prefix, import writes every key, in batches, and warns of values that it overwrites. A file's
+syntax is checked in full before anything is stored; standard input is stored as it arrives. The cluster's
+size limits and quotas can stop it midway. -dry-run does not check those, and works without a cluster.
+
+With -from-etcd, an empty cluster receives all of etcd's data in one step: keys with their revisions
+and leases, users and roles. The result is then compared with etcd. See docs/etcd.md for how to migrate.
+Without -merge, this replaces the cluster's state, and takes the same steps as keyval restore: it checks
+that the data fits, and at a terminal asks and saves the current state. A cluster with keys, leases or a
+history needs -replace.
+
+An import from etcd first names each user and role that gains access, or whose access differs from etcd's.
+It adds missing users, roles and passwords, and removes none. With -merge or -prefix, a cluster that
+requires authentication gets them only with -access. With -access=false, no cluster does.
+`
+
+// importCommand is keyval import.
+func importCommand() *command {
+	var limit uint64
+	var from interchange.Options
+	var dry bool
+	var etcd etcdFlags
+	size := &cmdline.Setting{
+		Name: "batch", Arg: "N", NoEnv: true,
+		Usage: "number of keys to store per transaction", Default: fmt.Sprint(batchKeys), Shown: fmt.Sprint(batchKeys, ", or with -prefix all that fit"),
+		Parse: cmdline.Count(&limit, 1, 1<<20),
+	}
+	format := &cmdline.Setting{
+		Name: "format", Arg: "FORMAT", NoEnv: true,
+		Usage: "input format", Default: string(interchange.FormatAuto), Words: cmdline.Words(interchange.Readable()),
+		Parse: func(text string) error {
+			from.Format = interchange.Format(text)
+			return interchange.CheckReadable(from.Format)
+		},
+	}
+	encoding := encodingSetting(&from.Encoding)
+	var cmd *command
+	cmd = withMessage(&command{
+		name: "import", args: "[FILE]", summary: "import keys from a file or from etcd",
+		about: importAbout,
+		settings: append([]*cmdline.Setting{
+			{
+				Name: "prefix", Arg: "PREFIX", NoEnv: true,
+				Usage: "store the file's keys under this prefix; with -from-etcd, import only the keys that have it", Parse: cmdline.Text(&etcd.prefix, cmdline.AnyText),
+			},
+			format, encoding,
+			{
+				Name: "dry-run", NoEnv: true,
+				Usage: "store nothing; show the first keys and the total, or with -prefix or -from-etcd what would change", Parse: cmdline.Bool(&dry),
+			},
+			size,
+		}, etcd.settings()...),
+		run: func(ctx context.Context, s *session) error {
+			if err := etcd.check(s.args, format, encoding, size, cmd.flag("-m")); err != nil {
+				return err
+			}
+			if etcd.source.Given() {
+				return s.importEtcd(ctx, &etcd, dry)
+			}
+			name := stdinName
+			if len(s.args) > 0 {
+				name, from.Name = s.args[0], s.args[0]
+			}
+			i := &importer{session: s, name: name, from: from, batch: batch{to: s.Client, limit: int(limit), fixed: size.Given()}}
+			if cmd.flag("-prefix").Given() {
+				return (&prefixImporter{importer: i, cmd: cmd, prefix: etcd.prefix, dryRun: dry}).run(ctx)
+			}
+			if dry {
+				return i.preview(ctx)
+			}
+			return i.run(ctx)
+		},
+	})
+	etcd.gate.cmd = cmd
+	return cmd
+}
+
+// encodingSetting returns the -encoding flag, for text input.
+func encodingSetting(to *interchange.Encoding) *cmdline.Setting {
+	all := interchange.Encodings()
+	return &cmdline.Setting{
+		Name: "encoding", Arg: "NAME", NoEnv: true,
+		Usage: "character encoding of the input: " + strings.Join(cmdline.Words(all), ", "), Default: string(all[0]), Words: cmdline.Words(all),
+		Parse: cmdline.OneOf(to, all...),
+	}
+}
+
+// importer stores keys in input order.
+type importer struct {
+	*session
+	name   string
+	from   interchange.Options
+	batch  batch
+	hashes valueHashes
+	leased uint64 // keys skipped because they have a lease
+
+	onLeased func(key string) // is called for each of those; may be nil
+}
+
+func (i *importer) run(ctx context.Context) error {
+	checked, err := i.check(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = i.read(ctx, "importing", checked, func(item interchange.Item) error {
+		i.hashes.add(item)
+		return i.batch.add(ctx, client.OpPut(item.Key, item.Value))
+	})
+	if err == nil {
+		err = i.batch.store(ctx)
+	}
+	if err != nil {
+		return i.batch.incomplete(ctx, err)
+	}
+	if i.restoredMidway(ctx) {
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("a backup was restored during the import, and may have discarded some of its keys: run the command again to store them")}
+	}
+	i.noteOverwrites(ctx)
+	return i.imported(i.batch.stored, i.leased, false, fields{})
+}
+
+// isRegular reports whether the input is a regular file. It rejects what cannot be read at all.
+func (i *importer) isRegular() (bool, error) {
+	if i.name == stdinName {
+		return false, nil
+	}
+	info, err := os.Stat(i.name)
+	if err != nil {
+		return false, cmdline.Usagef("open %s: %w", i.name, withoutPath(err))
+	}
+	if info.IsDir() {
+		return false, cmdline.Usagef("%s is a directory: specify a file", i.name)
+	}
+	return info.Mode().IsRegular(), nil
+}
+
+// check validates the whole input if it can be read twice, so that nothing is stored from an
+// invalid file.
+func (i *importer) check(ctx context.Context) (checked bool, err error) {
+	if regular, err := i.isRegular(); !regular {
+		return false, err
+	}
+	_, err = i.read(ctx, "checking", false, func(interchange.Item) error { return nil })
+	if err != nil {
+		return false, fmt.Errorf("%w; nothing was stored", err)
+	}
+	return true, nil
+}
+
+// previewKeys is how many keys a dry run shows.
+const previewKeys = 5
+
+func (i *importer) preview(ctx context.Context) error {
+	var rows [][]string
+	count, err := i.read(ctx, "reading", false, func(item interchange.Item) error {
+		i.hashes.add(item)
+		if len(rows) < previewKeys {
+			rows = append(rows, []string{cell(item.Key, len(item.Key)), cell(string(item.Value), cmdline.MaxShown)})
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	i.noteOverwrites(ctx)
+	if len(rows) > 0 && i.format == formatTable {
+		if err := i.table(append([][]string{{"KEY", "VALUE"}}, rows...)...); err != nil {
+			return err
+		}
+	}
+	return i.imported(count, i.leased, true, fields{})
+}
+
+// read calls take for each key to store, and returns their count. Unless reported is set, it prints
+// the detected format and what was skipped.
+func (i *importer) read(ctx context.Context, what string, reported bool, take func(interchange.Item) error) (count uint64, err error) {
+	f, err := i.open(i.name)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	show := cmdline.NewProgress(i.stderr, what, fileSize(f), "bytes")
+	defer show.End()
+	r, err := interchange.NewReader(&progressReader{Reader: f, show: show}, i.from)
+	if err != nil {
+		return 0, i.inputError(err)
+	}
+	i.leased = 0
+	announced := reported
+	emit := func() {
+		if !announced {
+			show.End()
+			i.note("reading %s as %s", i.label(), r)
+		}
+		announced = true
+	}
+	err = r.Each(func(item interchange.Item) error {
+		emit()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if item.Leased {
+			if i.leased++; i.onLeased != nil {
+				i.onLeased(item.Key)
+			}
+			return nil
+		}
+		count++
+		return take(item)
+	})
+	if err != nil {
+		return count, i.inputError(err)
+	}
+	emit()
+	if !reported {
+		for _, text := range r.Notes() {
+			i.note("%s", text)
+		}
+	}
+	return count, nil
+}
+
+// inputError turns an error in the input into a usage error.
+func (i *importer) inputError(err error) error {
+	var wrong *interchange.Error
+	if errors.As(err, &wrong) {
+		return cmdline.Usagef("%s: %w", i.label(), err)
+	}
+	return err
+}
+
+func (i *importer) label() string {
+	if i.name == stdinName {
+		return "standard input"
+	}
+	return i.name
+}
+
+// note prints a message on standard error, so that it does not mix with the output.
+func (s *session) note(format string, args ...any) {
+	_, _ = fmt.Fprintf(s.stderr, "keyval: "+format+"\n", args...)
+}
+
+// imported prints how many keys an import stored, and how many it skipped for their leases. As JSON,
+// it adds that to f.
+func (s *session) imported(stored, leased uint64, dryRun bool, f fields) error {
+	text := "stored " + keyCount(stored)
+	if dryRun {
+		text = "would store " + keyCount(stored)
+	}
+	if leased > 0 {
+		text += " and skipped " + keyCount(leased) + " with a lease"
+	}
+	f["stored"], f["skipped"], f["dry_run"] = stored, leased, dryRun
+	return s.result(f, text)
+}
+
+// progressReader updates a progress bar as a file is read.
+type progressReader struct {
+	io.Reader
+	show *cmdline.Progress
+	read uint64
+}
+
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.read += uint64(n)
+	r.show.Update(r.read)
+	return n, err
+}
+
+const (
+	batchKeys = 128 // the default limit on operations per transaction
+	// batchBytes leaves room for JSON escaping, which can turn one byte into six.
+	batchBytes = 512 << 10
+)
+
+// batch collects writes that are stored together.
+type batch struct {
+	to    *client.Client
+	limit int  // operations
+	fixed bool // never split a batch into smaller transactions
+
+	puts    []api.Operation
+	bytes   int
+	stored  uint64 // keys stored so far, over all batches
+	written revisionSpan
+}
+
+// revisionSpan describes the revisions of a command's transactions. Those of other clients may lie between them.
+type revisionSpan struct{ first, last, count uint64 }
+
+func (s *revisionSpan) add(revision uint64) {
+	*s = revisionSpan{first: cmp.Or(s.first, revision), last: revision, count: s.count + 1}
+}
+
+// add appends put to the batch, first storing the batch if it is full.
+func (b *batch) add(ctx context.Context, put api.Operation) error {
+	size := len(put.Key) + len(put.Value)
+	if len(b.puts) >= b.limit || b.bytes+size > batchBytes {
+		if err := b.store(ctx); err != nil {
+			return err
+		}
+	}
+	b.puts, b.bytes = append(b.puts, put), b.bytes+size
+	return nil
+}
+
+// store commits the pending writes. It halves the batch size if the cluster accepts fewer
+// operations per transaction.
+func (b *batch) store(ctx context.Context) error {
+	for len(b.puts) > 0 {
+		n := min(len(b.puts), b.limit)
+		revision, err := b.commit(ctx, b.puts[:n])
+		var refused *client.Error
+		if errors.As(err, &refused) && refused.Code == "too_many_operations" && n > 1 && !b.fixed {
+			b.limit = n / 2
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		b.written.add(revision)
+		b.stored += uint64(n)
+		b.puts = b.puts[n:]
+	}
+	b.puts, b.bytes = nil, 0
+	return nil
+}
+
+// incomplete returns the error for an import that err has ended, with the number of keys it stored.
+func (b *batch) incomplete(ctx context.Context, err error) error {
+	return partlyDone(ctx, err, keyCount(b.stored)+" stored")
+}
+
+// partlyDone returns the error for a command that writes in batches, and can be repeated.
+func partlyDone(ctx context.Context, err error, done string) error {
+	err = failure(ctx, err)
+	if exit, ok := errors.AsType[cmdline.ExitError](err); ok {
+		// The cluster's assurance holds only for the last batch.
+		exit.Err = errors.New(strings.Replace(err.Error(), "; nothing was changed", "", 1))
+		err = exit
+	}
+	return fmt.Errorf("%w; %s so far: once that is solved, run the command again to finish", err, done)
+}
+
+func (b *batch) commit(ctx context.Context, puts []api.Operation) (revision uint64, _ error) {
+	if len(puts) == 1 { // it may be too large for a JSON request
+		done, err := b.to.Put(ctx, puts[0].Key, puts[0].Value)
+		return done.Revision, err
+	}
+	done, err := b.to.Txn().Then(puts...).Commit(ctx)
+	return done.Revision, err
+}

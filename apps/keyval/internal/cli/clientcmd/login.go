@@ -1,0 +1,517 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
+)
+
+const loginAbout = `Prompts for a user name and password, and saves a token instead of them. Later commands connect to
+this cluster as this user, and keep the list of its members current. Without a terminal, the name and password are read from standard input,
+one per line.
+
+Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
+against the fingerprint in a token file, or -fingerprint or -ca; otherwise you are asked once to confirm.
+A node without TLS needs an http:// URL with a loopback address.
+`
+
+// loginFlags are the flags of keyval login.
+type loginFlags struct {
+	user, passwordFile string
+	tokenFile          string
+	fingerprint        string
+	ttl                time.Duration
+	list               bool
+}
+
+// loginCommand is keyval login.
+func loginCommand() *command {
+	f := new(loginFlags)
+	return &command{
+		name: "login", args: "[ADDR,...]", summary: "log in to a cluster", about: loginAbout,
+		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, skipLogin: true,
+		settings: []*cmdline.Setting{
+			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user name", Shown: "prompt", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
+			passwordFileSetting(&f.passwordFile),
+			{
+				Name: "token-file", Arg: "FILE", NoEnv: true, Usage: "log in with the token in this file instead; - is standard input",
+				Parse: cmdline.Text(&f.tokenFile, cmdline.CheckFile),
+			},
+			{
+				Name: "fingerprint", Arg: "TEXT", NoEnv: true, Usage: "fingerprint of the cluster's own CA: the part before the dot in its token files",
+				Parse: fingerprint(&f.fingerprint),
+			},
+			{
+				Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the login is valid", Shown: "30 days",
+				Parse: cmdline.Duration(&f.ttl, time.Second, 10*365*24*time.Hour),
+			},
+			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the default first", Parse: cmdline.Bool(&f.list)},
+		},
+		run: func(ctx context.Context, s *session) error {
+			if f.list {
+				return s.listLogins()
+			}
+			return s.logIn(ctx, f)
+		},
+	}
+}
+
+func fingerprint(to *string) func(string) error {
+	return func(text string) error {
+		t, err := pinned.Parse(strings.TrimSpace(text) + ".x") // with a dummy secret
+		if err != nil {
+			return errors.New("not a fingerprint: copy the part before the dot in one of the cluster's token files")
+		}
+		*to = t.Authority
+		return nil
+	}
+}
+
+func (s *session) logIn(ctx context.Context, f *loginFlags) error {
+	l := client.Login{Endpoints: s.endpoints}
+	if len(s.args) > 0 {
+		if err := endpoints(&l.Endpoints)(overHTTPS(s.args[0])); err != nil {
+			return cmdline.Usagef("%w", err)
+		}
+	}
+	encrypted := false
+	for _, e := range l.Endpoints {
+		host, plain := strings.CutPrefix(e, "http://")
+		if encrypted = encrypted || !plain; plain && !address.IsLoopback(host) {
+			return cmdline.Usagef("%s uses plain HTTP, which would expose the password: use https:// if the node serves it, or log in on the node's machine at a loopback address", e)
+		}
+	}
+	token, err := s.loginToken(f)
+	if err != nil {
+		return err
+	}
+	if encrypted {
+		err = s.trust(ctx, &l, token.Authority, f.fingerprint)
+	} else if token.Authority != "" || f.fingerprint != "" {
+		err = cmdline.Usagef("%s uses plain HTTP, so it cannot prove that it belongs to the cluster: use https://", l.Endpoints[0])
+	}
+	if err != nil {
+		return err
+	}
+	if l.Token = token.Secret; l.Token == "" {
+		if err := s.logInWithPassword(ctx, &l, f); err != nil {
+			return err
+		}
+	}
+	enforced, err := s.discover(ctx, &l)
+	if err != nil {
+		return err
+	}
+	if !enforced {
+		_, _ = fmt.Fprintln(s.stderr, "keyval: this cluster does not require a login yet: run keyval access enable to require one")
+	}
+	if err := s.keepLogin(ctx, l); err != nil {
+		return err
+	}
+	s.warnIfOverridden(l)
+	return s.printLogin(l)
+}
+
+// warnIfOverridden warns if the environment sends later commands elsewhere than the new login l would.
+func (s *session) warnIfOverridden(l client.Login) {
+	text := s.getenv(cmdline.EndpointsVariable)
+	var named []string
+	if text == "" || endpoints(&named)(overHTTPS(text)) != nil {
+		return
+	}
+	if !slices.ContainsFunc(named, func(e string) bool { return slices.Contains(l.Endpoints, e) }) {
+		s.note("warning: other commands act on %s until you unset %s", text, cmdline.EndpointsVariable)
+	}
+}
+
+// keepLogin saves l in place of earlier logins to the same cluster, and revokes their tokens.
+func (s *session) keepLogin(ctx context.Context, l client.Login) error {
+	replaced, err := logins.Save(s.loginFile, l)
+	if err != nil {
+		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.Join(errors.New(cause(err)), s.end(ctx, l))}
+	}
+	for _, old := range replaced {
+		if old.Token != l.Token {
+			_ = s.end(ctx, old) // best effort: the token may have expired, or its cluster may be gone
+		}
+	}
+	return nil
+}
+
+// removeLogin removes the saved login l. It warns if that makes another cluster the default.
+func (s *session) removeLogin(l client.Login) error {
+	if err := logins.Remove(s.loginFile, l); err != nil {
+		return err
+	}
+	overridden := s.getenv(cmdline.EndpointsVariable) != "" || s.getenv(cmdline.TokenVariable) != ""
+	if len(s.logins) > 1 && s.logins[0].Token == l.Token && !overridden {
+		s.note("warning: commands without -endpoints now act on %s, where you are still logged in", s.logins[1].Endpoints[0])
+	}
+	return nil
+}
+
+func (s *session) loginToken(f *loginFlags) (t pinned.Token, err error) {
+	if f.tokenFile == "" {
+		return t, nil
+	}
+	if f.user != "" || f.passwordFile != "" {
+		return t, cmdline.Usagef("-token-file identifies the user: remove -user and -password-file")
+	}
+	text, err := s.readAll(f.tokenFile)
+	if err != nil {
+		return t, err
+	}
+	if t, err = pinned.Parse(string(text)); err != nil {
+		return t, cmdline.Usagef("-token-file %s: %w", f.tokenFile, err)
+	}
+	return t, nil
+}
+
+func (s *session) logInWithPassword(ctx context.Context, l *client.Login, f *loginFlags) (err error) {
+	asked := api.Login{Name: f.user, TTL: uint64(f.ttl / time.Second)}
+	if asked.Name == "" {
+		if asked.Name, err = s.questions.Text(ctx, "user"); err != nil {
+			return err
+		}
+	}
+	if asked.Password, err = s.password(ctx, f.passwordFile, "password"); err != nil {
+		return err
+	}
+	c, err := s.connectAs(*l)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	made, err := c.LogIn(ctx, asked)
+	if err != nil {
+		return err
+	}
+	l.User, l.Token, l.Ends = asked.Name, made.Secret, made.Ends
+	return nil
+}
+
+// password reads the password from file, or prompts for it if file is empty.
+func (s *session) password(ctx context.Context, file, what string) (string, error) {
+	if file != "" {
+		return cmdline.SecretFile(file)
+	}
+	return s.questions.Secret(ctx, what)
+}
+
+// connectAs returns a client with the endpoints, trust settings and token, if any, of l.
+func (s *session) connectAs(l client.Login) (*client.Client, error) {
+	secure, err := l.TLS()
+	if err != nil {
+		return nil, err
+	}
+	if s.tlsConfig != nil {
+		secure = trustBoth(s.tlsConfig, secure)
+	}
+	return s.connect(route{endpoints: l.Endpoints, secure: secure, login: &l})
+}
+
+// discover fills in l's user and cluster ID, and adds the other members that are reachable from
+// here, so that the login survives the failure of the given node.
+func (s *session) discover(ctx context.Context, l *client.Login) (enforced bool, err error) {
+	c, err := s.connectAs(*l)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	self, err := c.Self(ctx)
+	if err != nil {
+		return false, err
+	}
+	l.User = cmp.Or(self.Name, l.User)
+	members, err := c.Members(ctx)
+	if err != nil {
+		return false, err
+	}
+	l.ClusterID = members.ClusterID
+	*l = withMembers(ctx, c, *l, members, true)
+	return self.Enforced, nil
+}
+
+func (s *session) printLogin(l client.Login) error {
+	if s.format == formatJSON {
+		return s.json(newLoginView(l))
+	}
+	who := ""
+	if l.User != "" {
+		who = " as " + l.User
+	}
+	return s.line("logged in to " + strings.Join(l.Endpoints, ", ") + who)
+}
+
+// loginView is a login without its secret.
+type loginView struct {
+	User      string     `json:"user,omitempty"`
+	Endpoints []string   `json:"endpoints"`
+	ClusterID string     `json:"cluster_id"`
+	Ends      *time.Time `json:"ends,omitempty"`
+}
+
+func newLoginView(l client.Login) loginView {
+	return loginView{l.User, l.Endpoints, l.ClusterID, l.Ends}
+}
+
+// listLogins prints the saved logins. The first is the default without -endpoints.
+func (s *session) listLogins() error {
+	all, err := client.ReadLogins(s.loginFile)
+	if err != nil {
+		return cmdline.Usagef("%s", cause(err))
+	}
+	rows := [][]string{{"USER", "EXPIRES", "ENDPOINTS", "CLUSTER"}}
+	for _, l := range all {
+		if s.format == formatJSON {
+			if err := s.json(newLoginView(l)); err != nil {
+				return err
+			}
+		}
+		rows = append(rows, []string{cmp.Or(l.User, "-"), date(l.Ends), strings.Join(l.Endpoints, ","), optionalCell(l.ClusterID)})
+	}
+	if s.format == formatJSON {
+		return nil
+	}
+	return s.table(rows...)
+}
+
+// date is like [zonedTime], but returns "-" for nil.
+func date(t *time.Time) string {
+	if t == nil {
+		return "-"
+	}
+	return zonedTime(*t)
+}
+
+// logoutCommand is keyval logout.
+func logoutCommand() *command {
+	return &command{
+		name: "logout", summary: "log out and revoke the login's token",
+		about: "Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
+			"with -token-file stays valid: revoke it with keyval token revoke.\n",
+		allowMixedClusters: true,
+		run: func(ctx context.Context, s *session) error {
+			l := logins.Find(s.logins, s.endpoints)
+			if l == nil {
+				return cmdline.Usagef("not logged in to that cluster: see keyval login -list")
+			}
+			s.login = nil
+			ended := s.end(ctx, *l)
+			if err := s.removeLogin(*l); err != nil {
+				return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.Join(errors.New(cause(err)), ended)}
+			}
+			if ended != nil {
+				return ended
+			}
+			return s.line("logged out of " + l.Endpoints[0])
+		},
+	}
+}
+
+// codeNoLogin is the error code for logging out with a token that did not come from a login.
+const codeNoLogin = "no_login"
+
+// logoutAdvice and the node's URL end the description of a node that no longer accepts logins.
+const logoutAdvice = ": remove the saved login with keyval logout -endpoints "
+
+// end revokes the token that l got by logging in. A token that is already invalid is not an error.
+func (s *session) end(ctx context.Context, l client.Login) error {
+	c, err := s.connectAs(l)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	var refused *client.Error
+	err = c.LogOut(ctx)
+	if err == nil || errors.Is(err, client.ErrUnauthorized) || errors.As(err, &refused) && refused.Code == codeNoLogin {
+		return nil
+	}
+	until := "until it is revoked"
+	if l.Ends != nil {
+		until = "until " + date(l.Ends)
+	}
+	why := cause(failure(ctx, err))
+	for _, e := range l.Endpoints {
+		why = strings.ReplaceAll(why, logoutAdvice+e, "")
+	}
+	return cmdline.ExitError{
+		Code: cmdline.ExitFailure,
+		Err:  fmt.Errorf("the login was removed locally, but its token stays valid %s because revoking it failed: %s", until, why),
+	}
+}
+
+// whoamiCommand is keyval whoami.
+func whoamiCommand() *command {
+	return &command{
+		name: "whoami", summary: "show the current user and cluster", formats: []format{formatTable, formatJSON, formatRaw},
+		run: func(ctx context.Context, s *session) error { return s.whoami(ctx) },
+	}
+}
+
+func (s *session) whoami(ctx context.Context) error {
+	const anonymous = "not logged in: authentication is disabled"
+	self, err := s.Self(ctx)
+	if err != nil {
+		return err
+	}
+	open := self.Name == "" && !self.Enforced
+	switch {
+	case s.format == formatRaw && open:
+		return s.line(anonymous)
+	case s.format == formatRaw:
+		return s.line(self.Name)
+	}
+	id := s.anyStatus(ctx).ClusterID
+	switch {
+	case s.format == formatJSON:
+		return s.json(struct {
+			api.Self
+			ClusterID string   `json:"cluster_id"`
+			Endpoints []string `json:"endpoints"`
+		}{self, id, s.endpoints})
+	case open:
+		s.note("connected to %s", s.describeCluster(id))
+		return s.line(anonymous)
+	}
+	return s.table(
+		[]string{"USER", "ROLES", "CLUSTER", "ENDPOINTS"},
+		[]string{self.Name, names(self.Roles), optionalCell(id), strings.Join(s.endpoints, ",")},
+	)
+}
+
+// trust decides how to verify the nodes before l is sent to them. The sources of trust are, in
+// order: the token, the command line, an earlier login, the system's CAs, and a prompt.
+func (s *session) trust(ctx context.Context, l *client.Login, ofToken, named string) (err error) {
+	if ofToken != "" && named != "" && ofToken != named {
+		return cmdline.Usagef("-fingerprint and the token in -token-file belong to different clusters: remove -fingerprint")
+	}
+	if l.Authority = cmp.Or(ofToken, named); l.Authority != "" {
+		return nil
+	}
+	if l.CA, err = s.tls.Authorities(); err != nil || l.CA != "" {
+		return err
+	}
+	shown, err := certificates(ctx, unverifiedRoute(l.Endpoints))
+	if err != nil {
+		return err
+	}
+	before := logins.Find(s.logins, l.Endpoints)
+	for _, known := range s.logins {
+		// An unknown node may belong to a known cluster.
+		if known.Authority == "" && (before == nil || known.Token != before.Token) {
+			continue
+		}
+		if conf, err := known.TLS(); err == nil && trustBoth(&tls.Config{}, conf).VerifyConnection(shown) == nil {
+			l.Authority, l.CA = known.Authority, known.CA
+			return nil
+		}
+	}
+	if before == nil {
+		if _, err := shown.PeerCertificates[0].Verify(options(shown, nil)); err == nil {
+			return nil // the host name is checked when connecting
+		}
+	}
+	return s.askAuthority(ctx, l, shown, before != nil)
+}
+
+// options returns the options for verifying a node's certificate chain. Nil roots means the
+// system's.
+func options(shown tls.ConnectionState, roots *x509.CertPool) x509.VerifyOptions {
+	between := x509.NewCertPool()
+	for _, cert := range shown.PeerCertificates[1:] {
+		between.AddCert(cert)
+	}
+	return x509.VerifyOptions{Roots: roots, Intermediates: between}
+}
+
+// askAuthority asks the user to confirm the fingerprint of the cluster's own CA.
+func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.ConnectionState, changed bool) error {
+	authority := ownAuthority(shown)
+	if authority == "" {
+		return cmdline.Usagef("%s presents a certificate from an untrusted CA: pass the CA certificate with -ca", l.Endpoints[0])
+	}
+	what := "is not trusted yet"
+	if changed {
+		what = "has changed since the last login: the cluster was recreated or has rotated its CA, or the node is an impostor"
+	}
+	if !s.questions.OnTerminal() {
+		return cmdline.Usagef("the certificate authority of %s %s: if you trust it, confirm it with -fingerprint %s, or log in with one of the cluster's token files", l.Endpoints[0], what, authority)
+	}
+	_, _ = fmt.Fprintf(s.stderr, "The certificate authority of %s %s.\nIts fingerprint is %s.\nThe cluster's token files begin with the same fingerprint.\n", l.Endpoints[0], what, authority)
+	answer, err := s.questions.Text(ctx, "Trust this certificate authority (yes/no)")
+	if err != nil {
+		return err
+	}
+	if answer != "yes" {
+		return cmdline.Usagef("not logged in, and nothing was sent")
+	}
+	l.Authority = authority
+	return nil
+}
+
+// ownAuthority returns the fingerprint of the CA in a node's certificate chain, which nodes include
+// if their cluster has its own CA. Otherwise it returns "".
+func ownAuthority(shown tls.ConnectionState) string {
+	last := shown.PeerCertificates[len(shown.PeerCertificates)-1]
+	t := pinned.Token{Authority: pinned.Fingerprint(last)}
+	if _, err := t.Find(shown); err != nil || !last.IsCA {
+		return ""
+	}
+	return t.Authority
+}
+
+// unverifiedRoute returns a route that skips certificate verification. Use it only to fetch certificates,
+// never to send requests. It rejects the placeholder of a starting node, which identifies no cluster.
+func unverifiedRoute(endpoints []string) route {
+	return route{endpoints: endpoints, secure: &tls.Config{
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: true, //nolint:gosec // the caller verifies the certificates
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if placeholder.Is(state.PeerCertificates[0]) {
+				return pinned.ErrNotReady
+			}
+			return nil
+		},
+	}}
+}
+
+// certificates returns the TLS state of the first node that completes a handshake. It sends no
+// request.
+func certificates(ctx context.Context, to route) (shown tls.ConnectionState, err error) {
+	r := newNodeDialer(to, func(error) {})
+	for _, e := range to.endpoints {
+		u, err := url.Parse(e)
+		if err != nil {
+			return shown, err
+		}
+		conn, err := r.dialTLS(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
+		if err != nil {
+			continue
+		}
+		defer conn.Close()
+		if encrypted, ok := conn.(*tls.Conn); ok {
+			return encrypted.ConnectionState(), nil
+		}
+	}
+	if ctx.Err() != nil {
+		return shown, ctx.Err()
+	}
+	return shown, unreachableExit(r.unreachable())
+}

@@ -1,0 +1,205 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/moment"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const momentAbout = `WHEN is a revision, such as r123, or a time in the local zone, such as
+` + moment.Examples + `.
+`
+
+// momentFlag is a flag that takes a time or a revision.
+type momentFlag struct {
+	client.Moment
+	*cmdline.Setting
+	strict bool // it refuses a bare number, because a wrong guess would change keys
+
+	time     time.Time // zero for a revision
+	revision uint64
+}
+
+var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
+
+func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
+	f.Setting = &cmdline.Setting{Name: name, Arg: "WHEN", NoEnv: true, Usage: usage, Parse: func(text string) error {
+		return f.parse(text, time.Now(), os.Getenv("TZ"))
+	}}
+	return f.Setting
+}
+
+// parse sets the moment. Tz is the variable from which the location of now was loaded. Errors leave
+// out the text, which the caller prints.
+func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {
+	if revisionPattern.MatchString(text) {
+		err = cmdline.Count(&f.revision, 0, math.MaxInt64)(text[1:])
+		f.Moment = client.Revision(f.revision)
+		return err
+	}
+	bare := strings.TrimPrefix(text, approximately)
+	if f.time, err = moment.Parse(bare, now); err == nil {
+		f.Moment = client.Time(f.time)
+		return checkZone(bare, now, tz)
+	}
+	if revisionPattern.MatchString("r" + text) { // a bare number that is not a Unix time
+		ambiguous, is := errors.AsType[*moment.AmbiguousError](err)
+		isDate := is && strings.Contains(ambiguous.Choices[0], "-") // such as 20261223
+		if !f.strict && !isDate {
+			return f.parse("r"+text, now, tz)
+		}
+		if is {
+			ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
+		}
+	}
+	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(bare)+" is "))
+}
+
+// isBareNumber reports whether the flag was given as only digits.
+func (f *momentFlag) isBareNumber() bool {
+	return f.given() && revisionPattern.MatchString("r"+f.String())
+}
+
+// noteBareRevisions says how bare numbers were read, since elsewhere they can mean seconds.
+func (s *session) noteBareRevisions(moments ...*momentFlag) {
+	for _, f := range moments {
+		if f.isBareNumber() && f.time.IsZero() {
+			s.note("reading %s as the revision r%d; a duration needs a unit, as in 15m", f.String(), f.revision)
+		}
+	}
+}
+
+// checkMoments prepares a read of the history of keys, whose options are given. Nodes read a revision
+// that does not exist yet as now, which would hide a typo or a revision of another cluster, so it warns.
+func (s *session) checkMoments(ctx context.Context, keys client.Range, options []client.ReadOption, moments ...*momentFlag) error {
+	if err := s.requireHistory(ctx, moments...); err != nil {
+		return err
+	}
+	for _, f := range moments {
+		if f.revision == 0 {
+			continue
+		}
+		// The period is empty. A node that lacks the revision catches up before it answers.
+		empty := append(slices.Clip(options), client.Since(f.Moment), client.Until(f.Moment))
+		for page, err := range s.History(ctx, keys, empty...) {
+			if err != nil {
+				return err
+			}
+			if page.Revision < f.revision {
+				s.note("warning: %s r%d does not exist yet, so it means now: the cluster is at r%d", f.Label(), f.revision, page.Revision)
+			}
+		}
+	}
+	return nil
+}
+
+// revisionNumber returns a parser for a revision, written as 123 or as r123.
+func revisionNumber(to *uint64) func(string) error {
+	return func(text string) error {
+		if revisionPattern.MatchString(text) {
+			text = text[1:]
+		}
+		if cmdline.Count(to, 1, math.MaxInt64)(text) != nil {
+			return errors.New("must be a revision from 1, such as r123 or 123")
+		}
+		return nil
+	}
+}
+
+// looksLikeMoment reports whether text is a time, or a revision such as r123.
+func looksLikeMoment(text string) bool {
+	_, err := moment.Parse(strings.TrimPrefix(text, approximately), time.Now())
+	return err == nil || revisionPattern.MatchString(text)
+}
+
+// checkNumber refuses a Unix time that has as many digits as the cluster's revision. In a cluster that
+// was recovered or rebuilt from a backup, revisions look like Unix times in microseconds.
+func (f *momentFlag) checkNumber(revision uint64) error {
+	if !f.isBareNumber() || f.time.IsZero() || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
+		return nil
+	}
+	return cmdline.Usagef("%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Label(), f.String())
+}
+
+// checkClock refuses a time if the history is ahead of this machine's clock. A node whose own clock
+// is wrong cannot notice that.
+func (f *momentFlag) checkClock(history time.Time) error {
+	if f.time.IsZero() || time.Until(history) <= time.Minute {
+		return nil
+	}
+	return fmt.Errorf("cannot resolve %s: the history is at %s, but this machine's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
+		f.Label(), zonedTime(history), zonedTime(time.Now()))
+}
+
+// utcPattern matches the values of TZ that mean UTC, such as UTC0.
+var utcPattern = regexp.MustCompile(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
+
+// checkZone refuses a valid time that depends on the local zone if TZ does not name one. Go then
+// silently uses UTC, also for POSIX rules such as JST-9, and a revert would be off by hours.
+func checkZone(text string, now time.Time, tz string) error {
+	if now.Location().String() != "UTC" || utcPattern.MatchString(tz) {
+		return nil
+	}
+	here, _ := moment.Parse(text, now)
+	if elsewhere, _ := moment.Parse(text, now.In(time.FixedZone("", 3600))); here.Equal(elsewhere) {
+		return nil
+	}
+	return fmt.Errorf("the local time zone is unknown: set TZ to a name such as Europe/Berlin instead of %q, or add a zone to the time", tz)
+}
+
+// given reports whether the command has the flag, and it was given.
+func (f *momentFlag) given() bool { return f.Setting != nil && f.Given() }
+
+// checkOrder refuses a period that ends before it starts. Only a node can compare a time with a
+// revision.
+func checkOrder(start, end *momentFlag) error {
+	switch {
+	case !start.given() || !end.given() || start.time.IsZero() != end.time.IsZero():
+	case start.time.After(end.time):
+		return cmdline.Usagef("%s (%s) is after %s (%s): swap them, or add a date", start.Label(), zonedTime(start.time), end.Label(), zonedTime(end.time))
+	case start.revision > end.revision:
+		return cmdline.Usagef("%s (r%d) is after %s (r%d): swap them", start.Label(), start.revision, end.Label(), end.revision)
+	}
+	return nil
+}
+
+// approximately precedes a printed time that is not exact.
+const approximately = "~"
+
+// zonedTime formats a time in the local zone, in a form that a moment flag accepts.
+func zonedTime(t time.Time) string { return moment.Format(t.Local()) }
+
+var utcTime = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+
+// localTimes converts the times in a node's message from UTC to the local zone. They follow any
+// quoted text, which is the user's and stays unchanged.
+func localTimes(message string) string {
+	i := strings.LastIndex(message, `"`) + 1
+	return message[:i] + utcTime.ReplaceAllStringFunc(message[i:], func(text string) string {
+		t, err := time.Parse(time.RFC3339, text)
+		if err != nil {
+			return text
+		}
+		return zonedTime(t)
+	})
+}
+
+// describeMoment returns a revision and, if it is known, its time.
+func describeMoment(m api.Moment) string {
+	if m.Time.IsZero() {
+		return fmt.Sprintf("r%d", m.Revision)
+	}
+	return fmt.Sprintf("%s (r%d)", zonedTime(m.Time), m.Revision)
+}

@@ -1,0 +1,150 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+const pruneAbout = `FILE is the backup that was just taken. Among the files in its directory that match the pattern, the
+command keeps the newest backups of the same cluster, FILE among them, and deletes the others. Does
+not need a cluster.
+
+It reads each file, and never deletes one that is of another cluster or that it cannot verify. After a
+node has come back empty and founded a new cluster, the backups of the lost one therefore remain.
+Backups that are ahead of FILE remain too, and do not count toward -keep.
+`
+
+// defaultBackups matches the default name of a backup, but not that of the copy that a restore saves.
+const defaultBackups = "keyval-[0-9]*.backup"
+
+// pruneCommand is keyval backup prune.
+func pruneCommand() *command {
+	var from ageOptions
+	var keep int
+	var pattern string
+	return &command{
+		name: "backup prune", args: "FILE", summary: "delete old backups of the same cluster",
+		about: pruneAbout, allowMixedClusters: true, skipLogin: true,
+		settings: append([]*cmdline.Setting{
+			{Name: "keep", Arg: "N", NoEnv: true, Default: "14", Usage: "how many backups of the cluster to keep", Parse: cmdline.Count(&keep, 0, math.MaxInt32)},
+			{
+				Name: "match", Arg: "PATTERN", NoEnv: true, Default: defaultBackups, Usage: "names of the files to consider, as in a shell",
+				Parse: func(text string) error {
+					pattern = text
+					if _, err := filepath.Match(text, ""); err != nil || filepath.Base(text) != text {
+						return errors.New("must be a pattern for file names without a directory, such as nightly-*.backup")
+					}
+					return nil
+				},
+			},
+		}, from.decryptSettings()...),
+		run: func(ctx context.Context, s *session) error { return s.prune(ctx, s.args[0], pattern, keep, &from) },
+	}
+}
+
+// A storedBackup is a file that was verified.
+type storedBackup struct {
+	fsm.Description
+	name     string
+	modified time.Time
+}
+
+func (s *session) prune(ctx context.Context, file, pattern string, keep int, from *ageOptions) error {
+	newest, err := s.readStored(ctx, file, from)
+	if err != nil {
+		return fmt.Errorf("%s: %w; nothing was deleted", file, withoutPath(err))
+	}
+	own, err := s.backupsBeside(ctx, newest, pattern, from)
+	if err != nil {
+		return err
+	}
+	// The log index orders a cluster's backups even if a clock was set back.
+	newestFirst := func(a, b storedBackup) int {
+		return cmp.Or(cmp.Compare(b.Index, a.Index), b.modified.Compare(a.modified), cmp.Compare(filepath.Base(b.name), filepath.Base(a.name)))
+	}
+	slices.SortFunc(own, newestFirst)
+	ahead, _ := slices.BinarySearchFunc(own, newest, newestFirst)
+	if own = own[ahead:]; ahead > 0 {
+		s.note("keeping %s ahead of %s: that file is not the latest, or the cluster's disks were rolled back", backupCount(ahead), file)
+	}
+	kept, deleted := min(max(keep-1, 0), len(own)), []string{}
+	for _, old := range own[kept:] {
+		if err := os.Remove(old.name); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		deleted = append(deleted, old.name)
+	}
+	return s.result(fields{"cluster_id": newest.ClusterID, "kept": ahead + kept + 1, "deleted": deleted},
+		"kept", backupCount(ahead+kept+1), "of cluster", newest.ClusterID+", and deleted", len(deleted))
+}
+
+// backupsBeside returns the other backups of b's cluster in its directory, and notes the files that it
+// leaves out.
+func (s *session) backupsBeside(ctx context.Context, b storedBackup, pattern string, from *ageOptions) (own []storedBackup, err error) {
+	dir := filepath.Dir(b.name)
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	self, err := os.Stat(b.name) // it may be a link to one of the entries
+	if err != nil {
+		return nil, err
+	}
+	foreign := make(map[string]int)
+	for _, e := range entries {
+		matches, _ := filepath.Match(pattern, e.Name()) // the flag has checked the pattern
+		if info, err := e.Info(); !matches || err != nil || !info.Mode().IsRegular() || os.SameFile(info, self) {
+			continue
+		}
+		name := filepath.Join(dir, e.Name())
+		switch other, err := s.readStored(ctx, name, from); {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err != nil:
+			s.note("keeping %s, whose cluster is unknown: %v", name, withoutPath(err))
+		case other.ClusterID != b.ClusterID:
+			foreign[other.ClusterID]++
+		default:
+			own = append(own, other)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(foreign)) {
+		s.note("keeping %s of another cluster, %s: if its data was lost, see keyval restore -h", backupCount(foreign[id]), oneLine(id))
+	}
+	return own, nil
+}
+
+func (s *session) readStored(ctx context.Context, name string, from *ageOptions) (b storedBackup, err error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return b, err
+	}
+	defer f.Close() //nolint:errcheck // read-only
+	info, err := f.Stat()
+	if err != nil {
+		return b, err
+	}
+	d, err := s.describe(ctx, f, from)
+	if err == nil && d.ClusterID == "" {
+		err = errors.New("the backup names no cluster")
+	}
+	return storedBackup{d, name, info.ModTime()}, err
+}
+
+func backupCount(n int) string {
+	if n == 1 {
+		return "1 backup"
+	}
+	return fmt.Sprint(n, " backups")
+}

@@ -1,0 +1,317 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// targetFlags select the keys of a revert or a purge, for which all keys are never the default.
+type targetFlags struct {
+	prefixFlag
+	all bool
+}
+
+func (f *targetFlags) settings() []*cmdline.Setting {
+	return []*cmdline.Setting{f.setting(), {Name: "all", NoEnv: true, Usage: "all keys", Parse: cmdline.Bool(&f.all)}}
+}
+
+func (f *targetFlags) target(s *session, name string) (client.Range, error) {
+	switch named := len(s.args) > 0 || f.flag.Given(); {
+	case f.all && named:
+		return client.Range{}, cmdline.Usagef("-all cannot be combined with a KEY or -prefix")
+	case f.all:
+		return client.Between("", ""), nil
+	case !named:
+		return client.Range{}, cmdline.Usagef("%s needs a KEY, -prefix PREFIX or -all", name)
+	case f.flag.Given() && f.prefix == "":
+		return client.Range{}, cmdline.Usagef("an empty prefix would %s all keys: to do that, use -all", name)
+	}
+	return f.keys(s)
+}
+
+const revertAbout = `Reverts keys to their values at an earlier time, at one new revision. Keys that were deleted since
+are recreated, and keys that were created since are deleted. Keys with a lease are skipped.
+
+-dry-run shows a diff, and prints a command that applies exactly that diff. If a key has changed
+in the meantime, that command changes nothing, lists the keys and exits with 3.
+
+With -change, it reverts one revision instead, like git revert: it puts back the keys of that revision,
+or those among them that KEY or -prefix selects, and leaves all other keys alone. If one of them has
+changed again, it changes nothing, names the later change and exits with 3.
+
+With -archive, the earlier values come from an archive, and -namespace selects a Kubernetes namespace.
+Such a revert is atomic up to max_operations keys and 4MiB, and warns if it is larger.
+
+` + momentAbout
+
+var errNoRevertTarget = cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123, or -change REV")
+
+// revertCommand is keyval revert.
+func revertCommand() *command {
+	var f targetFlags
+	var archived archiveReverter
+	var change uint64
+	to, o := &archived.from.at, &archived.RevertOptions
+	to.strict = true
+	cmd := &command{
+		name: "revert", args: "[KEY]", summary: "revert keys to an earlier time or revision",
+		about:   revertAbout,
+		formats: []format{formatTable, formatJSON},
+		settings: slices.Concat(f.settings(), []*cmdline.Setting{
+			to.setting("to", "the time or revision to revert to; required without -change"),
+			{Name: "change", Arg: "REV", NoEnv: true, Usage: "revert only this revision, such as r123", Parse: revisionNumber(&change)},
+			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
+			{
+				Name: "expect", Arg: "REV", NoEnv: true,
+				Usage: "only if none of the keys has changed after this revision",
+				Parse: archived.parseExpected,
+			},
+			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer available, or with -archive that have changed, instead of failing", Parse: cmdline.Bool(&o.Partial)},
+		}, archived.settings()),
+	}
+	archived.cmd = cmd
+	cmd.run = func(ctx context.Context, s *session) error {
+		if cmd.flag("-change").Given() {
+			return changeReverter{s, cmd, &f, change}.run(ctx, o.DryRun)
+		}
+		if archived.from.given() {
+			return archived.run(ctx, s, &f)
+		}
+		if err := archived.from.check(cmd, "-namespace", "-identity"); err != nil {
+			return err
+		}
+		keys, err := f.target(s, cmd.name)
+		if err != nil {
+			return err
+		}
+		if !to.given() {
+			return errNoRevertTarget
+		}
+		if err := s.requireHistory(ctx, to); err != nil {
+			return err
+		}
+		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
+			s.note("%s is %s", shellword.Quote(to.String()), zonedTime(to.time))
+		}
+		done, err := s.Revert(ctx, keys, to.Moment, *o)
+		switch differing := done.Written + done.Deleted + done.Skipped; {
+		case err != nil:
+		case differing == 0 && !done.Incomplete && s.meantFolder(ctx):
+			return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
+		case differing == 0 && done.Incomplete:
+			s.suggestPrefix(ctx)
+		case differing == 0:
+		case o.DryRun:
+			then := client.Revision(done.To)
+			if done.ToLast != 0 {
+				then = to.Moment
+			}
+			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
+			_, err = s.printDiff(ctx, keys, then, examined, describeRevert)
+		case done.Skipped > 0 && !o.Partial:
+			s.note("warning: skipped %s with a lease, now or then: -dry-run lists them, and keyval get -at shows their earlier values", keyCount(done.Skipped))
+		}
+		if err != nil {
+			return revertFailure(err)
+		}
+		if done.Incomplete {
+			s.note("warning: %s", missingDeletions)
+		}
+		return s.reverted(cmd, done, to.time)
+	}
+	return withMessage(cmd)
+}
+
+// describeRevert describes what a revert does to a key.
+func describeRevert(d *api.Difference) string {
+	switch {
+	case isLeased(*d):
+		return "skipping " + cell(d.Key, len(d.Key)) + ": it has or had a lease\n"
+	case d.Unknown:
+		return "skipping " + cell(d.Key, len(d.Key)) + ": its earlier value is no longer known\n"
+	}
+	return unifiedDiff(d.Key, side{kv: d.After}, side{kv: d.Before})
+}
+
+// reverted prints the result of a revert or of its dry run. at is its target, if that is a time.
+func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error {
+	if s.format == formatJSON {
+		return s.json(done)
+	}
+	counts := revertCounts(done)
+	target := fmt.Sprintf("r%d", done.To)
+	if done.ToLast != 0 { // no single revision stands for the time
+		target = at.Format(time.RFC3339Nano)
+	}
+	switch changed := keyCount(done.Written + done.Deleted); {
+	case done.Written+done.Deleted+done.Skipped == 0 && !done.Incomplete:
+		return s.line(fmt.Sprintf("nothing to revert: at revision %d, the keys without a lease are as they were at %s", done.Revision, target))
+	case !done.DryRun:
+		return s.line(fmt.Sprintf("reverted %s to %s (%s), revision %d", changed, target, counts, done.Revision))
+	default:
+		return s.line(fmt.Sprintf("would revert %s to %s (%s), as of revision %d; to apply exactly this, run:\n  %s",
+			changed, target, counts, done.Revision, s.applyCommand(cmd, target, done)))
+	}
+}
+
+func revertCounts(done api.Reverted) string {
+	counts := fmt.Sprintf("%d written, %d deleted", done.Written, done.Deleted)
+	if done.Skipped > 0 {
+		counts += fmt.Sprintf(", %d skipped", done.Skipped)
+	}
+	if done.Incomplete {
+		counts += ", deleted keys may be missing"
+	}
+	return counts
+}
+
+// applyCommand returns the command line that carries out a dry run.
+func (s *session) applyCommand(cmd *command, target string, done api.Reverted) string {
+	except := []string{"to", "dry-run", "expect"}
+	if done.Skipped == 0 && !done.Incomplete && !cmd.flag("-archive").Given() { // it must not skip what the history forgets meanwhile
+		except = append(except, "partial")
+	}
+	words := append([]string{"keyval", cmd.name}, cmd.givenFlags(except...)...)
+	words = append(words, fmt.Sprintf("-to %s -expect %d", target, done.Revision))
+	return strings.Join(append(words, argumentWords(s.args)...), " ")
+}
+
+// givenFlags returns the flags that were given, apart from some, as words for a shell.
+func (cmd *command) givenFlags(except ...string) (words []string) {
+	for _, f := range cmd.settings {
+		if f.Given() && !slices.Contains(except, f.Name) {
+			words = append(words, flagText(f))
+		}
+	}
+	return words
+}
+
+// connectionFlags returns the flags that make another command reach the same cluster. They include
+// those from the environment, which may have been set for this command alone.
+func (s *session) connectionFlags(cmd *command) (words []string) {
+	if !cmd.flag("-endpoints").Chosen() {
+		words = append(words, s.endpointsFlag())
+	}
+	for _, setting := range new(session).connectionSettings() {
+		if f := cmd.flag("-" + setting.Name); f.Chosen() {
+			words = append(words, flagText(f))
+		}
+	}
+	return words
+}
+
+// endpointsFlag names the cluster, even if a login chose it: a later login would choose another.
+func (s *session) endpointsFlag() string {
+	return "-endpoints " + shellword.Quote(strings.Join(s.endpoints, ","))
+}
+
+// flagText returns a flag and its value, for a shell. A file from the environment gets its full name.
+func flagText(f *cmdline.Setting) string {
+	switch {
+	case f.Arg == "FILE" && !f.Given():
+		return "-" + f.Name + " " + shellword.Quote(fullName(f.String()))
+	case !f.IsBoolFlag():
+		return "-" + f.Name + " " + shellword.Quote(f.String())
+	case f.String() == "true":
+		return "-" + f.Name
+	}
+	return "-" + f.Name + "=" + f.String()
+}
+
+// revertFailure lists the keys that prevented a revert.
+func revertFailure(err error) error {
+	refused, is := errors.AsType[*client.Error](err)
+	if !is || errors.Is(err, client.ErrUnknownOutcome) {
+		return err
+	}
+	count, keys := keyCount(uint64(max(0, refused.Count))), keyNames(refused.KeyNames(), refused.Count)
+	switch {
+	case errors.Is(err, client.ErrConflict) && refused.Count == 0:
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because the cluster was restored or recovered after the expected revision; to see what it would change now, use -dry-run in place of -expect")}
+	case errors.Is(err, client.ErrConflict):
+		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; to see what it would change now, use -dry-run in place of -expect", count, keys)}
+	case refused.Code == "future_revision":
+		return cmdline.Usagef("nothing was reverted, because -to or -expect names a revision that does not exist yet; keyval history lists the revisions")
+	case refused.Code == "value_too_large":
+		return fmt.Errorf("nothing was reverted: %w: raise max_key_bytes or max_value_bytes with keyval settings", err)
+	case refused.Code != "history_incomplete":
+		return err
+	case refused.Count == 0:
+		return errors.New("nothing was reverted, because " + missingDeletions + "; choose a later time, or use -partial to revert the known keys")
+	}
+	return fmt.Errorf("nothing was reverted, because the history lacks the earlier values of %s: %s; choose a later time, or use -partial to skip those", count, keys)
+}
+
+const purgeAbout = `Removes all earlier versions of keys from the history on every node, for example a leaked secret. The
+current value stays, so change or delete the key first. A purge cannot be undone, and requires the
+settings permission. Watchers that have not yet seen the last purged change must list their keys again.
+
+Each member then removes them from its log and snapshots. The command waits up to 10 seconds for that,
+and names the members that have not finished. Existing backups and exports still hold the old versions.
+`
+
+// purgeCommand is keyval purge.
+func purgeCommand() *command {
+	var f targetFlags
+	var yes bool
+	return &command{
+		name: "purge", args: "[KEY]", summary: "permanently remove earlier versions of keys",
+		about:   purgeAbout,
+		formats: []format{formatTable, formatJSON}, settings: append(f.settings(), yesSetting(&yes)),
+		run: func(ctx context.Context, s *session) error {
+			keys, err := f.target(s, "purge")
+			if err != nil {
+				return err
+			}
+			if err := s.requireHistory(ctx); err != nil {
+				return err
+			}
+			if err := s.confirm(ctx, "a purge cannot be undone"+s.remaining(ctx, keys), yes); err != nil {
+				return err
+			}
+			done, err := s.Purge(ctx, keys)
+			if err != nil {
+				return err
+			}
+			if done.Versions == 0 && s.meantFolder(ctx) {
+				s.note("warning: nothing was purged, because %s", prefixAdvice(s.args[0]))
+			} else {
+				s.awaitPurge(ctx)
+				s.noteArchivedVersions(ctx)
+				s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
+			}
+			switch {
+			case s.format == formatJSON:
+				return s.json(done)
+			case done.Versions == 1:
+				return s.line("purged 1 version")
+			}
+			return s.line("purged", done.Versions, "versions")
+		},
+	}
+}
+
+// remaining returns the part of the warning about the current values that a purge leaves.
+func (s *session) remaining(ctx context.Context, keys client.Range) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	switch n, _, err := s.Count(ctx, keys, client.Linearizable()); {
+	case err != nil: // a purge needs no permission to read
+		return ", and current values stay"
+	case n == 0:
+		return ""
+	case n == 1:
+		return ", and the current value stays: if it is the secret, change or delete the key first"
+	default:
+		return ", and the current values of " + keyCount(n) + " stay: if one is the secret, change or delete it first"
+	}
+}

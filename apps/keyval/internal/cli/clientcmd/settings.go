@@ -1,0 +1,240 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/setting"
+	"github.com/forkbikash/keyval/storage/bytesize"
+)
+
+const settingsAbout = `Settings apply to all members, and change without a restart. Sizes and durations can have a unit, as
+in 4MiB or 12h. keyval settings NAME shows one setting. The forms keyval settings list, get NAME and
+set NAME=VALUE work too.
+
+Settings:
+`
+
+func settingsHelp() string {
+	var b strings.Builder
+	for _, of := range setting.All() {
+		usage, initial := strings.ReplaceAll(of.Usage, "{max}", typedSetting(of.Name, of.Max)), typedSetting(of.Name, cmp.Or(of.Founding, of.Default))
+		if of.OtherDefault != "" {
+			initial += ", or " + of.OtherDefault
+		}
+		b.WriteString(cmdline.HelpLine("  "+of.Name, usage+" (default: "+initial+")", helpColumn))
+	}
+	return b.String()
+}
+
+// typedSetting returns a value as a user would type it.
+func typedSetting(name string, value uint64) string {
+	if strings.HasSuffix(name, "_bytes") && value > 0 && value%(1<<10) == 0 && value < 1<<63 {
+		return bytesize.Exact(int64(value))
+	}
+	return strconv.FormatUint(value, 10)
+}
+
+// settingsCommand is keyval settings.
+func settingsCommand() *command {
+	return &command{
+		name: "settings", args: "[NAME[=VALUE]]...", summary: "show or change the cluster's settings",
+		about: settingsAbout + settingsHelp(), formats: []format{formatTable, formatJSON},
+		run: func(ctx context.Context, s *session) error {
+			shown, changes, err := parseSettingsArgs(s.args)
+			if err != nil {
+				return err
+			}
+			changed, err := parseSettings(changes)
+			if err != nil {
+				return err
+			}
+			if version := settingsVersion(changed); version > 1 {
+				if err := s.requireVersion(ctx, version); err != nil {
+					return err
+				}
+			}
+			var known api.Settings
+			if len(changes) > 0 {
+				known, err = s.ChangeSettings(ctx, changed)
+			} else {
+				known, err = s.Settings(ctx)
+			}
+			if err != nil {
+				return err
+			}
+			if quota := settingValues(changed)["quota_bytes"]; quota > 0 {
+				if u := s.anyStatus(ctx).Usage; u != nil && u.StateBytes > quota {
+					s.note("warning: the data already takes %d bytes, more than the quota of %d, so writes that add data will be refused", u.StateBytes, quota)
+				}
+			}
+			return s.showSettings(ctx, known, shown)
+		},
+	}
+}
+
+// settingsVersion returns the first format version that has all the settings that are present.
+func settingsVersion(s api.Settings) (version uint32) {
+	for name := range settingValues(s) {
+		version = max(version, setting.Named(name).Version)
+	}
+	return version
+}
+
+// parseSettingsArgs returns the settings to show and the arguments that change settings. The first
+// argument may be "list", "get" or "set".
+func parseSettingsArgs(args []string) (shown, changes []string, err error) {
+	all := settingNames()
+	switch {
+	case len(args) == 0, len(args) == 1 && (args[0] == "get" || args[0] == "list"):
+		return all, nil, nil
+	case len(args) == 1 && args[0] == "set":
+		return nil, nil, cmdline.Usagef("nothing to set: use keyval settings set NAME=VALUE")
+	case args[0] == "set":
+		return all, args[1:], nil
+	case args[0] == "get":
+		args = args[1:]
+	case slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }):
+		return all, args, nil
+	}
+	for i, name := range args {
+		switch {
+		case slices.Contains(all, name):
+		case i > 0 && strings.IndexFunc(name, unicode.IsDigit) == 0:
+			return nil, nil, cmdline.Usagef("%s is not a setting: to change one, use keyval settings %s=%s", name, args[i-1], name)
+		default:
+			return nil, nil, noSetting(name, all)
+		}
+	}
+	return args, nil, nil
+}
+
+func noSetting(name string, all []string) error {
+	return cmdline.Usagef("unknown setting %s%s: must be one of %s", name, cmdline.DidYouMean(name, all), strings.Join(all, ", "))
+}
+
+func (s *session) showSettings(ctx context.Context, known api.Settings, names []string) error {
+	all := settingValues(known)
+	if s.format == formatJSON {
+		maps.DeleteFunc(all, func(name string, _ uint64) bool { return !slices.Contains(names, name) })
+		return s.json(all)
+	}
+	rows := [][]string{{"SETTING", "VALUE"}}
+	var usage api.Usage
+	if slices.Contains(names, "history_revisions") || slices.Contains(names, "history_bytes") {
+		usage = *cmp.Or(s.anyStatus(ctx).Usage, &usage)
+	}
+	for _, name := range names {
+		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
+		if _, present := all[name]; !present {
+			value = "- (until all members are upgraded and run without -max-format)"
+		}
+		rows = append(rows, []string{name, value})
+	}
+	return s.table(rows...)
+}
+
+// anyStatus returns the status of the first node that reports it within a second, or the zero value.
+func (s *session) anyStatus(ctx context.Context) api.Status {
+	for _, endpoint := range s.endpoints {
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		status, err := s.Status(soon, endpoint)
+		cancel()
+		if err == nil {
+			return status
+		}
+	}
+	return api.Status{}
+}
+
+// heldLimit describes the limit that replaces a setting while the history is held.
+func heldLimit(name string, value uint64, u *api.Usage) string {
+	switch {
+	case !u.HistoryHeld:
+	case name == "history_revisions" && u.HistoryLimitRevisions == 0:
+		return "; now unlimited, because the history is held for etcd's clients"
+	case name == "history_bytes" && u.HistoryLimitBytes > value:
+		return "; now " + shownSetting(name, u.HistoryLimitBytes) + ", because the history is held for etcd's clients"
+	}
+	return ""
+}
+
+// settingValues returns the settings keyed by their names in the HTTP API.
+func settingValues(s api.Settings) map[string]uint64 {
+	text, _ := json.Marshal(s) // numbers always marshal
+	values := map[string]uint64{}
+	_ = json.Unmarshal(text, &values)
+	return values
+}
+
+// settingNames returns the names of the settings that this release knows, in order. A cluster
+// reports some of them only once all its members are upgraded.
+func settingNames() (names []string) {
+	for f := range reflect.TypeFor[api.Settings]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		names = append(names, name)
+	}
+	return names
+}
+
+func shownSetting(name string, value uint64) string {
+	text := strconv.FormatUint(value, 10)
+	switch {
+	case strings.HasSuffix(name, "_bytes") && value >= 1<<10 && value < 1<<63:
+		text += " (" + bytesize.Format(int64(value)) + ")"
+	case strings.HasSuffix(name, "_seconds") && value >= 60:
+		text += " (" + seconds(value) + ")"
+	}
+	return text
+}
+
+func parseSettings(args []string) (changed api.Settings, err error) {
+	names, values := settingNames(), map[string]uint64{}
+	for _, arg := range args {
+		name, text, ok := strings.Cut(arg, "=")
+		if !ok {
+			return changed, cmdline.Usagef("%q has no value: use NAME=VALUE", arg)
+		}
+		if !slices.Contains(names, name) {
+			return changed, noSetting(name, names)
+		}
+		value, err := settingValue(name, text)
+		if err != nil {
+			return changed, cmdline.Usagef("%s=%s: %w", name, text, err)
+		}
+		values[name] = value
+	}
+	text, err := json.Marshal(values)
+	if err == nil {
+		err = json.Unmarshal(text, &changed)
+	}
+	return changed, err
+}
+
+// settingValue parses a number. A size or a duration can have a unit.
+func settingValue(name, text string) (uint64, error) {
+	if value, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return value, nil
+	}
+	switch {
+	case strings.HasSuffix(name, "_bytes"):
+		size, err := bytesize.Parse(text)
+		return uint64(size), err //nolint:gosec // sizes are never negative
+	case strings.HasSuffix(name, "_seconds"):
+		if t, err := cmdline.Time(text); err == nil && t >= 0 && t%time.Second == 0 {
+			return uint64(t / time.Second), nil
+		}
+	}
+	return 0, errors.New("must be a whole number")
+}

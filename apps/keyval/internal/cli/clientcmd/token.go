@@ -1,0 +1,185 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
+)
+
+// tokenCommands are keyval token add, list, revoke, join and new.
+func tokenCommands() []*command {
+	return []*command{
+		addTokenCommand(), listTokensCommand(),
+		{
+			name: "token revoke", args: "ID", summary: "revoke a token",
+			about: "Tokens that were created with a login, or with an API token of a user with the role root, stay valid.\n" +
+				"So it names the user's tokens that were created while the revoked one was valid.\n",
+			run: func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) },
+		},
+		joinTokenCommand(),
+		{
+			name: "token new", summary: "print a new token for nodes that bootstrap a cluster together",
+			about: "Unlike keyval token join, it does not need a cluster. Pass the same token file to each node, with -secure,\n" +
+				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
+			formats: []format{formatRaw, formatJSON}, allowMixedClusters: true, skipLogin: true,
+			run: func(_ context.Context, s *session) error {
+				t, err := authority.NewToken()
+				if err != nil {
+					return err
+				}
+				return s.result(fields{"secret": t.String()}, t)
+			},
+		},
+	}
+}
+
+const longestToken = 10 * 365 * 24 * time.Hour
+
+func addTokenCommand() *command {
+	var user string
+	var ttl time.Duration
+	return &command{
+		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
+		about: "NAME is a label for your own reference. The token is shown only once.\n" +
+			"An API token cannot create tokens, unless its user has the role root.\n",
+		formats: []format{formatRaw, formatJSON},
+		settings: []*cmdline.Setting{
+			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},
+			{Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the token is valid", Shown: "until it is revoked", Parse: cmdline.Duration(&ttl, time.Second, longestToken)},
+		},
+		run: func(ctx context.Context, s *session) error {
+			asked := api.NewToken{User: user, TTL: uint64(ttl / time.Second)}
+			if len(s.args) > 0 {
+				asked.Name = s.args[0]
+			}
+			return s.makeToken(ctx, asked)
+		},
+	}
+}
+
+func joinTokenCommand() *command {
+	var ttl time.Duration
+	return &command{
+		name: "token join", summary: "create and print a token for joining nodes",
+		about: `Anyone who has the token can join as a node and read all data. On the joining machine, run:
+
+  keyval -id node1 -join node0:11000 -join-token-file FILE DIR
+`,
+		formats: []format{formatRaw, formatJSON},
+		settings: []*cmdline.Setting{{
+			Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long nodes can join with the token", Default: "1h",
+			Parse: cmdline.Duration(&ttl, time.Second, longestToken),
+		}},
+		run: func(ctx context.Context, s *session) error {
+			return s.makeToken(ctx, api.NewToken{Kind: api.TokenJoin, TTL: uint64(ttl / time.Second)})
+		},
+	}
+}
+
+// makeToken creates and prints a token. If the cluster has its own CA, the token includes the
+// fingerprint, so that its holder can verify a node before sending the secret.
+func (s *session) makeToken(ctx context.Context, asked api.NewToken) error {
+	t, err := s.AddToken(ctx, asked)
+	var refused *client.Error
+	if errors.As(err, &refused) && refused.Code == "missing_field" {
+		return cmdline.Usagef("not logged in, since authentication is disabled: specify the token's user with -user")
+	}
+	if err != nil {
+		return err
+	}
+	if t.Secret, err = s.withAuthority(ctx, t.Secret); err != nil {
+		return err
+	}
+	if s.format == formatJSON {
+		return s.json(t)
+	}
+	if s.onTerminal && t.Ends != nil {
+		_, _ = fmt.Fprintf(s.stderr, "keyval: the token is valid until %s and cannot be shown again\n", date(t.Ends))
+	}
+	return s.line(t.Secret)
+}
+
+// withAuthority prefixes secret with the fingerprint of the CA that the nodes present to this
+// command.
+func (s *session) withAuthority(ctx context.Context, secret string) (string, error) {
+	to, err := s.route(ctx, s.endpoints)
+	if err != nil || !strings.HasPrefix(s.endpoints[0], "https://") {
+		return secret, err
+	}
+	shown, err := certificates(ctx, to)
+	if err != nil {
+		return "", err
+	}
+	return pinned.Token{Authority: ownAuthority(shown), Secret: secret}.String(), nil
+}
+
+// revokeToken revokes a token, and names those that its holder may have created.
+func (s *session) revokeToken(ctx context.Context, id string) error {
+	isRevoked := func(t api.Token) bool { return tokenNumber(t.ID) == tokenNumber(id) }
+	before, err := s.Tokens(ctx, false) // a failure must not prevent the revocation
+	allUsers := err == nil && !slices.ContainsFunc(before, isRevoked)
+	if allUsers {
+		before, _ = s.Tokens(ctx, true)
+	}
+	if err := s.done(s.RevokeToken(ctx, id), "revoked token", id); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(before, isRevoked)
+	if at < 0 {
+		s.note("could not look for tokens that were created with it: check keyval token list")
+		return nil
+	}
+	revoked := before[at]
+	after, err := s.Tokens(ctx, allUsers)
+	if err != nil { // the command may have revoked its own token
+		after = before
+	}
+	for _, t := range after {
+		later := t.User == revoked.User && tokenNumber(t.ID) > tokenNumber(id) // ids increase
+		if later && validAt(revoked, t.Created) && validAt(t, time.Now()) {
+			s.note("token %s (%s, %q) of the same user was created while token %s was valid, and still works: if you do not recognize it, run keyval token revoke %[1]s",
+				t.ID, t.Kind, t.Name, id)
+		}
+	}
+	return nil
+}
+
+// tokenNumber returns 0 for a malformed id.
+func tokenNumber(id string) uint64 {
+	n, _ := strconv.ParseUint(id, 10, 64)
+	return n
+}
+
+func validAt(t api.Token, at time.Time) bool { return t.Ends == nil || at.Before(*t.Ends) }
+
+func listTokensCommand() *command {
+	var all bool
+	return &command{
+		name: "token list", summary: "list your tokens, without their secrets", formats: []format{formatTable, formatJSON, formatRaw},
+		settings: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list the tokens of all users", Parse: cmdline.Bool(&all)}},
+		run: func(ctx context.Context, s *session) error {
+			tokens, err := s.Tokens(ctx, all)
+			if err != nil {
+				return err
+			}
+			rows := [][]string{{"TOKEN", "USER", "KIND", "NAME", "CREATED", "EXPIRES", "USED"}}
+			for _, t := range tokens {
+				rows = append(rows, []string{
+					t.ID, cmp.Or(t.User, "-"), t.Kind, cmp.Or(t.Name, "-"), date(&t.Created), date(t.Ends), date(t.Used),
+				})
+			}
+			return show(s, tokens, func(t api.Token) string { return t.ID }, rows)
+		},
+	}
+}

@@ -1,0 +1,133 @@
+// Package reference generates the pages of docs/reference. Only a test imports it: TestReference in
+// package walkthrough, which make reference runs to rewrite the pages.
+//
+// To change a page, change its source:
+//
+//   - commands and flags: the help texts;
+//   - settings and the HTTP API: core/httpapi/openapi.json;
+//   - findings: [doctor.Conditions];
+//   - error codes and exit codes: the comments of their constants.
+//
+// What follows [EndMarker] on a page is written by hand, and is kept.
+package reference
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual/helptext"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
+)
+
+// Dir is the folder of the reference in the repository.
+const Dir = "docs/reference"
+
+// EndMarker ends the generated part of a page.
+const EndMarker = "<!-- end of generated text -->\n"
+
+const startMarker = "<!-- Generated from the program by `make reference`. Edit only below the end marker. -->\n"
+
+// A generator collects pages, and the errors that it meets.
+type generator struct {
+	repo     fs.FS
+	run      func(args ...string) string
+	commands []string // those that have their own help text, such as "lease" and "lease grant"
+	prose    *prose
+	pages    map[string]*page
+	errs     []error
+}
+
+// Pages returns the text of every generated page by its path in repo. run returns what keyval prints.
+// It is an error if something lacks a description.
+func Pages(repo fs.FS, run func(args ...string) string) (map[string]string, error) {
+	g := &generator{repo: repo, run: run, pages: map[string]*page{}}
+	g.findCommands()
+	spec, source := g.readSpec(), g.readSource()
+	g.commandPages()
+	g.flags(source)
+	g.settings(spec)
+	g.findings()
+	g.errorCodes(source)
+	g.http(spec)
+	g.index()
+
+	texts := map[string]string{}
+	for name, p := range g.pages {
+		name = path.Join(Dir, name)
+		old, _ := fs.ReadFile(repo, name) // a new page has no handwritten part
+		_, handwritten, _ := strings.Cut(string(old), EndMarker)
+		texts[name] = startMarker + p.String() + "\n" + EndMarker + handwritten
+	}
+	return texts, errors.Join(g.errs...)
+}
+
+func (g *generator) failf(format string, args ...any) {
+	g.errs = append(g.errs, fmt.Errorf(format, args...))
+}
+
+func (g *generator) read(name string) []byte {
+	text, err := fs.ReadFile(g.repo, name)
+	g.errs = append(g.errs, err)
+	return text
+}
+
+func (g *generator) newPage(name, title string) *page {
+	p := &page{prose: g.prose, title: title, up: strings.Repeat("../", strings.Count(name, "/"))}
+	p.printf("# %s", title)
+	g.pages[name] = p
+	return p
+}
+
+func (g *generator) findings() {
+	p := g.newPage("doctor.md", "Findings of doctor")
+	p.printf("[`keyval doctor`](commands/doctor.md) prints each finding with one of these codes, which `-ignore` accepts. " +
+		"It exits with 1 for a critical finding or a warning. `NODE` stands for the affected member. " +
+		"The command may print a more specific remedy than this page.")
+	var severity doctor.Severity
+	for _, c := range doctor.Conditions {
+		if c.Severity != severity {
+			severity = c.Severity
+			p.printf("## %s", capitalize(string(severity)))
+		}
+		p.printf("### %s\n\n%s\n\n**Remedy:** %s.", c.Code, p.sentence(c.When), p.text(c.Remedy))
+	}
+}
+
+// index must run last, because it lists the other pages.
+func (g *generator) index() {
+	generated := slices.Sorted(maps.Keys(g.pages))
+	p := g.newPage("README.md", "Reference")
+	p.printf("These pages are for looking things up. To learn keyval or to carry out a task, start at [the manual's index](../README.md).")
+	var links []string
+	for _, name := range generated {
+		if path.Dir(name) == "." {
+			links = append(links, fmt.Sprintf("- [%s](%s)", g.pages[name].title, name))
+		}
+	}
+	p.printf("%s", strings.Join(links, "\n"))
+
+	links = nil
+	names, _ := fs.Glob(g.repo, Dir+"/*.md") // the pattern is valid
+	for _, name := range names {
+		if g.pages[path.Base(name)] == nil {
+			title, _, _ := strings.Cut(string(g.read(name)), "\n")
+			links = append(links, fmt.Sprintf("- [%s](%s)", strings.TrimPrefix(title, "# "), path.Base(name)))
+		}
+	}
+	if links != nil {
+		p.printf("## Exact rules and edge cases\n\n%s", strings.Join(links, "\n"))
+	}
+
+	p.printf("## Commands")
+	p.help(helptext.Parse(g.run("-h"))[1:], "###", func(tag string) string {
+		if words := strings.Fields(tag); len(words) > 1 && slices.Contains(g.commands, words[1]) {
+			return "commands/" + words[1] + ".md"
+		}
+		return ""
+	})
+}

@@ -1,0 +1,367 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/memstore"
+	"github.com/forkbikash/keyval/storage/migrate"
+	"github.com/forkbikash/keyval/storage/wrapped"
+)
+
+const logHelp = `keyval log works on the data directory of a stopped node, with any log store.
+
+Usage:
+  keyval log inspect [flags] DIR              show its contents
+  keyval log verify [flags] DIR               check all data; exit code 1 if it is damaged
+  keyval log backup [flags] -file FILE DIR    write a backup, without a quorum or a login
+  keyval log migrate [flags] -to NAME[:ARG] DIR
+                                              move the log to another log store
+  keyval log migrate -prune DIR               remove logs left by migrations
+
+Flags for inspect:
+  -entries FROM:TO         also print these log entries, decoded; either bound can be
+                           omitted, as in FROM: or :TO
+  -json                    same as -o json
+
+Flags for backup:
+  -file FILE               the new file, which only you can read; it is not encrypted
+  -until ENTRY             stop after this log entry, as for the data from before a restore
+
+Flags for migrate:
+  -to NAME[:ARG]           the log store to move to: %s
+  -prune                   remove the old log, which is kept by default
+
+Common flags:
+  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
+  -o FORMAT                output format: table or json
+  -h, -help                print this text
+
+inspect, verify and backup do not change the directory. migrate copies the log, compares the
+copy entry by entry, and only then makes it the node's log. If it is interrupted, even by kill -9,
+the node is unchanged, and running the same command again resumes the migration. Run it as the
+owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if it has one.
+
+backup saves the node's newest snapshot and its whole log, and says which revisions are not known
+to be committed. It stops before a restore that does not fit in memory, unless the node has applied
+it. It reads a folder that keyval rejoin has set aside up to any damage. It does the same with a
+damaged data directory, but then exits with 1.
+To read the keys and their history, start keyval -inmem and run
+keyval restore -endpoints localhost:11000 FILE.
+`
+
+// Commands returns the commands that work on a stopped node's data directory, for a program with
+// the backends in table.
+func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
+	program := program{Process: p, plugs: table}
+	return []*cli.Command{program.logCommand(), program.recoverCommand(), program.rejoinCommand()}
+}
+
+// program is the process and the backends that the commands run with.
+type program struct {
+	cmdline.Process
+	plugs plugs.Table
+	json  io.Writer // standard output under -o json, when Stdout discards the text; otherwise nil
+
+	damaged bool // openLog returns what is left of the log
+}
+
+var errNoSuchStore = errors.New("which this binary does not have")
+
+// logCommand is keyval log.
+func (p program) logCommand() *cli.Command {
+	commands := []*cli.Command{
+		p.dirCommand("log inspect", program.inspectCommand, &cli.StringFlag{Name: "entries"}, &cli.BoolFlag{Name: "json"}),
+		p.dirCommand("log verify", program.verifyCommand),
+		p.dirCommand("log backup", program.backupCommand, &cli.StringFlag{Name: "file"}, &cli.StringFlag{Name: "until"}),
+		p.dirCommand("log migrate", program.migrateCommand, &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}),
+	}
+	return p.Group("log", "inspect, verify, back up or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
+}
+
+// A target is the data directory that a command works on.
+type target struct {
+	path  string
+	store plugs.Choice // the value of -log-store
+}
+
+// use opens the directory, calls do with it, and closes it.
+func (t target) use(open func(path string) (*datadir.Dir, error), do func(*datadir.Dir) error) (err error) {
+	dir, err := open(t.path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
+	return do(dir)
+}
+
+// change is like [target.use] for a command that writes. It warns if root has left files that the node
+// cannot read. It does not refuse root, because a script may change their owner afterwards.
+func (p program) change(t target, do func(*datadir.Dir) error) error {
+	return t.use(datadir.OpenExisting, func(dir *datadir.Dir) error {
+		defer p.warnOfRoot(dir, ownerOf(dir.LogDir())) // the directory itself may be a volume of root
+		return do(dir)
+	})
+}
+
+// warnOfRoot warns if root has left files in the directory of another user.
+func (p program) warnOfRoot(dir *datadir.Dir, user int) {
+	if os.Geteuid() == 0 && user > 0 && hasFilesOfRoot(dir.Path()) {
+		p.warn("%s now has files of root, which the node's user cannot read: run chown -R %d on it before you start the node", dir.Path(), user)
+	}
+}
+
+// hasFilesOfRoot reports whether root owns an entry of dir, such as the marker or a new log.
+func hasFilesOfRoot(dir string) bool {
+	entries, _ := os.ReadDir(dir) // only a warning depends on it
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() != "lost+found" && ownerOf(filepath.Join(dir, e.Name())) == 0
+	})
+}
+
+// ownerOf returns the user ID of the named file's owner, or -1 if it is unknown.
+func ownerOf(name string) int {
+	info, err := os.Stat(name)
+	if err != nil {
+		return -1
+	}
+	return fileowner.ID(info)
+}
+
+// warn writes to standard error, so that -o json does not hide the warning.
+func (p program) warn(format string, args ...any) {
+	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: "+format+"\n", args...) // the line is only informational
+}
+
+// dirCommand returns a command that takes a data directory, -log-store, -o and the given flags.
+func (p program) dirCommand(name string, run func(program, *cli.Context, target) error, flags ...cli.Flag) *cli.Command {
+	var format string
+	o := &cmdline.Setting{Name: "o", Arg: "FORMAT", NoEnv: true, Default: "table", Words: []string{"table", "json"}, Parse: cmdline.OneOf(&format, "table", "json")}
+	return &cli.Command{
+		Name:  strings.TrimPrefix(name, "log "),
+		Flags: append(flags, &cli.StringFlag{Name: "log-store"}, o.Flag()),
+		Action: func(c *cli.Context) (err error) {
+			var t target
+			if t.path, err = p.stoppedDir(c, name); err != nil {
+				return err
+			}
+			if t.store, err = p.plugFlag(c, "log-store"); err != nil {
+				return err
+			}
+			if err := o.Resolve(p.Getenv); err != nil {
+				return err
+			}
+			p := p
+			if format == "json" || c.Bool("json") {
+				p.json, p.Stdout = p.Stdout, io.Discard
+			}
+			return run(p, c, t)
+		},
+	}
+}
+
+// printJSON prints a command's result on one line, if the output is JSON.
+func (p program) printJSON(result any) error {
+	if p.json == nil {
+		return nil
+	}
+	return safejson.NewEncoder(p.json).Encode(result)
+}
+
+// stoppedDir returns the data directory argument of the named command, and applies the flags after it.
+func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
+	args, err := cmdline.OneArg(c, "data directory")
+	if err != nil {
+		return "", err
+	}
+	dir, err := p.DataDir(args)
+	if err != nil {
+		return "", err
+	}
+	if dir == "" {
+		return "", cmdline.Usagef("no data directory: use keyval %s [flags] DIR", name)
+	}
+	return dir, nil
+}
+
+// plugFlag parses a flag that names a durable log store.
+func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
+	text := c.String(name)
+	if !c.IsSet(name) {
+		return plugs.Choice{}, nil
+	}
+	var to plugs.Choice
+	if err := p.plugs.ParseLogStore(&to)(text); err != nil {
+		return plugs.Choice{}, cmdline.Usagef("-%s %q: %w", name, text, err)
+	}
+	if to.Name == plugs.InMemory {
+		return plugs.Choice{}, cmdline.Usagef("-%s %q: it stores nothing on disk: use one of %s", name, text, p.durableNames())
+	}
+	if err := p.plugs.TrySettings(to); err != nil {
+		return plugs.Choice{}, cmdline.Usagef("-%s %q: %w", name, text, err)
+	}
+	return to, nil
+}
+
+// durable returns the log stores that write to disk.
+func (p program) durable() map[string]logstore.Opener {
+	stores := maps.Clone(p.plugs.LogStores)
+	delete(stores, plugs.InMemory)
+	return stores
+}
+
+func (p program) durableNames() string {
+	return strings.Join(slices.Sorted(maps.Keys(p.durable())), ", ")
+}
+
+// openLog opens the log that the marker names, read-only. given is the value of -log-store.
+func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (logstore.Store, error) {
+	if p.damaged {
+		return p.openDamagedLog(dir, given), nil
+	}
+	m := dir.Marker()
+	if given.Name != "" && given.Name != m.LogStore {
+		return nil, cmdline.Usagef("%s uses the log store %s, but -log-store is %s: omit the flag, or use it for that store's settings",
+			dir.Path(), m.LogStore, given.Name)
+	}
+	empty, err := logcheck.IsEmpty(dir.LogDir())
+	if err != nil {
+		return nil, err
+	}
+	if empty { // the node never opened its log, or has lost it
+		return memstore.New(), nil
+	}
+	return p.openWhole(dir, plugs.Choice{Name: m.LogStore, Arg: given.Arg})
+}
+
+// openStoreIn opens a log store as a running node does, with the given guard mode.
+func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool) (logstore.Store, error) {
+	open, ok := p.durable()[what.Name]
+	if !ok {
+		return nil, fmt.Errorf("%s holds a log store %q, %w", dir, what.Name, errNoSuchStore)
+	}
+	store, _, err := wrapped.Open(open, dir,
+		logstore.Options{Arg: what.Arg, ReadOnly: readOnly, Logger: slog.New(slog.DiscardHandler)},
+		wrapped.Options{Guard: guard.Options{Mode: guard.Mode(mode)}})
+	if err == nil {
+		return store, nil
+	}
+	err = fmt.Errorf("log store %s: %w", what.Name, err)
+	if errors.As(err, new(*logstore.ArgError)) {
+		return nil, cmdline.Usagef("%w", err)
+	}
+	return nil, err
+}
+
+// Some storage engines replay their write-ahead log only when opened for writing. Opened read-only,
+// the log of a killed node then seems to lack entries that the node will have as soon as it starts.
+
+// openWhole opens the log in dir for reading, with the contents that a starting node would see.
+// After an unclean shutdown it opens a copy for writing. That costs space and time, so it is
+// skipped for the built-in log stores, which do not need it.
+func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (logstore.Store, error) {
+	mode := dir.Marker().Guard
+	read, err := p.openStoreIn(dir.LogDir(), mode, what, true)
+	if p.plugs.IsBuiltin(what.Name) || guard.Closed(dir.LogDir()) || err != nil && guard.Mode(mode) == guard.Off {
+		return read, err // only a guard can tell whether the opened log is complete
+	}
+	copied, copying := p.openCopy(dir.LogDir(), mode, what)
+	switch {
+	case err != nil && copying != nil:
+		return nil, err
+	case copying != nil:
+		return nil, errors.Join(fmt.Errorf("replay the log after an unclean shutdown: %w", copying), read.Close())
+	case err != nil:
+		p.leftOut(what, "")
+		return copied, nil
+	}
+	more, err := hasMore(copied, read)
+	if err != nil || more == "" {
+		return read, errors.Join(err, copied.Close())
+	}
+	p.leftOut(what, more)
+	return copied, read.Close()
+}
+
+func (p program) leftOut(what plugs.Choice, more string) {
+	// Use standard error, because standard output may be JSON. The note is only informational.
+	_, _ = fmt.Fprintf(p.Stderr, "note: %s does not replay its write-ahead log in read-only mode, and the node was not shut down cleanly%s: reading a recovered copy instead\n",
+		what.Name, more)
+}
+
+// recoveredCopy removes its files when it is closed.
+type recoveredCopy struct {
+	logstore.Store
+	dir string
+}
+
+func (r recoveredCopy) Close() error { return errors.Join(r.Store.Close(), os.RemoveAll(r.dir)) }
+
+// ownFiles hides lost+found, which only the superuser can read.
+type ownFiles struct{ fs.FS }
+
+func (f ownFiles) ReadDir(name string) ([]fs.DirEntry, error) {
+	all, err := fs.ReadDir(f.FS, name)
+	return slices.DeleteFunc(all, func(e fs.DirEntry) bool { return e.Name() == "lost+found" }), err
+}
+
+// openCopy copies the log to a temporary directory, and opens it as a node does.
+func (p program) openCopy(log, mode string, what plugs.Choice) (logstore.Store, error) {
+	tmp, err := os.MkdirTemp("", "keyval-log-")
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(tmp, "log")
+	if err := os.CopyFS(dir, ownFiles{os.DirFS(log)}); err != nil {
+		return nil, errors.Join(fmt.Errorf("copy the log to %s (set TMPDIR to use another directory): %w", tmp, err), os.RemoveAll(tmp))
+	}
+	s, err := p.openStoreIn(dir, mode, what, false)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(tmp))
+	}
+	return recoveredCopy{s, tmp}, nil
+}
+
+// hasMore describes the entries, the vote or the other values that copied has and read lacks, or returns "".
+func hasMore(copied, read logstore.Store) (string, error) {
+	newest, err := copied.LastIndex()
+	if err != nil {
+		return "", err
+	}
+	last, err := read.LastIndex()
+	if err != nil {
+		return "", err
+	}
+	if newest > last {
+		return fmt.Sprintf(" (log entries %d to %d)", last+1, newest), nil
+	}
+	voted, err := migrate.ReadState(copied)
+	if err != nil {
+		return "", err
+	}
+	if state, err := migrate.ReadState(read); err != nil || state != voted {
+		return fmt.Sprintf(" (%s)", voted), err
+	}
+	if err := migrate.VerifyValues(copied, read); !errors.Is(err, migrate.ErrDiffers) {
+		return "", err
+	}
+	return " (a value that the node has saved)", nil
+}

@@ -1,0 +1,264 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/rafttransport"
+)
+
+// bootstrapPath is where nodes without a cluster exchange greetings.
+const bootstrapPath = "/bootstrap"
+
+// form runs the bootstrap protocol with the nodes that started together with this one. It returns
+// once there is a cluster for this node to found or join.
+func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, error) {
+	id := &s.id
+	c := bootstrap.Config{
+		ID: id.nodeID, Incarnation: id.incarnation, Expect: s.cfg.BootstrapExpect, Token: s.cfg.ClusterToken,
+		Keep: func(string) error { return nil },
+	}
+	if id.dir != nil {
+		// A node that is already joining has run this before. Its promise still holds, and the
+		// others know it by its incarnation.
+		if !id.dir.Marker().Joining {
+			if err := id.dir.Renew(id.nodeID); err != nil {
+				return bootstrap.Outcome{}, err
+			}
+		}
+		m := id.dir.Marker()
+		id.incarnation = m.Incarnation
+		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.dir.SetCluster
+	}
+	if s.conversion != nil {
+		c.Data, c.Contradicts = s.conversion.data, s.conversion.contradicts
+		c.Keep = func(cluster string) error {
+			if err := id.dir.KeepEtcd(); err != nil {
+				s.fail(err)
+				return err
+			}
+			return id.dir.SetCluster(cluster)
+		}
+	}
+	if err := s.ensureCertificate(ctx); err != nil {
+		return bootstrap.Outcome{}, err
+	}
+	if err := s.listenForPeers(); err != nil {
+		return bootstrap.Outcome{}, err
+	}
+	n := bootstrap.New(c)
+	s.gate.form(n)
+	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer {
+		return greetPeers(ctx, s.peers, addrs, g)
+	}
+	return n.Run(ctx, greetAll, func(why string) {
+		s.gate.wait(why)
+		s.log.Info("there is no cluster yet", "reason", why)
+	})
+}
+
+// greetPeers greets all nodes at addrs concurrently.
+func greetPeers(ctx context.Context, peers *membership.Client, addrs []string, g bootstrap.Greeting) []bootstrap.Answer {
+	addrs = peers.Resolve(ctx, addrs)
+	answers := make([]bootstrap.Answer, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() { answers[i] = greet(ctx, peers, addr, g) })
+	}
+	asking.Wait()
+	// The node reports the first error as its reason for waiting.
+	slices.SortStableFunc(answers, func(a, b bootstrap.Answer) int { return byRelevance(a.Err, b.Err) })
+	return answers
+}
+
+// errNoQuorum is why a node without data waits for a cluster that has no leader.
+var errNoQuorum = errors.New("no leader can be reached, and an empty node cannot restore a lost quorum: " +
+	"start the members that have their data or, if a majority is lost for good, see keyval recover -h")
+
+// plainJoinError returns what an operator needs to know of a failed request to another node.
+func plainJoinError(err error) error {
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		return address.PlainError(u.Err)
+	}
+	if membership.NoLeader(err) {
+		return errNoQuorum
+	}
+	return err
+}
+
+// byRelevance orders the errors of nodes that answered before those of the network: that one node is
+// down must not hide why another rejects this one. Nodes that are waiting too come last.
+func byRelevance(a, b error) int {
+	rank := func(err error) int {
+		switch {
+		case membership.Starting(err), placeholder.Caused(err):
+			return 2
+		case errors.As(plainJoinError(err), new(net.Error)):
+			return 1
+		}
+		return 0
+	}
+	return rank(a) - rank(b)
+}
+
+// joinFailed makes the errors of an attempt to join part of the reason why the node is not ready.
+func (s *server) joinFailed(errs []error) {
+	err := plainJoinError(slices.MinFunc(errs, byRelevance))
+	if s.gate.retry(err.Error()) && errors.Is(err, errNoQuorum) {
+		s.log.Info("this node is waiting to join", "reason", err)
+	}
+}
+
+func greet(ctx context.Context, peers *membership.Client, addr string, g bootstrap.Greeting) bootstrap.Answer {
+	a := bootstrap.Answer{From: strings.TrimPrefix(addr, membership.RaftScheme)}
+	a.Err = peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, bootstrapPath, g, &a.Greeting)
+	if errors.As(a.Err, new(*membership.Refusal)) { // the node is already serving, so it has no such path
+		a.Cluster, a.Err = peers.ClusterID(ctx, addr)
+	}
+	a.Err = plainJoinError(a.Err)
+	return a
+}
+
+// askUnlessGone asks to join the cluster that this node has found. It returns
+// [membership.ErrClusterGone] if keyval recover has replaced that cluster, or if the founder lost its
+// disk before any node had joined.
+func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequest) error {
+	err := s.peers.Join(ctx, addr, r)
+	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.clusterID) {
+		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.clusterID)
+		return membership.ErrClusterGone
+	}
+	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
+		return err
+	}
+	if bootstrap.ClusterLost(greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{})) {
+		return membership.ErrClusterGone
+	}
+	return err
+}
+
+// formed is a readiness check that fails until all expected nodes have joined, because a lone
+// founder stores writes on only one disk. It does not apply after a restart.
+func (s *server) formed() []node.Check {
+	if !s.id.founding || s.cfg.BootstrapExpect < 2 || s.complete.Load() {
+		return nil
+	}
+	if s.voters() < s.cfg.BootstrapExpect {
+		return []node.Check{{Name: "formed", Reason: "not all of the expected nodes have joined yet"}}
+	}
+	s.complete.Store(true)
+	return nil
+}
+
+// voters returns the number of members that vote.
+func (s *server) voters() (n int) {
+	for _, m := range s.node.Cluster().Members {
+		if m.Role != node.RoleNonvoter {
+			n++
+		}
+	}
+	return n
+}
+
+// maxGreeting bounds the body of a greeting, in bytes.
+const maxGreeting = 4 << 10
+
+// serveGreeting passes another node's greeting to n. It rejects cross-origin requests from
+// browsers.
+func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
+	refuse := func(status int, code, detail string) {
+		reply.Problem(w, reply.NewProblem(status, code, detail))
+	}
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		refuse(http.StatusMethodNotAllowed, "method_not_allowed", "this path accepts only POST, from nodes that are forming a cluster")
+		return
+	}
+	if err := http.NewCrossOriginProtection().Check(r); err != nil {
+		refuse(http.StatusForbidden, "cross_origin", "cross-origin request refused")
+		return
+	}
+	var g bootstrap.Greeting
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxGreeting)).Decode(&g); err != nil {
+		refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's greeting")
+		return
+	}
+	mine, err := n.Greet(g)
+	if err != nil {
+		refuse(http.StatusInternalServerError, "internal", err.Error())
+		return
+	}
+	reply.JSON(w, http.StatusOK, mine)
+}
+
+// Nodes that know only each other's Raft addresses look up the HTTP addresses through the Raft
+// transport. The transport needs the cluster ID, which a new node learns only from the others.
+// Until then the node runs an interim transport that does only these lookups.
+
+// listenForPeers opens the interim transport, unless it is already open or not needed.
+func (s *server) listenForPeers() error {
+	if len(s.cfg.Peers) == 0 || s.interim != nil {
+		return nil
+	}
+	c := s.transportConfig()
+	c.ClusterID = ""
+	t, err := s.startTransport(c)
+	if err != nil {
+		return err
+	}
+	l, ok := t.(rafttransport.Locator)
+	if !ok {
+		return errors.Join(cmdline.Usagef("the transport %s cannot find nodes by Raft address alone: give the HTTP address of a node, as in keyval -join=HOST:PORT", s.cfg.Transport.Name), t.Close())
+	}
+	s.interim = l
+	return nil
+}
+
+// closeForPeers closes the interim transport, which frees the address for the real one.
+func (s *server) closeForPeers() error {
+	t := s.interim
+	s.interim = nil
+	if t == nil {
+		return nil
+	}
+	return t.Close()
+}
+
+// locate asks the node at a Raft address for its HTTP address.
+func (s *server) locate(ctx context.Context, raftAddr string) (string, error) {
+	l := s.interim
+	if l == nil {
+		l, _ = s.id.transport.(rafttransport.Locator)
+	}
+	if l == nil {
+		return "", errors.New("this node is not listening for peers yet")
+	}
+	return l.Locate(ctx, raft.ServerAddress(raftAddr))
+}
+
+// peerAddrs returns the peers' Raft addresses in the form that [membership.Client] takes, without
+// this node's own.
+func (c Config) peerAddrs() (addrs []string) {
+	for _, p := range c.Peers {
+		if p != c.RaftAddr && p != c.peerRaftAddr() {
+			addrs = append(addrs, membership.RaftScheme+p)
+		}
+	}
+	return addrs
+}

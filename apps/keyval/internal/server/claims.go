@@ -1,0 +1,71 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// A claim is the call of a node from another cluster that lists this node as a member.
+type claim struct {
+	cluster, peer string
+	from          node.Peer // the caller's addresses; empty if it sent none
+	at            time.Time
+}
+
+// claims records the claims that the transport reports.
+type claims struct {
+	latest atomic.Pointer[claim]
+	trial  *trial // nil unless the cluster is on trial
+}
+
+// Claimed implements [rafttransport.ClaimObserver].
+func (c *claims) Claimed(cluster, peer string) { c.ClaimedFrom(cluster, peer, "", "") }
+
+// ClaimedFrom is what keyval's own transports call in place of Claimed.
+func (c *claims) ClaimedFrom(cluster, peer, raftAddr, httpAddr string) {
+	c.latest.Store(&claim{cluster, peer, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
+}
+
+// claimLifetime is how long a claim is reported. Leaders and candidates call more often.
+const claimLifetime = 15 * time.Second
+
+// claimWarning returns a warning while another cluster claims this node. It must not affect readiness,
+// because the caller may be a stray node.
+func (s *server) claimWarning(revision uint64) []api.Warning {
+	c := s.claims.latest.Load()
+	if c == nil || time.Since(c.at) > max(claimLifetime, 3*s.cfg.Raft.ElectionTimeout) {
+		return nil
+	}
+	members := s.node.Cluster().Members
+	if slices.ContainsFunc(members, func(m node.Member) bool { return m.ID == c.peer }) {
+		return nil // the caller has joined this cluster since
+	}
+	w := api.Warning{
+		Code:    api.WarningClaimed,
+		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.clusterID, c.peer, c.cluster),
+		Remedy:  "keep this node's data; if its cluster has replaced the other one, stop the nodes of cluster " + c.cluster + ", and otherwise remove this node from their members",
+	}
+	if w.Wiped = len(members) == 1 && s.beganEmpty(revision); w.Wiped {
+		w.Message += "; it has probably lost its data, and founded an empty cluster"
+		w.Remedy = "save what clients have written to this node with keyval export; then stop it, run keyval rejoin -join ADDR DIR with the address of " + c.peer + ", and start it again"
+	}
+	return []api.Warning{w}
+}
+
+// skippedRevisions is less than the revisions that a recovery, or the restore of another cluster's backup, skips.
+const skippedRevisions = 1_000_000_000
+
+// beganEmpty reports whether the cluster's data comes from no recovery, backup or etcd member.
+func (s *server) beganEmpty(revision uint64) bool {
+	if _, recovered := rejoin.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
+		return false
+	}
+	mayBeConverted := s.conversion != nil || s.cfg.hasEtcdFlags() && !s.id.founding
+	return s.node.CaughtUp() && s.node.Upload().Restored == 0 && !mayBeConverted
+}

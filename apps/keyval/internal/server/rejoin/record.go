@@ -1,0 +1,62 @@
+package rejoin
+
+import (
+	"encoding/json"
+	"os"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+)
+
+// A Record says how a node reaches its cluster.
+type Record struct {
+	ClusterID string   `json:"cluster_id"`
+	NodeID    string   `json:"node_id"`
+	HTTPAddrs []string `json:"http_addrs"` // of the other members, and from -join
+	RaftAddrs []string `json:"raft_addrs"` // of the other members
+	Link      Link     `json:"link"`
+
+	// Incarnation is the one that had caught up when it wrote the record. Earlier releases omit it.
+	Incarnation uint64 `json:"incarnation,string,omitempty"`
+
+	// ListenHTTP and ListenRaft are the node's own -haddr and -raddr.
+	ListenHTTP string `json:"listen_http,omitempty"`
+	ListenRaft string `json:"listen_raft,omitempty"`
+
+	// Rejoining means that the node's data was set aside, and that it may only join ClusterID.
+	Rejoining bool `json:"rejoining,omitempty"`
+	// Token is the join token that the cluster accepted then, if one was needed.
+	Token string `json:"token,omitempty"`
+}
+
+// A Link holds the settings with which a node calls others. The zero value is plain HTTP.
+type Link struct {
+	Files     ports.Files  `json:"files,omitzero"`
+	Transport plugs.Choice `json:"transport"`
+	PeerPort  bool         `json:"peer_port,omitempty"`
+	RaftBind  string       `json:"raft_bind"`
+	RaftAddr  string       `json:"raft_addr"`
+	HTTPAddr  string       `json:"http_addr"`
+}
+
+// ReadRecord returns the record in a data directory. It is empty if it is damaged or missing, as after an
+// older release.
+func ReadRecord(dir string) Record {
+	var r Record
+	if b, err := os.ReadFile(datadir.PeersFile(dir)); err != nil || json.Unmarshal(b, &r) != nil {
+		return Record{}
+	}
+	return r
+}
+
+// Write stores r in a data directory.
+func (r Record) Write(dir string) error { return datadir.WriteFile(datadir.PeersFile(dir), r.encode()) }
+
+func (r Record) encode() []byte {
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		panic(err) // strings and numbers always marshal
+	}
+	return append(b, '\n')
+}

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// checkRivals keeps a recovered node from starting beside another that already serves.
+func (s *server) checkRivals(ctx context.Context, reports []membership.Report) error {
+	if _, recovered := rejoin.ReadRecovery(s.id.dir); !recovered || len(reports) == 0 {
+		return nil
+	}
+	if members, err := node.StoredMembers(s.id.store, s.id.snapshots); err != nil || len(members) > 1 {
+		return nil //nolint:nilerr // the start reports the damage
+	}
+	if r, found := s.peers.FindRival(ctx, reports, s.nodeConfig().Record()); found {
+		return s.conflict(r)
+	}
+	return nil
+}
+
+func (s *server) onRival(r membership.Rival) {
+	if r.Wins {
+		s.fail(s.conflict(r))
+		return
+	}
+	s.log.Error("this node continues, although another one was recovered too", "conflict", s.conflict(r))
+}
+
+// conflict returns a usage error, so that systemd does not restart the node: it would serve its own
+// cluster as soon as the other is down.
+func (s *server) conflict(r membership.Rival) error {
+	at := ""
+	if from, recovered := rejoin.ReadRecovery(s.id.dir); recovered {
+		at = fmt.Sprintf(" (this one at entry %d of term %d)", from.Index, from.Term)
+	}
+	return cmdline.Usagef("this node and the one at %s were both recovered, as the clusters %s and %s, and only one may continue: "+
+		"keep the node that clients have written to since, or else the one that was recovered at the highest term and then entry%s, as keyval recover -dry-run DIR shows; "+
+		"stop the others, start that one, and run keyval rejoin -join ADDR DIR with its address on each of the others",
+		r.At, s.id.clusterID, r.ClusterID, at)
+}

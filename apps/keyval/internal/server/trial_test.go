@@ -1,0 +1,139 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// A fakeCaller answers GET /cluster. Without an id it is unreachable.
+type fakeCaller struct {
+	api.Cluster
+	needsLogin bool
+}
+
+func (c fakeCaller) RoundTrip(*http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set(api.HeaderNode, "b")
+	var body any = c.Cluster
+	if c.needsLogin {
+		w.Header().Set("Content-Type", api.ProblemType)
+		w.WriteHeader(http.StatusUnauthorized)
+		body = api.Problem{Code: "unauthorized"}
+	} else if c.ClusterID == "" {
+		return nil, errors.New("connection refused")
+	}
+	err := json.NewEncoder(w).Encode(body)
+	return w.Result(), err
+}
+
+func TestTrial(t *testing.T) {
+	const old = trialPeriod + time.Minute
+	write := command.Write(command.Put([]byte("k"), []byte("v")))
+	for name, tt := range map[string]struct {
+		age            time.Duration
+		change         *pb.Command
+		grown          bool
+		caller         func(c *fakeCaller)
+		stops, rejoins bool
+	}{
+		"unused":                 {stops: true, rejoins: true},
+		"unused and old":         {age: old, stops: true, rejoins: true},
+		"written":                {change: write, stops: true},
+		"with a lease":           {change: command.GrantLease(time.Hour), stops: true},
+		"with a setting":         {change: command.Configure(&pb.Settings{QuotaBytes: new(uint64(1 << 30))}), stops: true},
+		"written and old":        {change: write, age: old},
+		"old, but they serve":    {change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }, stops: true},
+		"grown":                  {grown: true},
+		"they require a login":   {caller: func(c *fakeCaller) { c.needsLogin = true }, stops: true, rejoins: true},
+		"no node answers":        {caller: func(c *fakeCaller) { c.ClusterID = "" }},
+		"a third cluster":        {caller: func(c *fakeCaller) { c.ClusterID = "third" }},
+		"another id":             {caller: func(c *fakeCaller) { c.Members[0].ID = "z" }},
+		"another Raft address":   {caller: func(c *fakeCaller) { c.Members[0].RaftAddr = "z:2" }},
+		"another HTTP address":   {caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
+		"only listed as joining": {caller: func(c *fakeCaller) { c.Members[0].Joining = true }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, stop := context.WithCancelCause(t.Context())
+				defer stop(nil)
+				caller := fakeCaller{Cluster: api.Cluster{ClusterID: "old", Members: []api.Member{{ID: "a", HTTPAddr: "a:1", RaftAddr: "a:2"}}}}
+				if tt.caller != nil {
+					tt.caller(&caller)
+				}
+				s := onTrial(t, caller)
+				s.stop = stop
+				go s.watchClaims(ctx)
+				if tt.change != nil {
+					if r, err := s.node.Propose(ctx, tt.change); cmp.Or(err, r.Err) != nil {
+						t.Fatal(err, r.Err)
+					}
+				}
+				time.Sleep(tt.age)
+				if tt.grown {
+					if _, err := s.node.Join(ctx, node.JoinRequest{Peer: node.Peer{ID: "c", RaftAddr: "c"}, Announce: true}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				s.claims.ClaimedFrom("old", "b", "b:2", "b:1")
+				time.Sleep(time.Second)
+				restarted := &server{cfg: s.cfg, id: s.id}
+				for when, err := range map[string]error{"running": context.Cause(ctx), "restarted": restarted.checkContested()} {
+					if (err != nil) != tt.stops || (toRejoin(err) != nil) != tt.rejoins {
+						t.Errorf("%s: got %v and rejoins %v, want a stop: %t, and a rejoin: %t", when, err, toRejoin(err), tt.stops, tt.rejoins)
+					}
+				}
+				if got, want := restarted.claims.trial != nil, !tt.stops && !tt.grown; got != want {
+					t.Errorf("the trial continues after a restart: %t, want %t", got, want)
+				}
+			})
+		})
+	}
+}
+
+// onTrial returns a server that has just founded a cluster, and whose requests go to caller.
+func onTrial(t *testing.T, caller fakeCaller) *server {
+	t.Helper()
+	s := &server{cfg: Config{Dir: t.TempDir(), HTTPAddr: "a:1", RaftAddr: "a:2"}, node: foundAlone(t), log: slog.New(slog.DiscardHandler)}
+	dir, err := datadir.Open(s.cfg.Dir, datadir.Options{NodeID: "a", LogStore: "bolt"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dir.Close() }) // the test is over
+	s.id = identity{nodeID: "a", clusterID: "new", dir: dir, founding: true}
+	s.peers = &membership.Client{HTTP: &http.Client{Transport: caller}}
+	if err := s.beginTrial(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func foundAlone(t *testing.T) *node.Node {
+	t.Helper()
+	_, trans := raft.NewInmemTransport("a")
+	n, err := node.Open(node.Config{
+		ID: "a", RaftAddr: "a", ClusterID: "new", Bootstrap: true,
+		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: trans,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Close() }) // it is in memory
+	return n
+}

@@ -1,0 +1,164 @@
+//go:build long
+
+package program_test
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	own "github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+)
+
+// awaitReturn waits until the first node, which has lost its data, is a member of its cluster again.
+func (c *cluster) awaitReturn(id string) {
+	c.t.Helper()
+	c.nodes[0].awaitLogged("joined the cluster")
+	if got := c.members(c.nodes...).ClusterID; got != id {
+		c.t.Fatalf("got cluster %s, want %s", got, id)
+	}
+	c.awaitKey("user1", "batman", c.nodes...)
+}
+
+func TestFirstNodeWithoutDataRejoins(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"-transport=tcp", "-transport=grpc", "-inmem"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 3, append([]string{flag}, fast...)...)
+			first := c.nodes[0]
+			first.put("user1", "batman")
+			id := first.mustStatus().ClusterID
+			kill9(first)
+			first.wipe()
+			c.begin(first)
+			c.awaitReturn(id)
+		})
+	}
+}
+
+// After a power cut, the first node starts before the others, whose -join names it. It waits for their leader.
+func TestFirstNodeWithoutDataStartsFirst(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 3, fast...)
+	first := c.nodes[0]
+	first.put("user1", "batman")
+	id := first.mustStatus().ClusterID
+	kill9(c.nodes...)
+	first.wipe()
+	first.start()
+	first.term()
+	first.start()
+	c.nodes[1].start("-join", first.haddr)
+	first.awaitLogged("it rejoins its former cluster")
+	if code := first.term(); code != 0 {
+		t.Errorf("it exited with %d", code)
+	}
+	c.begin(first)
+	first.awaitLogged("it rejoins its former cluster")
+	c.nodes[2].start("-join", first.haddr)
+	c.awaitReturn(id)
+}
+
+func TestSecuredFirstNodeWithoutDataRejoins(t *testing.T) {
+	t.Parallel()
+	o := newOwnCluster(t, fast...)
+	token, err := own.NewToken()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.save(token)
+	first := o.node("-join-token-file", o.join)
+	first.start()
+	o.login(first)
+	for range 2 {
+		o.node("-join-token-file", o.join, "-join", first.haddr).start()
+	}
+	o.members(o.nodes...)
+	first.put("user1", "batman")
+	id := first.mustStatus().ClusterID
+	kill9(first)
+	first.wipe()
+	o.begin(first)
+	o.awaitReturn(id)
+}
+
+func TestFirstNodeKeepsWhatItAcknowledged(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 3, fast...)
+	first := c.nodes[0]
+	first.put("user1", "batman")
+	id := first.mustStatus().ClusterID
+	kill9(c.nodes...)
+	first.wipe()
+	first.start()
+	first.put("order", "paid")
+	c.startAll(c.nodes[1:]...)
+	if code := first.Code(t); code != 1 {
+		t.Fatalf("got the exit code %d, want 1:\n%s", code, first.Tail())
+	}
+	first.refusesToStart(1, []string{"lists it as a member", "keyval log backup", "keyval rejoin -join ADDR " + first.dir})
+	if got := succeedsIn(t, c.dir, "log", "backup", "-file", filepath.Join(t.TempDir(), "backup"), first.dir); !strings.Contains(got.stdout+got.stderr, "1 key") {
+		t.Errorf("got %+v, want a backup of 1 key", got)
+	}
+	first.rejoin("-yes", "-join", c.nodes[1].haddr)
+	first.start()
+	c.awaitReturn(id)
+}
+
+// A cluster that an operator has made to replace the old one continues when the old members return.
+func TestReplacedClusterStopsNoOther(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"restored", "grown"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 3, fast...)
+			first, old, backup := c.nodes[0], c.nodes[1:3], filepath.Join(t.TempDir(), "backup")
+			first.put("user1", "batman")
+			succeedsIn(t, c.dir, "backup", "-endpoints", first.haddr, backup)
+			kill9(c.nodes...)
+			first.wipe()
+			first.start()
+			if how == "restored" {
+				succeedsIn(t, c.dir, "restore", "-no-save", "-endpoints", first.haddr, backup)
+			} else {
+				c.node().start("-join", first.haddr)
+			}
+			await(t, "the trial to end", func() error {
+				if _, err := os.Stat(filepath.Join(first.dir, "founded")); err == nil {
+					return os.ErrExist
+				}
+				return nil
+			})
+			c.startAll(old...)
+			first.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "lists it as a member")
+			first.put("user1", "robin")
+			if got := runIn(t, c.dir, "doctor", "-endpoints", first.haddr); got.code != 1 || !strings.Contains(got.stdout, "(claimed)") {
+				t.Errorf("doctor: got %+v, want the finding claimed", got)
+			}
+		})
+	}
+}
+
+// Another cluster calls a node that was announced to it by mistake.
+func TestStrangerStopsNoCluster(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 1, fast...)
+	n, stranger := c.nodes[0], c.found()
+	id := n.mustStatus().ClusterID
+	await(t, "the stranger to give up", func() error {
+		a, err := stranger.do(http.MethodPost, "/join", fmt.Sprintf(`{"id":%q,"addr":%q,"http_addr":%q}`, n.id, n.raddr, n.haddr))
+		if err == nil && a.status/100 != 4 {
+			err = fmt.Errorf("got %v", a)
+		}
+		return err
+	})
+	n.awaitLogged("belongs to cluster")
+	n.put("user1", "batman")
+	if got := n.mustStatus().ClusterID; got != id {
+		t.Errorf("got cluster %s, want %s", got, id)
+	}
+}

@@ -1,0 +1,490 @@
+package opstream
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
+	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/outcome"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// batches holds the plain operations that arrived together, by kind.
+type batches struct {
+	writes              plainWrites
+	stale, linearizable plainReads
+}
+
+func newBatches() *batches {
+	g := new(batches)
+	g.stale.options.Consistency, g.linearizable.options.Consistency = node.ReadStale, node.ReadLinearizable
+	return g
+}
+
+// userOp is an operation, its user, and its fields without those that hold the user and the tag.
+type userOp struct {
+	*mux.Operation
+	fields     mux.Fields
+	user       uint64
+	credential access.Credential
+	tag        inflight.Tag
+}
+
+// take adds o if it is plain, and reports whether it did. The API serves other operations.
+func (g *batches) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bool {
+	if o.Method != http.MethodGet {
+		return g.writes.take(o, l)
+	}
+	key, options, ok := parsePlainRead(o, l, defaultLevel)
+	return ok && (g.stale.take(o, key, options) || g.linearizable.take(o, key, options))
+}
+
+// flush serves each batch in g that is full, or every batch if all is true.
+func (s *stream) flush(g *batches, all bool) bool {
+	return (!all && !g.writes.full() || s.propose(&g.writes)) &&
+		(!all && !g.linearizable.full() || s.serveReads(&g.linearizable)) &&
+		(!all && !g.stale.full() || s.serveReads(&g.stale))
+}
+
+const etag = "Etag" // as net/http writes it
+
+const (
+	// Limits on a batch of plain operations.
+	maxPlain      = 128
+	maxPlainBytes = 256 << 10
+)
+
+// plain is a batch of single-key operations of one kind with no unusual options. They make up most
+// of a busy stream, so they are served together, without a request, a response and a goroutine for
+// each.
+type plain struct {
+	operations []mux.Operation
+	bytes      int
+}
+
+func (p *plain) add(o *mux.Operation) {
+	p.operations = append(p.operations, *o)
+	p.bytes += len(o.Body)
+}
+
+func (p *plain) full() bool { return len(p.operations) >= maxPlain || p.bytes >= maxPlainBytes }
+
+// plainKey returns the key that target names. It reports false for any unusual target, which the
+// API then serves or refuses.
+func plainKey(target string, l fsm.Limits) (key string, ok bool) {
+	path, ok := strings.CutPrefix(target, "/key/")
+	escaped := false
+	for i := range len(path) {
+		switch c := path[i]; {
+		case c <= ' ' || c == '#' || c == '?' || c == 0x7f:
+			return "", false
+		case c == '%':
+			escaped = true
+		}
+	}
+	if key = path; escaped {
+		var err error
+		key, err = url.PathUnescape(path)
+		ok = ok && err == nil
+	}
+	return key, ok && key != "" && len(key) <= l.Key
+}
+
+// gather adds o to a batch if it is plain, and reports whether it did.
+func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
+	user, credential, fields, known := s.api.Sender(o.Fields)
+	if !known {
+		return false
+	}
+	var tag inflight.Tag
+	if s.relays { // otherwise the API refuses a tag
+		tag, fields = inflight.Cut(fields)
+	}
+	if s.takeOne(pending, userOp{o, fields, user, credential, tag}, l) {
+		return true
+	}
+	// Trace headers do not prevent batching if the operation is not sampled here.
+	rest := untraced(fields)
+	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user, credential, tag}, l)
+}
+
+func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
+	return pending.take(o, l, s.Consistency) || pending.writes.takeCall(o, s.api)
+}
+
+var traceFields = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
+
+// untraced returns f without its trace headers.
+func untraced(f mux.Fields) mux.Fields {
+	for _, name := range traceFields {
+		for {
+			at := bytes.Index(f, name)
+			if at < 0 {
+				break
+			}
+			rest := f[at+len(name):]
+			if end := bytes.IndexByte(rest, '\n'); end >= 0 {
+				rest = rest[end:]
+			} else {
+				rest = nil
+			}
+			f = append(f[:at:at], rest...)
+		}
+	}
+	return f
+}
+
+// plainReads is a batch of raw value reads at one consistency level that any node can serve.
+type plainReads struct {
+	plain
+	keys    []string
+	users   []uint64         // the user of each read
+	options node.ReadOptions // satisfies all reads in the batch
+}
+
+const (
+	acceptBytes  = "\nAccept: " + api.TypeBytes
+	levelDefault = "\n" + api.HeaderConsistency + ": " + api.DefaultConsistency
+)
+
+// parsePlainRead returns the key and the options of o, as the HTTP handler would. It reports false
+// unless o has one of the forms that the Go client sends.
+func parsePlainRead(o userOp, l fsm.Limits, defaultLevel node.Consistency) (key string, options node.ReadOptions, ok bool) {
+	byDefault := string(o.fields) == acceptBytes+levelDefault
+	path, query, _ := strings.Cut(o.Target, "?")
+	key, ok = plainKey(path, l)
+	ok = ok && len(o.Body) == 0 && (byDefault || string(o.fields) == acceptBytes)
+	options.Consistency = cmp.Or(defaultLevel, node.ReadLinearizable)
+	named, revision, _ := strings.Cut(query, "&")
+	switch {
+	case named == "consistency=linearizable":
+		options.Consistency = node.ReadLinearizable
+	case query != "":
+		options.Consistency, revision = cmp.Or(defaultLevel, node.ReadStale), query
+	}
+	if byDefault && defaultLevel == node.ReadStale {
+		options.Consistency = node.ReadStale
+	}
+	if revision != "" {
+		text, only := strings.CutPrefix(revision, "min_revision=")
+		var err error
+		options.MinRevision, err = strconv.ParseUint(text, 10, 64)
+		ok = ok && only && err == nil
+	}
+	return key, options, ok
+}
+
+// take adds o, a plain read of key, if it has the level of this batch.
+func (p *plainReads) take(o userOp, key string, options node.ReadOptions) bool {
+	if options.Consistency != p.options.Consistency {
+		return false
+	}
+	p.add(o.Operation)
+	p.keys, p.users = append(p.keys, key), append(p.users, o.user)
+	p.options.MinRevision = max(p.options.MinRevision, options.MinRevision)
+	return true
+}
+
+// noWait is a canceled context, for calls that must not block.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// serveReads serves the batch p and empties it. It starts a goroutine only for reads that must
+// wait.
+func (s *stream) serveReads(p *plainReads) bool {
+	if len(p.keys) == 0 {
+		return true
+	}
+	if !s.begin(len(p.keys), 0) {
+		return false
+	}
+	if p.options.Consistency == node.ReadStale {
+		if age, err := s.Node.ReadBarrier(noWait, p.options); err == nil {
+			s.sendReads(p, age)
+			p.operations, p.keys, p.users, p.options.MinRevision = p.operations[:0], p.keys[:0], p.users[:0], 0
+			return true
+		}
+	}
+	taken := *p
+	*p = plainReads{options: node.ReadOptions{Consistency: p.options.Consistency}}
+	s.serving.Go(func() { s.awaitReads(&taken) })
+	return true
+}
+
+// batchWait is how long reads wait for their shared read barrier before each is served
+// individually.
+const batchWait = time.Second
+
+func (s *stream) awaitReads(p *plainReads) {
+	ctx, cancel := context.WithTimeout(s.ctx, batchWait)
+	defer cancel()
+	age, err := s.ReadBarrier(ctx, p.options)
+	if err != nil {
+		s.serveEach(s.ctx, &p.plain)
+		return
+	}
+	s.sendReads(p, age)
+}
+
+// sendReads sends the same responses as the HTTP handler would.
+func (s *stream) sendReads(p *plainReads, age time.Duration) {
+	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.options.Consistency.String())
+	if p.options.Consistency == node.ReadStale && age != node.UnknownAge {
+		common = common.With(api.HeaderStale, strconv.FormatInt(age.Milliseconds(), 10))
+	}
+	responses, count, refused := buffer.Get(), 0, 0
+	add := func(results []byte) []byte { return append(results, *responses...) }
+	for i := range p.keys {
+		if !s.api.MayRead(p.users[i], p.keys[i]) {
+			refused++
+			o := p.operations[i]
+			s.serving.Go(func() { s.serve(s.ctx, &o) })
+			continue
+		}
+		*responses = s.appendRead(*responses, p.operations[i].Number, p.keys[i], common)
+		count++
+		if len(*responses) >= buffer.MaxPooled {
+			s.finish(count, 0, add)
+			*responses, count = (*responses)[:0], 0
+		}
+	}
+	s.finish(count, 0, add)
+	s.reads.Add(uint64(len(p.keys) - refused))
+	buffer.Put(responses)
+}
+
+func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fields) []byte {
+	read := s.Node.Get([]byte(key))
+	var space [256]byte
+	fields := append(mux.Fields(space[:0]), common...)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), read.Revision, 10)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderTerm+": "...), read.Term, 10)
+	if !read.Found {
+		return s.fail(number, &NoKeyError{key}, slices.Clone(fields)).Append(b)
+	}
+	fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), read.ModRevision, 10), '"')
+	answer := mux.Result{Number: number, Status: http.StatusOK, Fields: fields, Body: read.Value}
+	return answer.Append(b)
+}
+
+// plainWrites is a batch of single-key puts and deletes, possibly in sessions, and calls of another
+// API.
+type plainWrites struct {
+	plain
+	commands []*commandpb.Command
+	answers  []func(*fsm.Result) *mux.Result // of calls; nil for the others
+}
+
+// take adds o if it is a plain write.
+func (p *plainWrites) take(o userOp, l fsm.Limits) bool {
+	key, ok := plainKey(o.Target, l)
+	if !ok || len(o.Body) > l.Value {
+		return false
+	}
+	var c *commandpb.Command
+	switch {
+	case o.Method == http.MethodPut:
+		c = command.Write(command.Put([]byte(key), o.Body))
+	case o.Method == http.MethodDelete && len(o.Body) == 0:
+		c = command.Write(command.Delete([]byte(key)))
+	default:
+		return false
+	}
+	if !applyFields(c, o.fields) {
+		return false
+	}
+	p.append(o, c, nil)
+	return true
+}
+
+// applyFields copies a session position and a message to c. It reports false for any other field,
+// and for one that is invalid or repeated.
+func applyFields(c *commandpb.Command, fields mux.Fields) bool {
+	for name, value := range fields.All() {
+		switch {
+		case string(name) == api.HeaderSession && c.GetSessionId() == 0:
+			id, request, acknowledged, ok := api.ParseSession(string(value))
+			if !ok {
+				return false
+			}
+			command.InSession(c, id, request, acknowledged)
+		case string(name) == api.HeaderMessage && c.GetMessage() == "":
+			message, err := api.ParseMessage(string(value))
+			if err != nil || message == "" {
+				return false
+			}
+			command.WithMessage(c, message)
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func (p *plainWrites) append(o userOp, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
+	p.add(o.Operation)
+	c.Token, c.CredentialDigest = o.credential.Token, o.credential.Digest
+	o.tag.Mark(c)
+	p.commands = append(p.commands, command.As(c, o.user))
+	p.answers = append(p.answers, answer)
+}
+
+// propose proposes the batch p and empties it.
+func (s *stream) propose(p *plainWrites) bool {
+	if len(p.commands) == 0 {
+		return true
+	}
+	taken := *p
+	*p = plainWrites{}
+	if !s.begin(len(taken.commands), taken.bytes) {
+		return false
+	}
+	if s.Congested != nil && s.Congested() {
+		for _, group := range taken.byGroup() {
+			s.serving.Go(func() { s.servePlain(group) })
+		}
+		return true
+	}
+	select {
+	case s.proposals <- &taken:
+	default:
+		s.serving.Go(func() { s.servePlain(&taken) })
+	}
+	return true
+}
+
+// byGroup divides p, so that a group that causes no load does not wait for one that does.
+func (p *plainWrites) byGroup() map[string]*plainWrites {
+	groups := make(map[string]*plainWrites)
+	for i, c := range p.commands {
+		name := fsm.GroupOfCommand(c)
+		if groups[name] == nil {
+			groups[name] = new(plainWrites)
+		}
+		g := groups[name]
+		g.add(&p.operations[i])
+		g.commands, g.answers = append(g.commands, c), append(g.answers, p.answers[i])
+	}
+	return groups
+}
+
+// proposeLoop serves batches of writes one at a time, which is all that a quiet stream needs. A new
+// goroutine would have to grow its stack for each.
+func (s *stream) proposeLoop() {
+	for p := range s.proposals {
+		s.servePlain(p)
+	}
+}
+
+func (s *stream) servePlain(p *plainWrites) {
+	ordered, end := s.api.Order(s.ctx, p.commands)
+	ctx, cancel := context.WithTimeout(ordered, s.Timeout)
+	defer cancel()
+	results, err := s.Node.ProposeAll(ctx, p.commands)
+	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
+		// Nothing was changed, so the API can forward or refuse each operation.
+		s.serveEach(ordered, &p.plain)
+		end()
+		return
+	}
+	end()
+	s.writes.Add(uint64(len(p.operations)))
+	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
+	responses, count, bytes := buffer.Get(), len(p.operations), p.bytes
+	for i := range p.operations {
+		o := &p.operations[i]
+		switch {
+		case err != nil:
+			*responses = s.fail(o.Number, err, nil).Append(*responses)
+		case errors.Is(results[i].Err, outcome.ErrOtherTerm):
+			*responses = s.fail(o.Number, fmt.Errorf("%w: %w", node.ErrNoLeader, results[i].Err), nil).Append(*responses)
+		case p.answers[i] != nil && results[i].Err != nil:
+			count, bytes = count-1, bytes-len(o.Body)
+			s.serving.Go(func() { s.serve(s.ctx, o) })
+		case p.answers[i] != nil:
+			r := p.answers[i](&results[i])
+			r.Number = o.Number
+			*responses = r.Append(*responses)
+		case results[i].Err != nil:
+			*responses = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*responses)
+		default:
+			*responses = appendWritten(*responses, o, &results[i], common)
+		}
+	}
+	s.finish(count, bytes, func(results []byte) []byte { return append(results, *responses...) })
+	buffer.Put(responses)
+}
+
+// serveEach serves the operations of a started batch individually, and waits for them.
+func (s *stream) serveEach(ctx context.Context, p *plain) {
+	var serving sync.WaitGroup
+	for i := range p.operations {
+		serving.Go(func() { s.serve(ctx, &p.operations[i]) })
+	}
+	serving.Wait()
+}
+
+func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {
+	r := s.api.Fail(err, with)
+	r.Number = number
+	return r
+}
+
+// appendWritten appends the same response to a plain write as the HTTP handler would send.
+func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields) []byte {
+	var space [256]byte
+	fields := append(mux.Fields(space[:0]), common...)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), r.Revision, 10)
+	body := strconv.AppendUint(append(make([]byte, 0, 64), `{"revision":`...), r.Revision, 10)
+	if o.Method == http.MethodDelete {
+		body = strconv.AppendUint(append(body, `,"deleted":`...), r.Deleted, 10)
+	} else {
+		fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), r.Revision, 10), '"')
+	}
+	if r.Repeated {
+		fields = fields.With(api.HeaderRepeated, "true")
+	}
+	answer := mux.Result{Number: o.Number, Status: http.StatusOK, Fields: fields, Body: append(body, "}\n"...)}
+	return answer.Append(b)
+}
+
+// Command is the command for a call of another API.
+type Command struct {
+	*commandpb.Command
+	// Answer builds the result of the call. It is not called for a refused command: since that
+	// changed nothing, the API serves the operation again to produce the error.
+	Answer func(r *fsm.Result) *mux.Result
+}
+
+// takeCall adds o if it is a call that maps to one command.
+func (p *plainWrites) takeCall(o userOp, by API) bool {
+	if len(o.fields) > 0 {
+		return false
+	}
+	c := by.Command(o.Operation)
+	if c == nil {
+		return false
+	}
+	p.append(o, c.Command, c.Answer)
+	return true
+}

@@ -1,0 +1,104 @@
+#!/bin/sh
+# usage: test.sh quick|long 'PACKAGES' [FLAG...]
+#
+# Runs the quick tests, or the long ones: those in files with the build constraint long. PACKAGES are
+# patterns such as ./core/..., and the flags go to go test. RACE=1 enables the race detector.
+#
+# The lists of files and packages are relative to the repository, so they have no spaces.
+# shellcheck disable=SC2046,SC2086
+set -uf
+
+# The tests take several go commands. gotestsum runs this script again, reads the events of all of
+# them, and prints one summary.
+if [ "$1" != events ]; then
+	exec bin/tools/test/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile "bin/test-$1.json" --raw-command -- sh "$0" events "$@"
+fi
+level=$2 patterns='' go=${GO:-go}
+for p in $3; do # a directory needs no ./
+	[ "$p" != "${p#[./]}" ] || [ ! -d "${p%/...}" ] || p=./$p
+	patterns="${patterns:+$patterns }$p"
+done
+shift 3
+
+# These packages run without the race detector, which would take seven times as long. Their tests
+# drive other processes, compute on one goroutine, or spend their time in third-party engines and
+# simulated power cuts. The tests of core/fsm that use goroutines run with it as well.
+raceless='^\./(apps/keyval(|-sqlite|/internal/(web/demo/scenes|cli/(interchange|offline|manual/reference))|/robustness/(external/.*|sim|walkthrough))|core/fsm|logstore/logstoretest|storage(|/sqlitestore|/internal/boltfile))$'
+concurrent='^(TestReadersDuringWrites|TestListingsWhileKeysAreDeleted)$'
+
+tmp=$(mktemp -d) || exit
+trap 'rm -rf "$tmp"' EXIT
+trap 'exit 1' INT TERM
+chmod 755 "$tmp" # some tests run the program as another user
+# By default, a program built with the race detector sleeps for a second before it exits.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+# Without debug information, the programs that the tests build are linked in half the time.
+GOFLAGS="-ldflags=-w $("$go" env GOFLAGS)"
+export GOFLAGS
+failed=0
+
+# packages prints the directories of the files. Those with the most files start first, so that no
+# slow package is left running alone at the end.
+packages() {
+	[ $# -eq 0 ] || printf '%s\n' "$@" | sed 's|/[^/]*$||' | sort | uniq -c | sort -srn | awk '{ print $2 }'
+}
+
+# untracked prints the files whose results the test cache must not keep, because it does not notice
+# changes to programs, or to files outside a test's module. These are the files in robustness, and
+# those that name a parent directory or run the go command for more than a dependency's version.
+untracked() {
+	printf '%s\n' "$@" | grep '^\./apps/keyval/robustness/'
+	grep -E '(\(|= )"\.\./|"go", ' /dev/null "$@" | grep -vF '"list", "-m"' | cut -d : -f 1
+}
+
+run() { # 'PACKAGES' [FLAG...]
+	[ -n "$1" ] || return 0
+	(
+		list=$1 race=
+		shift
+		[ "${1-}" != -race ] || race=-race
+		if [ -n "$race" ] && [ "${CGO_ENABLED-}" = 0 ]; then
+			# The race detector needs cgo. Programs that the tests build do not.
+			export CGO_ENABLED=1
+			set -- -exec 'env CGO_ENABLED=0' "$@"
+		fi
+		if [ -z "${KEYVAL_TEST_BINARY-}" ] && printf '%s\n' $list | grep -q '^\./apps/keyval/robustness/'; then
+			export KEYVAL_TEST_BINARY="$tmp/keyval"
+			"$go" build $race -o "$tmp/keyval" ./apps/keyval || exit
+		fi
+		# make lint runs go vet, which here would analyze every dependency again.
+		exec "$go" test -json -vet=off -timeout=60m "$@" $list
+	) || failed=1
+}
+
+# go test would also compile the packages without tests of this level.
+tags=
+[ "$level" = quick ] || tags=-tags=long
+files=$("$go" list -find $tags -f '{{range .TestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}' $patterns) || exit
+files=$(printf '%s\n' $files | sed 's|^github.com/forkbikash/keyval/|./|')
+[ "$level" = quick ] || files=$(grep -lw '^//go:build .*long' /dev/null $files)
+tests=$(grep -lE '^func (Test|Example|Fuzz)' /dev/null $files) || {
+	echo "$patterns has no $level tests" >&2
+	exit 0
+}
+all=$(packages $tests)
+if [ "$level" = long ]; then
+	# They are selected by name, so that no quick test runs twice.
+	names=$(grep -hoE '^func (Test|Example|Fuzz)[A-Za-z0-9_]*' $tests | cut -c6- | sort -u | paste -sd '|' -)
+	set -- $tags -run="^($names)\$" "$@"
+fi
+
+if [ -n "${RACE-}" ]; then
+	run "$(echo "$all" | grep -vE "$raceless")" -race -count=1 "$@"
+	[ "$level" = long ] || run "$(echo "$all" | grep -x ./core/fsm)" -race -count=1 -run="$concurrent" "$@"
+	run "$(echo "$all" | grep -E "$raceless")" -count=1 "$@"
+elif [ "$level" = long ]; then
+	run "$all" -count=1 "$@"
+else
+	# The quick tests wait for much of their time, so more packages run at once than there are processors.
+	set -- -p=$(($(getconf _NPROCESSORS_ONLN) + 3)) "$@"
+	packages $(untracked $files) >"$tmp/uncached"
+	run "$(echo "$all" | grep -vxFf "$tmp/uncached")" "$@"
+	run "$(echo "$all" | grep -xFf "$tmp/uncached")" -count=1 "$@"
+fi
+exit $failed
