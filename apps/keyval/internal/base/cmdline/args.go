@@ -63,12 +63,6 @@ func OneArg(c *cli.Context, what string) ([]string, error) {
 	return args, atMostOne(args, what)
 }
 
-// NoMoreArgs returns a usage error if a command has more than one argument. what describes that
-// argument.
-//
-// Deprecated: Use [OneArg], which accepts flags after the argument.
-func NoMoreArgs(c *cli.Context, what string) error { return atMostOne(c.Args().Slice(), what) }
-
 func atMostOne(args []string, what string) error {
 	if len(args) > 1 {
 		return Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))

@@ -107,13 +107,6 @@ func UnknownSubcommand(group, word string, commands []*cli.Command) error {
 	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, SuggestCommand(word, known), group)
 }
 
-// NoCommandOf is the former name of [UnknownSubcommand].
-//
-// Deprecated: Use [UnknownSubcommand].
-func NoCommandOf(group, word string, commands []*cli.Command) error {
-	return UnknownSubcommand(group, word, commands)
-}
-
 // Wrap wraps help text to the width of a terminal. It refills paragraphs and the second column of
 // items, and leaves examples unchanged.
 func Wrap(text string) string {

@@ -64,11 +64,6 @@ func (p Process) PrintLine(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Stdout, format+"\n", args...) // the line is only informational
 }
 
-// Say is the former name of [Process.PrintLine].
-//
-// Deprecated: Use [Process.PrintLine].
-func (p Process) Say(format string, args ...any) { p.PrintLine(format, args...) }
-
 // DataDir returns the data directory from args, or else from the environment, or else "".
 func (p Process) DataDir(args []string) (string, error) {
 	dir := p.Getenv(DirVariable)

@@ -68,11 +68,6 @@ var aliases = map[string][]string{
 // IsAlias reports whether name is what other programs call one of keyval's commands.
 func IsAlias(name string) bool { return aliases[name] != nil }
 
-// IsElsewhere is the former name of [IsAlias].
-//
-// Deprecated: Use [IsAlias].
-func IsElsewhere(name string) bool { return IsAlias(name) }
-
 // SuggestCommand is like [DidYouMean], but also recognizes the names that other programs use.
 func SuggestCommand(word string, commands []string) string {
 	for _, name := range aliases[word] {
@@ -82,11 +77,6 @@ func SuggestCommand(word string, commands []string) string {
 	}
 	return DidYouMean(word, commands)
 }
-
-// CommandMeant is the former name of [SuggestCommand].
-//
-// Deprecated: Use [SuggestCommand].
-func CommandMeant(word string, commands []string) string { return SuggestCommand(word, commands) }
 
 const (
 	// envPrefix is the prefix of all of keyval's environment variables.
@@ -104,11 +94,6 @@ const (
 // MisspelledVariables maps each environment variable that looks like a misspelling of one that the
 // program reads to the correct name.
 func (p Process) MisspelledVariables() map[string]string { return misspelt(p.Environ(), p.Variables) }
-
-// Misspelt is the former name of [Process.MisspelledVariables].
-//
-// Deprecated: Use [Process.MisspelledVariables].
-func (p Process) Misspelt() map[string]string { return p.MisspelledVariables() }
 
 // misspelt maps each variable in environ (NAME=VALUE) that looks like a misspelling of one in known
 // to the correct name. It ignores other KEYVAL_ variables, such as those that Kubernetes sets for a

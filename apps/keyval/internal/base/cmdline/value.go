@@ -146,11 +146,6 @@ func Size(to *int64, least, most int64) func(string) error {
 	}
 }
 
-// SizeText formats a number of bytes for display.
-//
-// Deprecated: use [bytesize.Format].
-func SizeText(n int64) string { return bytesize.Format(n) }
-
 // CheckID checks a node ID by the cluster's rules. An ID that starts with a dash is most likely the
 // next flag, and the error says so.
 func CheckID(id string) error {
@@ -188,8 +183,3 @@ func QuoteTruncated(text string) string {
 	}
 	return fmt.Sprintf("%s... (%d bytes)", strconv.Quote(strings.ToValidUTF8(text[:MaxShown], "")), len(text))
 }
-
-// Shortened is the former name of [QuoteTruncated].
-//
-// Deprecated: Use [QuoteTruncated].
-func Shortened(text string) string { return QuoteTruncated(text) }

@@ -27,14 +27,6 @@ func Summary() string {
 	return b.String()
 }
 
-// ExitCodes is an earlier wording of [ExitCodesHelp].
-//
-// Deprecated: Use ExitCodesHelp.
-const ExitCodes = `
-Exit codes: 0 done, 1 failed, 2 wrong command line, 3 there is no such key or lease, or it is not
-as demanded, 4 a write without an answer, which may have been applied.
-`
-
 // ExitCodesHelp is the paragraph on the exit codes of the commands that connect to a cluster.
 const ExitCodesHelp = `
 Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or condition not met,

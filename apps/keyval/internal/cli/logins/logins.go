@@ -27,11 +27,6 @@ func Find(all []client.Login, endpoints []string) *client.Login {
 	return nil
 }
 
-// Of is the former name of [Find].
-//
-// Deprecated: Use [Find].
-func Of(all []client.Login, endpoints []string) *client.Login { return Find(all, endpoints) }
-
 // Save saves l as the newest login in the file at path. It replaces earlier logins to the same
 // cluster, and returns them.
 func Save(path string, l client.Login) (replaced []client.Login, err error) {
@@ -47,11 +42,6 @@ func Save(path string, l client.Login) (replaced []client.Login, err error) {
 	})
 	return replaced, err
 }
-
-// Keep is the former name of [Save].
-//
-// Deprecated: Use [Save].
-func Keep(path string, l client.Login) (replaced []client.Login, err error) { return Save(path, l) }
 
 // sameCluster compares addresses as well as IDs: a recreated cluster has a new ID, and logins to
 // its predecessor are useless.
