@@ -8,10 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -56,7 +57,7 @@ func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newFake("n1")
 			n.propose = func(ctx context.Context) (fsm.Result, error) {
-				if !await.Sleep(ctx, time.Minute) {
+				if !tick.Sleep(ctx, time.Minute) {
 					return fsm.Result{}, node.ErrUnknownOutcome
 				}
 				return fsm.Result{}, nil

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
@@ -44,7 +46,7 @@ func (n *Node) broadcastCommits(ctx context.Context, term uint64) {
 		case <-ctx.Done():
 			return
 		}
-		await.Sleep(ctx, broadcastInterval)
+		tick.Sleep(ctx, broadcastInterval)
 	}
 }
 
@@ -105,7 +107,7 @@ func (b *commitBroadcaster) notifyFollower(s raft.Server) {
 		switch known, err := b.send(s, commit); {
 		case err == nil && known:
 			wait, settled = time.Millisecond, commit
-		case err == nil && wait <= n.cfg.Timing.CommitTimeout && await.Sleep(n.ctx, wait):
+		case err == nil && wait <= n.cfg.Timing.CommitTimeout && tick.Sleep(n.ctx, wait):
 			wait *= 2
 		default:
 			settled = math.MaxUint64

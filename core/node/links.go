@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -154,7 +153,7 @@ func (l *linkTester) successors(ctx context.Context) (able []raft.ServerID) {
 		}
 		asking.Go(func() {
 			for !n.raft.AskForLinkTest(s, term) {
-				if !await.Sleep(ctx, askInterval) {
+				if !tick.Sleep(ctx, askInterval) {
 					return
 				}
 			}

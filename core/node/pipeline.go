@@ -5,9 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
 
@@ -135,7 +136,7 @@ func (all *pipelines) notify(id raft.ServerID, args *raft.AppendEntriesRequest) 
 // closed a heartbeat timeout later, unless they serve a new term. Raft closes one only after its last
 // request is sent, which on a thin link can take minutes.
 func (n *Node) closePipelines() {
-	if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout) {
+	if !tick.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout) {
 		return
 	}
 	for _, p := range n.pipelines.list() {

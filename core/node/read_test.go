@@ -12,11 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 )
 
@@ -104,7 +105,7 @@ func keepWriting(ctx context.Context, n *testNode, h *readWitness) {
 		if err == nil {
 			h.add("write", result.Revision, true, true)
 		}
-		await.Sleep(ctx, 50*time.Millisecond)
+		tick.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 
@@ -128,7 +129,7 @@ func keepReading(ctx context.Context, t *testing.T, n *testNode, o ReadOptions, 
 			}
 			h.add(what, revision, o.Consistency != ReadLeader, false)
 		}
-		await.Sleep(ctx, 30*time.Millisecond)
+		tick.Sleep(ctx, 30*time.Millisecond)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -263,7 +265,7 @@ func (n *Node) sweep() {
 		for more := true; more; {
 			began := time.Now()
 			more = n.state().Sweep()
-			if !await.Sleep(n.ctx, time.Since(began)) {
+			if !tick.Sleep(n.ctx, time.Since(began)) {
 				return
 			}
 		}

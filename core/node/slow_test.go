@@ -11,11 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 )
 
@@ -259,7 +260,7 @@ func (net *network) repeat(interval time.Duration, do func(context.Context)) (st
 	ctx, cancel := context.WithCancel(net.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for await.Sleep(ctx, interval) {
+		for tick.Sleep(ctx, interval) {
 			running.Go(func() {
 				short, cancel := context.WithTimeout(ctx, interval)
 				defer cancel()

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
 	"github.com/forkbikash/keyval/core/tick"
@@ -111,7 +110,7 @@ func (w *diskWatch) wait(ctx context.Context) bool {
 			w.waited = min(w.waited, step-w.pending)
 		}
 	}
-	return await.Sleep(ctx, w.waited)
+	return tick.Sleep(ctx, w.waited)
 }
 
 // checkHung returns the voters that can write and a reason, if they are a majority and this node's

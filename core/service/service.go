@@ -9,12 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
@@ -194,7 +195,7 @@ func (b *background) after(d time.Duration, f func(ctx context.Context)) {
 		return
 	}
 	b.running.Go(func() {
-		if await.Sleep(b.ctx, d) {
+		if tick.Sleep(b.ctx, d) {
 			f(b.ctx)
 		}
 	})

@@ -19,4 +19,9 @@ func Until(period time.Duration) time.Duration {
 }
 
 // Wait waits for the next tick. It returns false if ctx is done first.
-func Wait(ctx context.Context, period time.Duration) bool { return await.Sleep(ctx, Until(period)) }
+func Wait(ctx context.Context, period time.Duration) bool { return Sleep(ctx, Until(period)) }
+
+// Sleep waits for d, regardless of ticks. It returns false if ctx has ended, and then does not wait.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	return await.SleepOrWake(ctx, d, nil) && ctx.Err() == nil
+}

@@ -72,11 +72,3 @@ func (c *cluster) fill(ctx context.Context, size int64) error {
 	}
 	return c.AwaitAll(ctx)
 }
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

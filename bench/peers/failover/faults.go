@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
@@ -66,7 +68,7 @@ func (sc scenario) run(ctx context.Context, c *cluster, w *writer, faults int) (
 }
 
 // settle waits for settleTime, and for a random part of a heartbeat interval.
-func settle(ctx context.Context) { sleep(ctx, settleTime+rand.N(100*time.Millisecond)) }
+func settle(ctx context.Context) { tick.Sleep(ctx, settleTime+rand.N(100*time.Millisecond)) }
 
 // crash kills the leader, and starts it again once writes succeed.
 func crash(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
@@ -84,7 +86,7 @@ func freeze(ctx context.Context, c *cluster, w *writer, leader int) (until time.
 	if err != nil {
 		return until, err
 	}
-	sleep(ctx, freezeTime)
+	tick.Sleep(ctx, freezeTime)
 	err = w.awaitSuccess(ctx)
 	until = time.Now()
 	return until, errors.Join(err, resume(), c.AwaitMember(ctx, leader))

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
@@ -92,7 +94,7 @@ func (w *writer) awaitSuccess(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, servers.Patience)
 	defer cancel()
 	for since := time.Now(); ctx.Err() == nil; {
-		sleep(ctx, 250*time.Millisecond)
+		tick.Sleep(ctx, 250*time.Millisecond)
 		w.mu.Lock()
 		found := slices.ContainsFunc(w.calls, func(c call) bool { return c.err == nil && c.began.After(since) })
 		w.mu.Unlock()

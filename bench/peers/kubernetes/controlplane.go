@@ -19,6 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
@@ -107,8 +109,8 @@ func (b *controlPlaneBenchmark) measureIdle(ctx context.Context, c *cluster, p *
 		return result{}, err
 	}
 	cpuRate := c.cpuRate()
-	if err := sleep(ctx, b.idle); err != nil {
-		return result{}, err
+	if !tick.Sleep(ctx, b.idle) {
+		return result{}, ctx.Err()
 	}
 	cpu := cpuRate()
 	after, err := p.storeRequests(ctx)

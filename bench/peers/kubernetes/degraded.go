@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -97,7 +99,7 @@ func (c *cluster) delaySyncs(ctx context.Context, delay, lasts time.Duration, me
 
 // write puts a key again and again until ctx ends, and calls done with each attempt.
 func write(ctx context.Context, client *clientv3.Client, done func(took time.Duration, err error)) {
-	for sleep(ctx, 20*time.Millisecond) == nil {
+	for tick.Sleep(ctx, 20*time.Millisecond) {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		began := time.Now()
 		_, err := client.Put(attempt, "key", "value")
@@ -138,7 +140,7 @@ func slowLeaderDisk(delay time.Duration) func(context.Context, store) ([]figure,
 				})
 			})
 			err = c.delaySyncs(ctx, delay, lasts, leader)
-			if writer.Wait(); err != nil || sleep(ctx, 6*time.Second) != nil { // by then late revocations are applied
+			if writer.Wait(); err != nil || !tick.Sleep(ctx, 6*time.Second) { // by then late revocations are applied
 				return err
 			}
 			left, err := client.Get(ctx, "lease/", clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -236,7 +238,7 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 		} else if err == nil {
 			err = s.run(ctx, "revert", "-endpoints", c.Endpoints[leader], "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
 		}
-		if err != nil || sleep(ctx, 5*time.Second) != nil {
+		if err != nil || !tick.Sleep(ctx, 5*time.Second) {
 			return err
 		}
 		after, err := client.Put(ctx, "mark", "")

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
@@ -128,14 +130,14 @@ func snapshotDuringWrites(ctx context.Context, s store) (figures []figure, err e
 		defer writer.Wait()
 		defer stop()
 		writer.Go(func() {
-			for sleep(writing, 20*time.Millisecond) == nil {
+			for tick.Sleep(writing, 20*time.Millisecond) == nil {
 				if put, err := client.Put(writing, "counter", ""); err == nil {
 					newest.Store(put.Header.Revision)
 				}
 			}
 		})
-		if err := sleep(ctx, 12*time.Second); err != nil {
-			return err
+		if !tick.Sleep(ctx, 12*time.Second) {
+			return ctx.Err()
 		}
 		c.setLinks(slowlink.Config{BytesPerSecond: 2_000_000})
 		before := c.linkBytes()
@@ -216,7 +218,8 @@ func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 			written <- err
 		}()
 		var lags latencies
-		for err = sleep(ctx, 15*time.Second); err == nil && len(written) == 0; {
+		tick.Sleep(ctx, 15*time.Second)
+		for err = ctx.Err(); err == nil && len(written) == 0; {
 			began := time.Now()
 			err = awaitFar()
 			lags.add(time.Since(began))
@@ -270,7 +273,7 @@ func lateLink(ctx context.Context, s store) (figures []figure, err error) {
 			if _, err := client.Put(ctx, "key", value); err != nil {
 				return err
 			}
-			for written := time.Now(); time.Since(written) < 3*time.Second && sleep(ctx, 50*time.Millisecond) == nil; {
+			for written := time.Now(); time.Since(written) < 3*time.Second && tick.Sleep(ctx, 50*time.Millisecond); {
 				late := time.Since(written) > time.Second/2
 				got, served := getStale(ctx, c.Endpoints[follower]+"/key/key?max_stale=500ms")
 				if round == 0 && late && !served {

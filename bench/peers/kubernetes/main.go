@@ -131,14 +131,3 @@ func (p plan) run(ctx context.Context, b benchmark, out io.Writer) error {
 	}
 	return r.print(out)
 }
-
-// sleep waits for d, or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
-	}
-	return ctx.Err()
-}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -143,8 +145,8 @@ func cpuUntilIdle(ctx context.Context, c *cluster, r *resource, write func() err
 	}
 	err := c.Await(ctx, "the store to be idle", 0, func(ctx context.Context) error {
 		rate := c.cpuRate()
-		if err := sleep(ctx, time.Second); err != nil || rate() < idle {
-			return err
+		if !tick.Sleep(ctx, time.Second) || rate() < idle {
+			return ctx.Err()
 		}
 		return errors.New("it is still working")
 	})

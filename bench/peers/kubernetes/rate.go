@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // atRate calls write at random times for d. No write waits for the response to another. Latency counts
@@ -16,7 +18,7 @@ func atRate(ctx context.Context, rate int, d time.Duration, write func(ctx conte
 	took, start := new(latencies), time.Now()
 	var writing sync.WaitGroup
 	for i, at := range randomTimes(int(float64(rate)*d.Seconds()), d) {
-		if sleep(ctx, at-time.Since(start)) != nil {
+		if !tick.Sleep(ctx, at-time.Since(start)) {
 			break
 		}
 		began := time.Now()
@@ -28,7 +30,7 @@ func atRate(ctx context.Context, rate int, d time.Duration, write func(ctx conte
 		})
 	}
 	writing.Wait()
-	if sleep(ctx, d-time.Since(start)) != nil {
+	if !tick.Sleep(ctx, d-time.Since(start)) {
 		return nil, context.Cause(ctx)
 	}
 	return took, nil

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -176,8 +178,8 @@ func (r *resource) awaitWatch(ctx context.Context) error {
 		if err := r.watchErr.Load(); err != nil {
 			return *err
 		}
-		if err := sleep(ctx, time.Millisecond); err != nil {
-			return fmt.Errorf("the watch of %s is at revision %d of %d: %w", r.prefix, r.watched.Load(), r.written.Load(), err)
+		if !tick.Sleep(ctx, time.Millisecond) {
+			return fmt.Errorf("the watch of %s is at revision %d of %d: %w", r.prefix, r.watched.Load(), r.written.Load(), ctx.Err())
 		}
 	}
 	return nil

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -209,7 +211,7 @@ func (w *workload) run(ctx context.Context, d, limit time.Duration) trial {
 		}
 	})
 	for i, a := range arrivals {
-		if sleep(sending, a.at-time.Since(start)) != nil {
+		if tick.Sleep(sending, a.at-time.Since(start)) != nil {
 			break
 		}
 		wg.Go(func() { send(ctx, requests[i], start.Add(a.at), took) })
@@ -245,8 +247,8 @@ func (w *workload) compact(ctx context.Context, d time.Duration) error {
 	period, start := min(compactionPeriod, d/3+1), time.Now()
 	for at := period; at < d; at += period {
 		revision := w.leases.watched.Load()
-		if err := sleep(ctx, at-time.Since(start)); err != nil {
-			return err
+		if !tick.Sleep(ctx, at-time.Since(start)) {
+			return ctx.Err()
 		}
 		if revision == 0 {
 			continue

@@ -34,10 +34,7 @@ func (s *Signal) Send() {
 	}
 }
 
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool { return SleepOrWake(ctx, d, nil) }
-
-// SleepOrWake is like [Sleep], but ends early when wake is closed.
+// SleepOrWake waits for d, or until wake is closed. It returns false if ctx ends first.
 func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A Conn is one client of a store. It is used by one goroutine at a time, and must put a time limit
@@ -99,7 +101,7 @@ func (w *worker) run(ctx, until context.Context) {
 			w.rec.done(reads, due, time.Now())
 		case ctx.Err() == nil:
 			w.rec.failed(err)
-			sleep(until, failureBackoff)
+			tick.Sleep(until, failureBackoff)
 		}
 	}
 }
@@ -148,16 +150,7 @@ func putWithRetry(ctx context.Context, c Conn, key string, value []byte) error {
 		if err == nil || try == tries || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, time.Duration(try)*failureBackoff)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+		tick.Sleep(ctx, time.Duration(try)*failureBackoff)
 	}
 }
 
@@ -210,7 +203,7 @@ func (p *pace) wait(ctx context.Context) (from time.Time, ok bool) {
 	due := p.next
 	p.next = due.Add(p.every)
 	if early := due.Sub(now); early > 0 {
-		sleep(ctx, early)
+		tick.Sleep(ctx, early)
 		due = time.Now()
 	}
 	return due, ctx.Err() == nil

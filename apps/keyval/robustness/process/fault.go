@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // Fault records a fault that was injected into a cluster.
@@ -126,7 +128,7 @@ func (c *Cluster) injectFaults(ctx context.Context) {
 	for i := range c.injectors() {
 		s := &injector{c, rand.New(rand.NewPCG(c.opts.Seed, uint64(i)))}
 		injecting.Go(func() {
-			for wait(ctx, time.Duration(s.rand.ExpFloat64()*float64(meanPause))) {
+			for tick.Sleep(ctx, time.Duration(s.rand.ExpFloat64()*float64(meanPause))) {
 				s.pick().make(s, ctx)
 			}
 		})
@@ -154,16 +156,6 @@ func (inj *injector) pick() kind {
 		}
 	}
 	return all[0]
-}
-
-// wait sleeps for d and reports whether ctx is still active.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // between returns a random duration.

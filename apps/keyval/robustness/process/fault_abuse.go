@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
@@ -41,7 +43,7 @@ func (inj *injector) abuse(ctx context.Context) {
 		return
 	}
 	memory, peakFiles := 0, 0
-	for wait(ctx, 250*time.Millisecond) {
+	for tick.Sleep(ctx, 250*time.Millisecond) {
 		memory, peakFiles = max(memory, n.memory()), max(peakFiles, n.openFiles())
 	}
 	stopClients()

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -115,7 +117,7 @@ func (c *Cluster) restore(ctx context.Context) error {
 	others.Go(func() { c.mustSee(killing, modified, was) })
 	tries := 1
 	for ; ; tries++ {
-		if _, err = c.client.Restore(ctx, bytes.NewReader(file), client.RestoreOptions{}); err == nil || !wait(ctx, pollInterval) {
+		if _, err = c.client.Restore(ctx, bytes.NewReader(file), client.RestoreOptions{}); err == nil || !tick.Sleep(ctx, pollInterval) {
 			break
 		}
 	}
@@ -196,7 +198,7 @@ func (c *Cluster) readAll(ctx context.Context, prefix string) (map[string]string
 // has matched after, all later reads must too.
 func (c *Cluster) mustSee(ctx context.Context, before, after map[string]string) {
 	restored := false
-	for wait(ctx, pollInterval) {
+	for tick.Sleep(ctx, pollInterval) {
 		now, err := c.readAll(ctx, "")
 		switch {
 		case err != nil: // there is no leader
@@ -215,7 +217,7 @@ func (c *Cluster) killLeaders(ctx context.Context) (kills int) {
 	if errors.Is(c.lacks[files], errNotApplicable) {
 		return 0
 	}
-	for wait(ctx, 500*time.Millisecond) {
+	for tick.Sleep(ctx, 500*time.Millisecond) {
 		n := c.leader(ctx)
 		if n == nil {
 			continue

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // damage corrupts a file of a stopped node. The node may then run normally, exit when it
@@ -34,7 +36,7 @@ func (inj *injector) damage(ctx context.Context, n *node) {
 	if err := inj.c.awaitVoter(ctx, n); errors.Is(err, errEnded) {
 		note = what + ": " + n.lastOutput()
 	}
-	wait(ctx, inj.between(0, 3*time.Second))
+	tick.Sleep(ctx, inj.between(0, 3*time.Second))
 	inj.c.must(stop(syscall.SIGKILL, n))
 	inj.c.renew(n)
 	inj.c.record("damage", n.id, from, note)
@@ -195,7 +197,7 @@ func (inj *injector) powerCycle(ctx context.Context, name string, nodes ...*node
 		inj.c.must(n.cutPower())
 	}
 	inj.c.must(stop(syscall.SIGKILL, nodes...))
-	wait(ctx, inj.between(0, 2*time.Second))
+	tick.Sleep(ctx, inj.between(0, 2*time.Second))
 	for _, n := range nodes {
 		inj.c.must(n.disk.unmount())
 		inj.c.must(n.disk.mount())

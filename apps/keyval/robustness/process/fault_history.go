@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -93,7 +95,7 @@ func (c *Cluster) mustNotKnow(ctx context.Context, key string, revision uint64) 
 func retry(ctx context.Context, call func() error) error {
 	for {
 		err := call()
-		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrUnknownOutcome) || !wait(ctx, pollInterval) {
+		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrUnknownOutcome) || !tick.Sleep(ctx, pollInterval) {
 			return err
 		}
 	}

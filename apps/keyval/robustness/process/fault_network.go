@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // eachLink calls f for each pair of nodes that can talk.
@@ -32,10 +34,10 @@ func (inj *injector) degrade(ctx context.Context, name, on string, link func(fro
 	}
 	for range times {
 		inj.c.setLinks(links)
-		wait(ctx, length/time.Duration(times))
+		tick.Sleep(ctx, length/time.Duration(times))
 		inj.c.setLinks(nil)
 		if times > 1 {
-			wait(ctx, inj.between(0, 500*time.Millisecond))
+			tick.Sleep(ctx, inj.between(0, 500*time.Millisecond))
 		}
 	}
 	inj.c.record(name, on, from, note)
@@ -110,7 +112,7 @@ func (inj *injector) resets(ctx context.Context) {
 		for _, b := range inj.c.nodes {
 			inj.c.network.Reset(a.id, b.id)
 		}
-		if !wait(ctx, inj.between(0, 500*time.Millisecond)) {
+		if !tick.Sleep(ctx, inj.between(0, 500*time.Millisecond)) {
 			break
 		}
 	}

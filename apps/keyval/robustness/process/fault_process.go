@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -46,7 +48,7 @@ func (inj *injector) stopAndRestart(ctx context.Context, name string, by syscall
 			inj.c.fail("%s was asked to stop, and exited with status %d: %s", n.id, n.code, n.lastOutput())
 		}
 	}
-	wait(ctx, inj.between(0, 3*time.Second))
+	tick.Sleep(ctx, inj.between(0, 3*time.Second))
 	for _, n := range nodes {
 		inj.c.must(n.start())
 	}
@@ -65,7 +67,7 @@ func (c *Cluster) must(err error) {
 func (inj *injector) pause(ctx context.Context, n *node) {
 	from := inj.c.now()
 	n.signal(syscall.SIGSTOP)
-	wait(ctx, inj.between(300*time.Millisecond, 5*time.Second))
+	tick.Sleep(ctx, inj.between(300*time.Millisecond, 5*time.Second))
 	n.signal(syscall.SIGCONT)
 	inj.c.record("pause", n.id, from, "")
 }
@@ -99,12 +101,12 @@ func (inj *injector) drain(ctx context.Context) {
 	if err := inj.c.setDrained(ctx, n, true); err != nil {
 		note = "it was refused: " + err.Error()
 	} else {
-		wait(ctx, inj.between(time.Second, 4*time.Second))
+		tick.Sleep(ctx, inj.between(time.Second, 4*time.Second))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nodeTimeout)
 	defer cancel()
 	for inj.c.setDrained(ctx, n, false) != nil { // it may be down or being replaced
-		if !wait(ctx, pollInterval) {
+		if !tick.Sleep(ctx, pollInterval) {
 			inj.c.fail("%s could not be undrained", n.id)
 			return
 		}

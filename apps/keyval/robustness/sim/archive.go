@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/archive"
 	"github.com/forkbikash/keyval/client"
 )
@@ -42,12 +44,12 @@ func (c *cluster) startArchiving() (*archiving, error) {
 	a.running.Go(func() {
 		defer kv.Close()
 		random := rand.New(rand.NewPCG(c.config.Seed, 2))
-		for sleep(ctx, time.Duration(random.Int64N(int64(2*time.Second)))) {
+		for tick.Sleep(ctx, time.Duration(random.Int64N(int64(2*time.Second)))) {
 			a.runOnce(ctx, kv, random)
 		}
 	})
 	a.running.Go(func() {
-		for sleep(ctx, time.Second) {
+		for tick.Sleep(ctx, time.Second) {
 			for _, m := range c.machines {
 				if p := m.process(); p != nil {
 					maps.Copy(a.checksums, p.node.Checksums())
@@ -122,7 +124,7 @@ func (a *archiving) check(ctx context.Context) error {
 
 // awaitCurrent waits until the cluster knows that the archive reaches the time of the call.
 func (a *archiving) awaitCurrent(ctx context.Context) error {
-	for now := time.Now(); sleep(ctx, time.Second); {
+	for now := time.Now(); tick.Sleep(ctx, time.Second); {
 		if p := a.sim.leader(); p != nil {
 			if all := p.handler.Archives(); len(all) == 1 && all[0].To.After(now) {
 				return nil
@@ -145,7 +147,7 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, _ int64) err
 	if !b.calm.Load() {
 		fault = rand.IntN(20)
 	}
-	if fault == slow && !sleep(ctx, 20*time.Second) || fault == lost || b.killed.Load() {
+	if fault == slow && !tick.Sleep(ctx, 20*time.Second) || fault == lost || b.killed.Load() {
 		return errReset
 	}
 	data, err := io.ReadAll(r)

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
@@ -186,7 +188,7 @@ func (c *cluster) awaitVoters(ctx context.Context) error {
 		if all {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !tick.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("not all nodes are responsive voters: %s", state)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
@@ -98,7 +100,7 @@ func (c *cluster) leaveHalfOpen() (string, func()) {
 // repeat calls do every few seconds, until the episode ends.
 func (e *episode) repeat(do func()) {
 	e.running.Go(func() {
-		for sleep(e.ctx, e.between(2*time.Second, 5*time.Second)) {
+		for tick.Sleep(e.ctx, e.between(2*time.Second, 5*time.Second)) {
 			do()
 		}
 	})

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
@@ -231,7 +233,7 @@ func (c *cluster) failLeader() (string, func()) {
 	c.cutOff(p.machine, true, reached...)
 	_, restore := setDisks([]*machine{p.machine}, 20*time.Millisecond)
 	p.machine.disk.Load().fails.Store(true)
-	sleep(p.ctx, time.Second) // until the process ends
+	tick.Sleep(p.ctx, time.Second) // until the process ends
 	restore()
 	c.cutOff(p.machine, false)
 	c.cutOff(reached[0], true)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/command"
@@ -125,7 +127,7 @@ func (w *watch) start() {
 	w.began, w.cancel = time.Now(), cancel
 	every := func(interval time.Duration, do func()) {
 		w.working.Go(func() {
-			for sleep(ctx, interval) {
+			for tick.Sleep(ctx, interval) {
 				do()
 			}
 		})
@@ -288,7 +290,7 @@ func (c *cluster) awaitSameState(ctx context.Context) error {
 		if c.leader() != nil && len(slices.Compact(slices.Clone(states))) == 1 {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !tick.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("there is no leader, or the machines differ: %q", states)
 		}
 	}

@@ -409,17 +409,6 @@ func (p *process) checkShadow() {
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // logger returns a logger that writes a node's log to the trace.
 func (c *cluster) logger(id string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(traceWriter{c, id}, &slog.HandlerOptions{

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
@@ -256,9 +258,9 @@ func (e *episode) slowApply() string {
 	e.latency += delay
 	e.adapt += min(e.adapt, delay)
 	e.running.Go(func() {
-		for sleep(e.ctx, e.between(0, 3*time.Second)) {
+		for tick.Sleep(e.ctx, e.between(0, 3*time.Second)) {
 			e.propose(e.ctx, slowCommand())
-			sleep(e.ctx, 2*delay+5*time.Second)
+			tick.Sleep(e.ctx, 2*delay+5*time.Second)
 		}
 	})
 	return fmt.Sprintf("%d from %s on take %v", len(of), of[0].id, delay)
@@ -317,7 +319,7 @@ const (
 
 func (e *episode) writeLargeValues() string {
 	e.running.Go(func() {
-		for i := 0; i < largeBytes/largeValue && sleep(e.ctx, e.between(0, 10*time.Second)); i++ {
+		for i := 0; i < largeBytes/largeValue && tick.Sleep(e.ctx, e.between(0, 10*time.Second)); i++ {
 			e.propose(e.ctx, largePut(i))
 		}
 	})

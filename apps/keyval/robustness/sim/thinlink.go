@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
@@ -42,7 +44,7 @@ func (t thin) to(id raft.ServerID) func(bytes int) {
 func (in *inbound) pass(ctx context.Context, bytes int) {
 	for rate := int(in.rate.Load()); rate > 0 && bytes > 0; rate = int(in.rate.Load()) {
 		part := min(bytes, rate)
-		if bytes -= part; !sleep(ctx, time.Duration(part)*time.Second/time.Duration(rate)) {
+		if bytes -= part; !tick.Sleep(ctx, time.Duration(part)*time.Second/time.Duration(rate)) {
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
@@ -176,7 +178,7 @@ func (s *etcdSession) watchEtcd(ctx context.Context) *watcher {
 		defer s.close()
 		for next := int64(2); ctx.Err() == nil; { // an empty etcd is at revision 1
 			next, w.err = s.followFrom(ctx, w, next)
-			if errors.Is(w.err, errCanceled) || !sleep(ctx, s.w.opts.Pause) {
+			if errors.Is(w.err, errCanceled) || !tick.Sleep(ctx, s.w.opts.Pause) {
 				return
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 )
@@ -55,18 +57,7 @@ func (w *Workload) session(name string, endpoints []string) (*session, error) {
 
 // pause waits between two calls and reports whether the session should continue.
 func (s *session) pause(ctx context.Context) bool {
-	return sleep(ctx, time.Duration(s.rand.ExpFloat64()*float64(s.w.opts.Pause)))
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return tick.Sleep(ctx, time.Duration(s.rand.ExpFloat64()*float64(s.w.opts.Pause)))
 }
 
 // value returns a unique value. One in eight is too long for the cluster to remember in

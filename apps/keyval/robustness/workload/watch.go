@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -92,7 +94,7 @@ func (w *Workload) Settle(ctx context.Context) error {
 		if err == nil {
 			return w.awaitAll(ctx, s, done.Revision)
 		}
-		if !sleep(ctx, w.opts.Pause) {
+		if !tick.Sleep(ctx, w.opts.Pause) {
 			return fmt.Errorf("nothing can be written: %w", err)
 		}
 	}
@@ -101,7 +103,7 @@ func (w *Workload) Settle(ctx context.Context) error {
 func (w *Workload) awaitAll(ctx context.Context, s *session, last uint64) error {
 	for _, x := range w.watches {
 		for x.seen.Load() < last {
-			if !sleep(ctx, w.opts.Pause) {
+			if !tick.Sleep(ctx, w.opts.Pause) {
 				w.unwatch()
 				x.ended.Wait()
 				return fmt.Errorf("%s reached revision %d, not %d: %w", x.recorded.Name, x.seen.Load(), last, cmp.Or(x.err, ctx.Err()))
@@ -109,7 +111,7 @@ func (w *Workload) awaitAll(ctx context.Context, s *session, last uint64) error 
 		}
 	}
 	for !s.list(ctx, "") {
-		if !sleep(ctx, w.opts.Pause) {
+		if !tick.Sleep(ctx, w.opts.Pause) {
 			return fmt.Errorf("the keys cannot be listed: %w", ctx.Err())
 		}
 	}
@@ -133,7 +135,7 @@ func (s *session) awaitSameState(ctx context.Context) error {
 		if len(states) == 1 && summed {
 			return nil
 		}
-		if !sleep(ctx, s.w.opts.Pause) {
+		if !tick.Sleep(ctx, s.w.opts.Pause) {
 			return fmt.Errorf("the nodes did not converge: %v", states)
 		}
 	}

@@ -6,10 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 )
 
 // If each leader gave a lease its full TTL, frequent elections would keep it alive forever. So while an
@@ -55,7 +56,7 @@ func (t *Timers) age(ctx context.Context, leases []fsm.Lease) {
 			}
 			logged = led // a failed proposal may still commit, and no time may count twice
 		}
-		if !await.Sleep(ctx, expiryInterval) {
+		if !tick.Sleep(ctx, expiryInterval) {
 			return
 		}
 	}

@@ -17,10 +17,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 )
 
 const (
@@ -89,7 +90,7 @@ func (t *Timers) Lead(ctx context.Context) {
 	var ticking sync.WaitGroup
 	defer ticking.Wait()
 	ticking.Go(func() {
-		for await.Sleep(ctx, expiryInterval) {
+		for tick.Sleep(ctx, expiryInterval) {
 			c.tick(t.raft.StalledFor() >= maxEntryWait && excusesStalls() || t.cfg.Hold != nil && t.cfg.Hold())
 		}
 	})
@@ -99,7 +100,7 @@ func (t *Timers) Lead(ctx context.Context) {
 	for ctx.Err() == nil {
 		due := c.due(t.cfg.MaxPerEntry)
 		if len(due) == 0 || !t.revoke(ctx, due) {
-			await.Sleep(ctx, expiryInterval)
+			tick.Sleep(ctx, expiryInterval)
 		}
 	}
 }

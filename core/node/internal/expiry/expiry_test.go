@@ -9,10 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
 
@@ -110,7 +111,7 @@ func (l *fakeLog) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm
 	// The age of leases cannot overtake a renewal, nor follow one that its leader has lost.
 	for len(commands) > 0 && commands[0].GetAgeLeases() != nil && !l.hungSince.IsZero() {
 		l.mu.Unlock()
-		await.Sleep(ctx, expiryInterval)
+		tick.Sleep(ctx, expiryInterval)
 		l.mu.Lock()
 		if err := ctx.Err(); err != nil {
 			return nil, err

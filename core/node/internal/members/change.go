@@ -9,12 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
 
@@ -131,7 +132,7 @@ func (mg *Manager) awaitStored(ctx context.Context, voters []raft.ServerID, need
 		if len(voters)-len(behind) >= need {
 			return nil
 		}
-		if !await.Sleep(ctx, timeout/50) {
+		if !tick.Sleep(ctx, timeout/50) {
 			return behind
 		}
 	}

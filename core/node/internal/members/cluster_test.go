@@ -12,11 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
@@ -73,7 +74,7 @@ func (c *fakeCluster) elect() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var heartbeats sync.WaitGroup
 	heartbeats.Go(func() {
-		for await.Sleep(ctx, 300*time.Millisecond) {
+		for tick.Sleep(ctx, 300*time.Millisecond) {
 			c.mu.Lock()
 			for _, s := range c.servers {
 				if !c.dead[s.Address] {

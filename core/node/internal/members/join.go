@@ -6,11 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
 
@@ -295,7 +296,7 @@ func (mg *Manager) presumedDead(ctx context.Context, id raft.ServerID) (bool, er
 		if min(time.Since(heard), time.Since(mg.leader.Since())) >= timeout {
 			return true, nil
 		}
-		if !await.Sleep(ctx, mg.cfg.HeartbeatTimeout/50) {
+		if !tick.Sleep(ctx, mg.cfg.HeartbeatTimeout/50) {
 			return false, errEndedEarly
 		}
 	}
@@ -314,7 +315,7 @@ func (mg *Manager) alive(ctx context.Context, id raft.ServerID) bool {
 		if mg.peerState(id).Sent.After(asked) {
 			return true
 		}
-		if !await.Sleep(ctx, mg.cfg.HeartbeatTimeout/50) {
+		if !tick.Sleep(ctx, mg.cfg.HeartbeatTimeout/50) {
 			return true // not known to be dead
 		}
 	}

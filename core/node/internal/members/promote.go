@@ -6,10 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
 
@@ -177,7 +178,7 @@ func (mg *Manager) awaitCatchUp(ctx context.Context, a admission) (silent bool, 
 		if time.Since(heard) > reachTimeout {
 			return true, nil
 		}
-		if !await.Sleep(ctx, mg.cfg.HeartbeatTimeout/20) {
+		if !tick.Sleep(ctx, mg.cfg.HeartbeatTimeout/20) {
 			return false, a.interrupted()
 		}
 	}

@@ -7,10 +7,11 @@ import (
 	"math"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/internal/await"
 )
 
 const (
@@ -211,7 +212,7 @@ func (p *Purger) purgeLog(ctx context.Context, index, cut uint64) error {
 		if time.Since(began) > 10*followerGrace*timeout {
 			return errors.New("no entry was committed after the purge: the node needs a leader")
 		}
-		if !await.Sleep(ctx, timeout/20) {
+		if !tick.Sleep(ctx, timeout/20) {
 			return ctx.Err()
 		}
 	}
@@ -222,7 +223,7 @@ func (p *Purger) purgeLog(ctx context.Context, index, cut uint64) error {
 func (p *Purger) awaitLogReader(ctx context.Context, index uint64) {
 	for began := time.Now(); time.Since(began) < readerGrace; {
 		r := p.reader.Load()
-		if r == nil || r.index > index || time.Since(r.at) > readerGrace || !await.Sleep(ctx, readerGrace/100) {
+		if r == nil || r.index > index || time.Since(r.at) > readerGrace || !tick.Sleep(ctx, readerGrace/100) {
 			return
 		}
 	}

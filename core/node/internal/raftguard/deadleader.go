@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
@@ -221,7 +223,7 @@ func (r *Raft) examine(about doubt, alive time.Time) (answered bool) {
 	refused := make(chan struct{})
 	refuse := sync.OnceFunc(func() { close(refused) })
 	go func() { // ends with the transport
-		for ; ctx.Err() == nil; await.Sleep(ctx, d.grace) {
+		for ; ctx.Err() == nil; tick.Sleep(ctx, d.grace) {
 			if d.hasResigned(about.term) {
 				refuse()
 			} else if r.config.Probe(about.leader, about.address) == nil && !rule.Off(rule.LeaderProbe) {

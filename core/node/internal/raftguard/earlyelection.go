@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -131,7 +132,7 @@ func (r *Raft) poll(ctx context.Context, voter raft.Server, term uint64, answers
 		}
 		select {
 		case answers <- a:
-			await.Sleep(ctx, pause)
+			tick.Sleep(ctx, pause)
 		case <-ctx.Done():
 		}
 	}

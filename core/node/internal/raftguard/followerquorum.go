@@ -3,9 +3,10 @@ package raftguard
 import (
 	"context"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -74,7 +75,7 @@ func (r *Raft) awaitStored(ctx context.Context, s raft.Server, entry *raft.Log) 
 		if err != nil || resp.Term > entry.Term {
 			return false
 		}
-		if resp.Success || !await.Sleep(ctx, r.config.Raft.HeartbeatTimeout/100) {
+		if resp.Success || !tick.Sleep(ctx, r.config.Raft.HeartbeatTimeout/100) {
 			return resp.Success
 		}
 	}

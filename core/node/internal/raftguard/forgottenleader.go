@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -59,7 +60,7 @@ func (r *Raft) saveLease() error {
 
 // shortenSavedLease spares the next run the longer delay, once the leases of the previous run have expired.
 func (r *Raft) shortenSavedLease() {
-	if r.forgottenLease == r.config.Raft.LeaderLeaseTimeout || !await.Sleep(r.ctx, 2*r.forgottenLease) {
+	if r.forgottenLease == r.config.Raft.LeaderLeaseTimeout || !tick.Sleep(r.ctx, 2*r.forgottenLease) {
 		return
 	}
 	if err := r.saveLease(); err != nil {

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/forkbikash/keyval/core/tick"
 
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/hashicorp/raft"
 )
 
 // hashicorp/raft has no way for a voter to leave leadership to others. This file adds one
@@ -68,7 +68,7 @@ func (r *Raft) AskPreVote(id raft.ServerID, resp *raft.RequestPreVoteResponse, a
 	// A voter checks for a leader at least every two heartbeat timeouts, and then campaigns.
 	enough := r.config.Raft.HeartbeatTimeout + r.config.Raft.ElectionTimeout
 	for time.Since(r.last.begin(id, r.LastContact())) < enough {
-		if !await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/20) || r.State() != raft.Candidate {
+		if !tick.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/20) || r.State() != raft.Candidate {
 			resp.Granted = false
 			return nil
 		}

@@ -5,9 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/invariants"
 )
 
@@ -32,7 +33,7 @@ func (r *Raft) noticeSilence() {
 		}
 		return max(timeout/4, longest-silence())
 	}
-	for await.Sleep(r.ctx, pause()) {
+	for tick.Sleep(r.ctx, pause()) {
 		if _, leader := r.LeaderWithID(); leader == "" {
 			continue
 		}
@@ -84,7 +85,7 @@ func (r *Raft) checkInterrupts(interrupt func()) {
 		if turn == turns {
 			invariants.Violated("ReloadConfig has not interrupted the heartbeat timer in %d turns of Raft's loop", turns)
 		}
-		if !await.Sleep(r.ctx, timeout/10_000) || !r.guard.Settle() {
+		if !tick.Sleep(r.ctx, timeout/10_000) || !r.guard.Settle() {
 			return
 		}
 	}
@@ -112,7 +113,7 @@ func (r *Raft) awaitLeaderVerdict() {
 		if silence >= timeout {
 			r.CampaignNow()
 		}
-		if !await.Sleep(r.ctx, max(timeout-silence, timeout/100)) {
+		if !tick.Sleep(r.ctx, max(timeout-silence, timeout/100)) {
 			return
 		}
 	}

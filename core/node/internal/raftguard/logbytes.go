@@ -7,9 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/blockcache"
 )
 
@@ -215,7 +216,7 @@ func (r *Raft) boundLog(stored uint64) {
 // returns false if Raft stops.
 func (r *Raft) awaitReplay(stored uint64) bool {
 	for before, now := uint64(0), r.size.index(); before < now && now < stored; before, now = now, r.size.index() {
-		if !await.Sleep(r.ctx, replayPause) {
+		if !tick.Sleep(r.ctx, replayPause) {
 			return false
 		}
 	}

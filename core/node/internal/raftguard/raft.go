@@ -11,9 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/invariants"
 	"github.com/forkbikash/keyval/transport/guard"
 )
@@ -301,7 +302,7 @@ func (r *Raft) deliverAfter(later raft.RPC, wait time.Duration, first func()) (n
 		return true
 	}
 	go func() { // ends with the transport
-		await.Sleep(r.ctx, wait)
+		tick.Sleep(r.ctx, wait)
 		first()
 		r.guard.Enqueue(later)
 	}()

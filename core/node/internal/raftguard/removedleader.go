@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/forkbikash/keyval/core/tick"
 
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/hashicorp/raft"
 )
 
 // A node must campaign even if the newest configuration in its log excludes it, as long as that
@@ -23,7 +23,7 @@ import (
 // committed. A node that was removed and never learned of it causes no disruption, because voters
 // that have a leader reject its pre-vote.
 func (r *Raft) campaignIfRemoved() {
-	for await.Sleep(r.ctx, 2*r.config.Raft.ElectionTimeout) {
+	for tick.Sleep(r.ctx, 2*r.config.Raft.ElectionTimeout) {
 		if r.removalUncommitted() && r.mayVote() && r.wouldWin() {
 			r.config.Logger.Info("starting an election because the membership change that removes this node is not committed")
 			r.guard.Enqueue(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.Header()}, RespChan: make(chan raft.RPCResponse, 1)})

@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
@@ -124,7 +125,7 @@ func (s ballotStore) save(write func() error) error {
 func (r *Raft) announce(term uint64) {
 	b, interval := &r.ballot, r.config.Raft.HeartbeatTimeout/10
 	stillSaving := func() bool {
-		if !await.Sleep(r.ctx, interval) || r.State() != raft.Candidate || r.CurrentTerm() > term {
+		if !tick.Sleep(r.ctx, interval) || r.State() != raft.Candidate || r.CurrentTerm() > term {
 			return false
 		}
 		b.mu.Lock()
@@ -155,7 +156,7 @@ func (r *Raft) announce(term uint64) {
 func (t sizedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	r, b := t.raft, &t.raft.ballot
 	request := r.tagVote(r.withoutPrivilege(args))
-	if wait := r.untilVote(request); wait > 0 && !await.Sleep(r.ctx, wait) {
+	if wait := r.untilVote(request); wait > 0 && !tick.Sleep(r.ctx, wait) {
 		return raft.ErrRaftShutdown
 	}
 	b.mu.Lock()

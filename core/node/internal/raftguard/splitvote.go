@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/forkbikash/keyval/core/tick"
 
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/hashicorp/raft"
 )
 
 // In hashicorp/raft, two voters that campaign within one network delay of each other grant each
@@ -88,7 +88,7 @@ func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress
 	if err == nil && resp.Granted { // see slowelection.go
 		r.ballot.noteSupport(id)
 		r.suspendTimer()
-		await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/1000) // or Raft would pick one of the two events at random
+		tick.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/1000) // or Raft would pick one of the two events at random
 	}
 	return err
 }
@@ -104,7 +104,7 @@ func (r *Raft) letsAskFirst(id raft.ServerID) bool {
 // pre-votes for term.
 func (r *Raft) campaignsAfter(term uint64, waits func() bool) bool {
 	for waits() {
-		if !await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/50) || r.State() != raft.Candidate || r.CurrentTerm() >= term {
+		if !tick.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/50) || r.State() != raft.Candidate || r.CurrentTerm() >= term {
 			return false
 		}
 	}

@@ -3,7 +3,7 @@ package raftguard
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft takes a snapshot after a fixed number of entries, however large the state is
@@ -27,7 +27,7 @@ func (r *Raft) scaledThreshold() uint64 {
 
 // scaleThreshold keeps Raft's threshold in proportion to the state, until Raft stops.
 func (r *Raft) scaleThreshold() {
-	for running := true; running; running = await.Sleep(r.ctx, r.config.Raft.SnapshotInterval/4) {
+	for running := true; running; running = tick.Sleep(r.ctx, r.config.Raft.SnapshotInterval/4) {
 		scaled := r.scaledThreshold()
 		if scaled > r.size.awaited.Load() {
 			r.size.awaited.Store(scaled)

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/forkbikash/keyval/core/tick"
 
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/hashicorp/raft"
 )
 
 // A leader that cannot read its newest snapshot tries to send it again and again (sendLatestSnapshot in
@@ -123,7 +123,7 @@ func (s *repairedSnapshots) repair() {
 			return
 		}
 		s.failure.Store(new(fmt.Errorf("its snapshot cannot be read (%w) or replaced (%w)", damage, err)))
-		if !await.Sleep(s.raft.ctx, pause) {
+		if !tick.Sleep(s.raft.ctx, pause) {
 			return
 		}
 	}

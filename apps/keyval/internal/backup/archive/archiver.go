@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/forkbikash/keyval/client"
@@ -102,7 +104,7 @@ func Run(ctx context.Context, cluster Cluster, store Store, o Options) (err erro
 			return err
 		}
 		a.Logger.Warn("the timeline ends", "error", err)
-		sleep(ctx, time.Second)
+		tick.Sleep(ctx, time.Second)
 	}
 }
 
@@ -259,16 +261,6 @@ func (a *archiver) readAfter(ctx context.Context, cluster string, index, hash ui
 		err = fmt.Errorf("%w: entry %d differs, so the members' disks were rolled back or copied", errDiscontinued, index)
 	}
 	return log, err
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // signal wakes the receiver of a channel with a buffer of one.

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -88,7 +90,7 @@ func (r *run) archive(ctx context.Context) error {
 	helpers.Go(func() {
 		select {
 		case <-ctx.Done():
-			sleep(grace, storeGrace)
+			tick.Sleep(grace, storeGrace)
 			giveUp()
 		case <-grace.Done():
 		}
@@ -149,7 +151,7 @@ func (r *run) fetch(ctx, running context.Context) error {
 			return err
 		}
 		if !more {
-			sleep(reading, fetchPause)
+			tick.Sleep(reading, fetchPause)
 		}
 	}
 	last, cancel := context.WithTimeout(ctx, clusterGrace)

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -182,7 +184,7 @@ func (s *status) reportTo(ctx context.Context, c Cluster) {
 		if err == nil {
 			s.checkVerification(ctx, c)
 		}
-		sleep(ctx, time.Second)
+		tick.Sleep(ctx, time.Second)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), clusterGrace)
 	defer cancel()

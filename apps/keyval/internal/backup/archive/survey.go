@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (
@@ -43,7 +45,7 @@ func (a *archiver) compare(ctx context.Context, listed *Archive, cluster string,
 			a.status.setLoss(lossError(lost))
 			return listed, nil
 		}
-		sleep(ctx, settlePause)
+		tick.Sleep(ctx, settlePause)
 		again, err := Open(ctx, a.store)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err

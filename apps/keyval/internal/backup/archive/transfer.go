@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // ErrFull is wrapped by the error of a [Store] that has no space for an object.
@@ -44,7 +46,7 @@ func (b *backoff) next() time.Duration {
 }
 
 // wait reports false if ctx ends first.
-func (b *backoff) wait(ctx context.Context) bool { return sleep(ctx, b.next()) }
+func (b *backoff) wait(ctx context.Context) bool { return tick.Sleep(ctx, b.next()) }
 
 func (b *backoff) reset() { b.last = 0 }
 

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -95,7 +97,7 @@ func (cl *Client) confirm(ctx context.Context, x *Examination) {
 			latest = m.observed
 		}
 	}
-	if !sleep(ctx, x.window()-time.Since(latest)) {
+	if !tick.Sleep(ctx, x.window()-time.Since(latest)) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
@@ -149,7 +151,7 @@ func (cl *Client) findAhead(ctx context.Context, x *Examination) {
 		return m.Status != nil && m.Status.Term <= latest.Term && m.Status.AppliedIndex > latest.CommitIndex
 	}
 	for _, pause := range []time.Duration{0, x.window()} {
-		if !slices.ContainsFunc(x.Members, isAhead) || !sleep(ctx, pause) {
+		if !slices.ContainsFunc(x.Members, isAhead) || !tick.Sleep(ctx, pause) {
 			return
 		}
 		var err error
@@ -226,15 +228,5 @@ func (x *Examination) noteRaftProbes(probes []api.PeerReach) {
 		default:
 			m.raft = max(m.raft, probeFailed)
 		}
-	}
-}
-
-// sleep waits for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -364,7 +366,7 @@ func (cl *Client) measure(ctx context.Context, m *Member) error {
 		}
 	}
 	before := m.total
-	if !sleep(ctx, sampleInterval) {
+	if !tick.Sleep(ctx, sampleInterval) {
 		return ctx.Err()
 	}
 	if err := cl.sample(ctx, m); err != nil {

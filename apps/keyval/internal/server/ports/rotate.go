@@ -217,16 +217,8 @@ func (r *rotation) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return sleep(ctx, rotateGrace)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	tick.Sleep(ctx, rotateGrace)
+	return ctx.Err()
 }
 
 // distrust makes the members trust only the next CA. That closes their older connections, and a leader
@@ -243,7 +235,8 @@ func (r *rotation) distrust(ctx context.Context) error {
 		if err := r.give(ctx, m, r.steps[2]); err != nil {
 			return err
 		}
-		return sleep(ctx, min(2*time.Since(began), maxReconnect)) // the step needed a new connection too
+		tick.Sleep(ctx, min(2*time.Since(began), maxReconnect)) // the step needed a new connection too
+		return ctx.Err()
 	})
 	if err != nil {
 		return err
@@ -331,7 +324,7 @@ func sendStep(ctx context.Context, client *membership.Client, addr, path string,
 	const attempts, pause = 3, 500 * time.Millisecond
 	for attempt := 1; ; attempt++ {
 		err := client.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, addr, path, step, answer)
-		if !membership.NoLeader(err) || attempt == attempts || sleep(ctx, pause) != nil {
+		if !membership.NoLeader(err) || attempt == attempts || !tick.Sleep(ctx, pause) {
 			return unwrapRefusal(err)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/core/tick"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -49,20 +51,10 @@ func startKubelet(cp *controlPlane) {
 	}
 	t.Cleanup(k.workers.Wait)
 	k.workers.Go(func() {
-		for known := map[types.UID]context.CancelFunc{}; pause(t.Context(), syncInterval); {
+		for known := map[types.UID]context.CancelFunc{}; tick.Sleep(t.Context(), syncInterval); {
 			k.note("the kubelet", k.sync(known))
 		}
 	})
-}
-
-// pause sleeps, and reports false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // note logs an error that Kubernetes would report as an event.
@@ -120,7 +112,7 @@ func (k *kubelet) runPod(ctx context.Context, o *corev1.Pod) {
 	volumes, err := k.admit(o)
 	k.note(o.Name+" is pending", err)
 	for ; err != nil; volumes, err = k.admit(o) {
-		if !pause(ctx, syncInterval) {
+		if !tick.Sleep(ctx, syncInterval) {
 			return
 		}
 	}
@@ -257,7 +249,7 @@ func (k *kubelet) runContainer(ctx context.Context, o *corev1.Pod, one corev1.Co
 		p.probing.Wait()
 		p.ready.Store(nil)
 		k.report(o, corev1.PodRunning, false)
-		if !pause(ctx, restartDelay) {
+		if !tick.Sleep(ctx, restartDelay) {
 			return ctx.Err()
 		}
 	}
@@ -282,7 +274,7 @@ func (k *kubelet) publish(p *pod) (withdraw func()) {
 // reportReadiness returns when the container exits or ctx ends.
 func (k *kubelet) reportReadiness(ctx context.Context, o *corev1.Pod, p *pod) {
 	k.report(o, corev1.PodRunning, false)
-	for reported := false; pause(ctx, 100*time.Millisecond) && !p.ended(); {
+	for reported := false; tick.Sleep(ctx, 100*time.Millisecond) && !p.ended(); {
 		if ready := p.container().ReadinessProbe == nil || p.ready.Load() != nil; ready != reported {
 			k.report(o, corev1.PodRunning, ready)
 			reported = ready
