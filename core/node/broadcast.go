@@ -6,11 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft sends followers the commit index with the next entry, or up to two CommitTimeouts

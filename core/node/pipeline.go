@@ -5,11 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/node/internal/peers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // AppendEntriesPipeline implements raft.Transport.

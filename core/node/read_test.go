@@ -12,13 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // readIndexOf asks the presumed leader as nodes do over HTTP, which partitions of the Raft network

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -22,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node/internal/expiry"
 	"github.com/forkbikash/keyval/core/node/internal/purge"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // replica adapts the state machine to hashicorp/raft. Its index is the one that readers see; Raft's

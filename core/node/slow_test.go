@@ -11,13 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // lateLink is a transport with notices, whose pipelines to n1 deliver everything late. Heartbeats

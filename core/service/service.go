@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -21,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/core/watch"
 )
 

@@ -21,8 +21,7 @@ import (
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/flow"
-	"github.com/forkbikash/keyval/transport/internal/heartbeat"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
@@ -92,11 +91,11 @@ func (n *network) remote(id raft.ServerID, target raft.ServerAddress) (*remote, 
 }
 
 func (n *network) newRemote(id, address string) (*remote, error) {
-	if err := identity.Check("node", id); err != nil {
+	if err := peering.CheckID("node", id); err != nil {
 		return nil, err
 	}
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(n.creds.to(identity.Node{Cluster: n.self.Cluster, ID: id})),
+		grpc.WithTransportCredentials(n.creds.to(peering.Node{Cluster: n.self.Cluster, ID: id})),
 		// Resolve the name through the system for each connection, and ignore proxy
 		// settings in the environment.
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
@@ -136,10 +135,10 @@ const (
 	clusterKey = "keyval-cluster-bin"
 	nodeKey    = "keyval-node-bin"
 	wantKey    = "keyval-want-bin"
-	contactKey = "keyval-contact-bin" // optional; see [identity.Contact]
+	contactKey = "keyval-contact-bin" // optional; see [peering.Contact]
 )
 
-func introduce(ctx context.Context, self identity.Node, contact, want string) context.Context {
+func introduce(ctx context.Context, self peering.Node, contact, want string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, clusterKey, self.Cluster, nodeKey, self.ID, wantKey, want, contactKey, contact)
 }
 
@@ -157,7 +156,7 @@ func (rm *remote) explain(err error) error {
 	}
 	for _, detail := range s.Details() {
 		if by, ok := detail.(*raftpb.Refusal); ok {
-			return rm.refused(identity.Node{Cluster: by.GetCluster(), ID: by.GetNode()}, s.Message())
+			return rm.refused(peering.Node{Cluster: by.GetCluster(), ID: by.GetNode()}, s.Message())
 		}
 	}
 	return fmt.Errorf("%s: %s", rm.address, plain(s.Message()))
@@ -165,7 +164,7 @@ func (rm *remote) explain(err error) error {
 
 // refused returns the error for a refused call. It describes the peer if that is the
 // wrong node; says is the peer's own reason, which describes the caller.
-func (rm *remote) refused(by identity.Node, says string) error {
+func (rm *remote) refused(by peering.Node, says string) error {
 	reason := "refuses this node, which " + says
 	if err := rm.owner.self.Reach(by, rm.id); err != nil {
 		reason = err.Error()
@@ -253,7 +252,7 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 			return err
 		}
 		*resp = appendedFromWire(m)
-		if p.reports.Store(m.GetReports()); heartbeat.Is(args) {
+		if p.reports.Store(m.GetReports()); peering.IsHeartbeat(args) {
 			p.path.NoteHeartbeat(time.Since(began))
 		}
 		_, _ = stream.Recv() // read to the end, or gRPC would reset the stream

@@ -11,23 +11,22 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
-	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // creds holds the transport credentials: TLS with the current state of conf, or plain
 // text.
 type creds struct {
 	credentials.TransportCredentials
-	conf *tls.Config   // nil means plain text
-	peer identity.Node // the expected peer; empty accepts any
+	conf *tls.Config  // nil means plain text
+	peer peering.Node // the expected peer; empty accepts any
 
 	checker rafttransport.PeerChecker // rechecks open connections; may be nil
 }
 
 // to returns cr for dialing peer. The handshake fails if the certificate names another
 // node.
-func (cr creds) to(peer identity.Node) creds {
+func (cr creds) to(peer peering.Node) creds {
 	cr.peer = peer
 	return cr
 }
@@ -44,7 +43,7 @@ func (cr creds) ClientHandshake(ctx context.Context, address string, raw net.Con
 	if cr.conf == nil {
 		return cr.TransportCredentials.ClientHandshake(ctx, address, raw)
 	}
-	now := secure.ForPeer(cr.conf, address)
+	now := peering.TLSForPeer(cr.conf, address)
 	c, info, err := credentials.NewTLS(now).ClientHandshake(ctx, now.ServerName, raw)
 	if err != nil || cr.peer.ID == "" {
 		return c, info, err
@@ -61,7 +60,7 @@ func (cr creds) ClientHandshake(ctx context.Context, address string, raw net.Con
 // outbound is an encrypted connection to a peer.
 type outbound struct {
 	net.Conn
-	recheck secure.Recheck
+	recheck peering.Recheck
 }
 
 // Close implements net.Conn.

@@ -15,10 +15,8 @@ import (
 
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
-	"github.com/forkbikash/keyval/transport/internal/hostport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
-	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/standby"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 	"github.com/forkbikash/keyval/transport/resolve"
@@ -42,14 +40,14 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("grpc transport: %w", err)
 	}
-	addr, err := hostport.Advertised(c.Bind, c.Advertise)
+	addr, err := peering.Advertised(c.Bind, c.Advertise)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(identity.Check("cluster", c.ClusterID), identity.Check("node", c.ID)); err != nil {
+	if err := errors.Join(peering.CheckID("cluster", c.ClusterID), peering.CheckID("node", c.ID)); err != nil {
 		return nil, fmt.Errorf("grpc transport: %w", err)
 	}
-	conf, err := secure.Config(c.TLS)
+	conf, err := peering.TLSConfig(c.TLS)
 	if err != nil {
 		return nil, fmt.Errorf("grpc transport: %w", err)
 	}
@@ -60,10 +58,10 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	n := &network{
 		settings: s,
 		addr:     raft.ServerAddress(addr),
-		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
+		self:     peering.Node{Cluster: c.ClusterID, ID: c.ID},
 		creds:    newCreds(conf, c.Peers),
 		claims:   c.Claims,
-		contact:  identity.Contact(addr, c.HTTPAddr),
+		contact:  peering.Contact(addr, c.HTTPAddr),
 		warnings: throttle.New(log),
 		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: standby.KeepAlive}, Logger: log},
 		requests: make(chan raft.RPC),
@@ -81,8 +79,8 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 type network struct {
 	settings settings
 	addr     raft.ServerAddress
-	contact  string // see [identity.Contact]
-	self     identity.Node
+	contact  string // see [peering.Contact]
+	self     peering.Node
 	creds    creds
 	claims   rafttransport.ClaimObserver // may be nil
 	warnings *throttle.Warnings

@@ -13,11 +13,8 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/forkbikash/keyval/transport/internal/identity"
-	"github.com/forkbikash/keyval/transport/internal/presence"
-	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
-	"github.com/forkbikash/keyval/transport/internal/untrusted"
 )
 
 // maxWaiting bounds the connections that have not had a call admitted yet. Beyond it the
@@ -31,7 +28,7 @@ type listener struct {
 	net.Listener
 	creds
 	warnings *throttle.Warnings
-	present  presence.Peers
+	present  peering.Presence
 
 	mu      sync.Mutex
 	closed  bool
@@ -81,7 +78,7 @@ func (l *listener) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 			err = fmt.Errorf("was evicted: %d newer connections were waiting to make a call", maxWaiting)
 		}
 		l.mu.Unlock()
-		l.refused(in.RemoteAddr(), identity.Node{}, err)
+		l.refused(in.RemoteAddr(), peering.Node{}, err)
 		return nil, nil, err
 	}
 	return c, in, nil
@@ -93,17 +90,17 @@ func (l *listener) handshake(in *inbound) (net.Conn, error) {
 	}
 	c, info, err := l.TransportCredentials.ServerHandshake(in)
 	if err != nil {
-		if reason := untrusted.Unencrypted(err, http2.ClientPreface); reason != "" {
+		if reason := peering.Unencrypted(err, http2.ClientPreface); reason != "" {
 			return nil, errors.New(reason)
 		}
 		return nil, fmt.Errorf("set up TLS: %w", err)
 	}
-	if err := secure.CheckVersion(info.(credentials.TLSInfo).State); err != nil {
+	if err := peering.CheckTLSVersion(info.(credentials.TLSInfo).State); err != nil {
 		return nil, err
 	}
 	in.peerCert = peerCertificate(info)
 	in.recheck.Start(l.checker, in.peerCert, func(err error) {
-		l.refused(in.RemoteAddr(), identity.Node{}, err)
+		l.refused(in.RemoteAddr(), peering.Node{}, err)
 		_ = in.Conn.Close()
 	})
 	return readPreface(c)
@@ -121,7 +118,7 @@ func readPreface(c net.Conn) (net.Conn, error) {
 			return nil, describeReadError(err, seen.Len())
 		}
 		if !bytes.HasPrefix([]byte(http2.ClientPreface), seen.Bytes()) {
-			return nil, errors.New(untrusted.DescribeProtocol(seen.Bytes()))
+			return nil, errors.New(peering.DescribeProtocol(seen.Bytes()))
 		}
 	}
 	first, err := http2.NewFramer(io.Discard, r).ReadFrame()
@@ -135,14 +132,14 @@ func readPreface(c net.Conn) (net.Conn, error) {
 }
 
 func describeReadError(err error, got int) error {
-	if reason := untrusted.DescribeReadError(err, got); reason != "" {
+	if reason := peering.DescribeReadError(err, got); reason != "" {
 		return errors.New(reason)
 	}
 	return err
 }
 
 // refused logs a rejected peer and the reason, unless the listener is closed.
-func (l *listener) refused(addr net.Addr, peer identity.Node, reason error) {
+func (l *listener) refused(addr net.Addr, peer peering.Node, reason error) {
 	l.mu.Lock()
 	closed := l.closed
 	l.mu.Unlock()
@@ -165,7 +162,7 @@ type inbound struct {
 	listener *listener
 	peerCert *x509.Certificate // the peer's certificate; nil if none
 	evicted  bool              // guarded by listener.mu
-	recheck  secure.Recheck
+	recheck  peering.Recheck
 
 	first sync.Once // the first admitted call, or Close
 	ended func()    // set by that call

@@ -17,7 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/flow"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // Snapshots and large requests travel in parts. A sender cannot tell from gRPC whether they arrive,
@@ -232,7 +232,7 @@ func (s *service) newPartReader(ctx context.Context, what string, size int64, re
 	r := &partReader{what: what, receive: receive, left: size, readTimeout: s.network.settings.timeout}
 	from, _ := peer.FromContext(ctx)
 	r.lateTimer = time.AfterFunc(r.readTimeout, func() {
-		s.network.listener.refused(from.Addr, identity.Node{}, errors.New("stopped in the middle of a "+what))
+		s.network.listener.refused(from.Addr, peering.Node{}, errors.New("stopped in the middle of a "+what))
 		_ = from.AuthInfo.(*inbound).Conn.Close()
 	})
 	r.lateTimer.Stop()

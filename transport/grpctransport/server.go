@@ -18,9 +18,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
-	"github.com/forkbikash/keyval/transport/internal/heartbeat"
-	"github.com/forkbikash/keyval/transport/internal/hostport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 const (
@@ -40,7 +38,7 @@ const (
 func (n *network) listen(bind string) error {
 	l, err := new(net.ListenConfig).Listen(n.ctx, "tcp", bind)
 	if err != nil {
-		return hostport.ListenError(bind, err)
+		return peering.ListenError(bind, err)
 	}
 	limit := min(n.settings.timeout, connectLimit)
 	n.listener = &listener{Listener: l, creds: n.creds, warnings: n.warnings}
@@ -73,7 +71,7 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 	if err == nil {
 		err = n.self.Receive(caller, want)
 		if n.claims != nil && n.self.ClaimedBy(caller, want, from.AuthInfo.(*inbound).peerCert) {
-			identity.ReportClaim(n.claims, caller, strings.Join(call.Header.Get(contactKey), ""))
+			peering.ReportClaim(n.claims, caller, strings.Join(call.Header.Get(contactKey), ""))
 		}
 	}
 	if err == nil {
@@ -93,22 +91,22 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 }
 
 // introduced reads what introduce wrote.
-func introduced(md metadata.MD) (caller identity.Node, want string, err error) {
+func introduced(md metadata.MD) (caller peering.Node, want string, err error) {
 	read := func(what, key string) string {
 		values := md.Get(key)
 		if len(values) != 1 {
 			err = errors.New("speaks gRPC and does not introduce itself as a node: this is a Raft address")
 			return ""
 		}
-		if identity.Check(what, values[0]) != nil && err == nil {
+		if peering.CheckID(what, values[0]) != nil && err == nil {
 			err = fmt.Errorf("sent a %s id that is too long or not printable text", what)
 		}
 		return values[0]
 	}
-	caller = identity.Node{Cluster: read("cluster", clusterKey), ID: read("node", nodeKey)}
+	caller = peering.Node{Cluster: read("cluster", clusterKey), ID: read("node", nodeKey)}
 	want = read("wanted node", wantKey)
 	if err != nil {
-		return identity.Node{}, "", err
+		return peering.Node{}, "", err
 	}
 	return caller, want, nil
 }
@@ -125,7 +123,7 @@ type service struct {
 // receives its text.
 func ask[Resp any](ctx context.Context, n *network, answer chan raft.RPCResponse, command any, data io.Reader) (*Resp, error) {
 	rpc := raft.RPC{Command: command, Reader: data, RespChan: answer}
-	if handle := n.heartbeat.Load(); handle != nil && *handle != nil && heartbeat.Is(command) {
+	if handle := n.heartbeat.Load(); handle != nil && *handle != nil && peering.IsHeartbeat(command) {
 		(*handle)(rpc)
 	} else {
 		select {

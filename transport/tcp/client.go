@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport/internal/flow"
-	"github.com/forkbikash/keyval/transport/internal/heartbeat"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // A peer is a node at an address. Connections are pooled by both, because an address may be an
@@ -81,7 +81,7 @@ func (n *network) call(to peer, kind byte, request, response any) error {
 
 func (n *network) callOnce(to peer, kind byte, request, response any) (err error) {
 	var l link
-	if heartbeat.Is(request) {
+	if peering.IsHeartbeat(request) {
 		// After a reset, a heartbeat interval for each closed connection would make the leader step down.
 		if done, err := n.callIdle(to, kind, request, response); done {
 			return err
@@ -141,7 +141,7 @@ func (n *network) callOn(l link, to peer, kind byte, request, response any) (ref
 		_ = l.Close()
 		return nil, l.explain(err)
 	}
-	isHeartbeat := heartbeat.Is(request)
+	isHeartbeat := peering.IsHeartbeat(request)
 	if isHeartbeat {
 		l.path.NoteHeartbeat(time.Since(began))
 	}

@@ -13,8 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
-	"github.com/forkbikash/keyval/transport/internal/untrusted"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // The handshake is one frame each way. The dialer sends a hello and nothing more
@@ -56,7 +55,7 @@ const (
 
 	prefixLen = len(magic) + 1
 
-	maxFrameLen = prefixLen + 1 + 3*(2+identity.MaxLen)
+	maxFrameLen = prefixLen + 1 + 3*(2+peering.MaxIDLen)
 )
 
 const (
@@ -81,7 +80,7 @@ type untrustedError struct {
 	// claims marks a peer of another cluster that would otherwise have been accepted, and that
 	// asked for this node by its id.
 	claims  bool
-	contact string // of such a peer; see [identity.Contact]
+	contact string // of such a peer; see [peering.Contact]
 
 	otherCluster bool // the peer has refused this node for its cluster
 
@@ -96,7 +95,7 @@ func untrustedf(format string, args ...any) error {
 
 type frame struct {
 	kind byte
-	from identity.Node
+	from peering.Node
 	want string
 }
 
@@ -119,7 +118,7 @@ func readFrame(r io.Reader) (frame, error) {
 		return frame{}, describeReadError(err, n)
 	}
 	if string(head[:len(magic)]) != magic {
-		return frame{}, &untrustedError{reason: untrusted.DescribeProtocol(head[:])}
+		return frame{}, &untrustedError{reason: peering.DescribeProtocol(head[:])}
 	}
 	if v := head[len(magic)]; v != version {
 		return frame{}, &untrustedError{
@@ -152,14 +151,14 @@ func readID(r io.Reader, what string) (string, error) {
 		return "", describeReadError(err, prefixLen)
 	}
 	n := int(binary.BigEndian.Uint16(size[:]))
-	if n > identity.MaxLen {
-		return "", untrustedf("claims a %s id of %d bytes, the limit is %d", what, n, identity.MaxLen)
+	if n > peering.MaxIDLen {
+		return "", untrustedf("claims a %s id of %d bytes, the limit is %d", what, n, peering.MaxIDLen)
 	}
 	id := make([]byte, n)
 	if _, err := io.ReadFull(r, id); err != nil {
 		return "", describeReadError(err, prefixLen)
 	}
-	if identity.Check(what, string(id)) != nil {
+	if peering.CheckID(what, string(id)) != nil {
 		return "", untrustedf("sent a %s id that is not printable text", what)
 	}
 	return string(id), nil
@@ -167,7 +166,7 @@ func readID(r io.Reader, what string) (string, error) {
 
 // describeReadError describes an EOF or timeout that came after got bytes.
 func describeReadError(err error, got int) error {
-	if reason := untrusted.DescribeReadError(err, got); reason != "" {
+	if reason := peering.DescribeReadError(err, got); reason != "" {
 		silent := errors.Is(err, os.ErrDeadlineExceeded)
 		return &untrustedError{reason: reason, hungUp: !silent, silent: silent}
 	}
@@ -176,7 +175,7 @@ func describeReadError(err error, got int) error {
 
 // introduce is the dialer's half of the handshake. It wants a node by its id, or
 // any if want is empty.
-func introduce(c io.ReadWriter, self identity.Node, want string) (offers string, err error) {
+func introduce(c io.ReadWriter, self peering.Node, want string) (offers string, err error) {
 	if _, err := c.Write((frame{kindHello, self, want}).encode()); err != nil {
 		return "", err
 	}
@@ -202,7 +201,7 @@ func introduce(c io.ReadWriter, self identity.Node, want string) (offers string,
 // receive is the acceptor's half of the handshake. It replies only to a peer that speaks
 // the protocol, so other clients learn nothing about this node. http is this node's HTTP
 // address, and tunnels says whether it serves them.
-func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (identity.Node, error) {
+func receive(c io.ReadWriter, self peering.Node, http string, tunnels bool) (peering.Node, error) {
 	hello, err := readFrame(c)
 	verdict := kindAccepted
 	var refused *untrustedError
@@ -210,7 +209,7 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 	case errors.As(err, &refused) && refused.otherVersion:
 		verdict = kindOtherVersion
 	case err != nil:
-		return identity.Node{}, err
+		return peering.Node{}, err
 	case hello.kind == kindWhere && isTunnel(hello.want) && tunnels:
 		if err := hello.from.Proven(certificate(c)); err != nil {
 			return hello.from, &untrustedError{reason: err.Error()}
@@ -228,7 +227,7 @@ func receive(c io.ReadWriter, self identity.Node, http string, tunnels bool) (id
 		}
 		return hello.from, errLocated
 	case hello.kind != kindHello:
-		return identity.Node{}, untrustedf("sent a greeting of unknown kind %d", hello.kind)
+		return peering.Node{}, untrustedf("sent a greeting of unknown kind %d", hello.kind)
 	default:
 		reason := self.Receive(hello.from, hello.want)
 		if reason == nil {
@@ -314,7 +313,7 @@ func peerError(address string, err error) error {
 
 // queryHTTPAddr asks the node at the other end of c for its HTTP address. The error is errTunnel
 // if the node has granted a tunnel instead.
-func queryHTTPAddr(c io.ReadWriter, self identity.Node, want string) (string, error) {
+func queryHTTPAddr(c io.ReadWriter, self peering.Node, want string) (string, error) {
 	if _, err := c.Write((frame{kindWhere, self, want}).encode()); err != nil {
 		return "", err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -28,11 +28,11 @@ func wire(clusterLen uint16, cluster string, nodeLen uint16, node string) []byte
 }
 
 func TestFrameRoundTrip(t *testing.T) {
-	long := strings.Repeat("é", identity.MaxLen/2)
+	long := strings.Repeat("é", peering.MaxIDLen/2)
 	for _, want := range []frame{
-		{kindHello, identity.Node{Cluster: "c1", ID: "node0"}, "node1"},
-		{kindHello, identity.Node{Cluster: long, ID: long}, long},
-		{kindAccepted, identity.Node{}, ""},
+		{kindHello, peering.Node{Cluster: "c1", ID: "node0"}, "node1"},
+		{kindHello, peering.Node{Cluster: long, ID: long}, long},
+		{kindAccepted, peering.Node{}, ""},
 	} {
 		encoded := want.encode()
 		if len(encoded) > maxFrameLen {
@@ -67,7 +67,7 @@ func TestReadFrameRejectsInvalidFrames(t *testing.T) {
 		{"bare Raft", []byte("\x01\x89\xa4Term\x05\xa9Cand"), "does not speak keyval's protocol (it began with \"\\x01"},
 		{"another version", append([]byte(magic), 9, 0, 0, 0), "speaks version 9 of the handshake, but this node speaks version 2"},
 		{"the version before", append([]byte(magic), 1, 0, 0, 0), "speaks version 1 of the handshake, but this node speaks version 2"},
-		{"long cluster id", wire(identity.MaxLen+1, "", 0, ""), "claims a cluster id of 513 bytes, the limit is 512"},
+		{"long cluster id", wire(peering.MaxIDLen+1, "", 0, ""), "claims a cluster id of 513 bytes, the limit is 512"},
 		{"long node id", wire(1, "c", 0xffff, ""), "claims a node id of 65535 bytes"},
 		{"control character", wire(2, "a\n", 0, ""), "cluster id that is not printable"},
 		{"not UTF-8", wire(0, "", 1, "\xff"), "node id that is not printable"},
@@ -100,13 +100,13 @@ func TestHandshakeChecksIdentity(t *testing.T) {
 			a, b := net.Pipe()
 			accepted := make(chan error, 1)
 			go func() {
-				peer, err := receive(b, identity.Node{Cluster: tt.acceptor, ID: "b"}, "", false)
-				if peer != (identity.Node{Cluster: tt.dialer, ID: "a"}) {
+				peer, err := receive(b, peering.Node{Cluster: tt.acceptor, ID: "b"}, "", false)
+				if peer != (peering.Node{Cluster: tt.dialer, ID: "a"}) {
 					t.Errorf("the acceptor met %+v", peer)
 				}
 				accepted <- err
 			}()
-			_, err := introduce(a, identity.Node{Cluster: tt.dialer, ID: "a"}, "b")
+			_, err := introduce(a, peering.Node{Cluster: tt.dialer, ID: "a"}, "b")
 			a.Close()
 			for end, got := range map[string]error{"dialer": err, "acceptor": <-accepted} {
 				if (got == nil) != (tt.want == "") || got != nil && !strings.Contains(got.Error(), tt.want) {
@@ -124,14 +124,14 @@ func TestDialerChecksTheReply(t *testing.T) {
 		reply []byte
 		want  string
 	}{
-		{"accepts but names another cluster", frame{kindAccepted, identity.Node{Cluster: "y", ID: "b"}, ""}.encode(), "belongs to cluster y, this node to x"},
-		{"refuses", frame{kindOtherCluster, identity.Node{Cluster: "y", ID: "b"}, ""}.encode(), "belongs to cluster y, this node to x"},
-		{"accepts but is another node", frame{kindAccepted, identity.Node{Cluster: "x", ID: "c"}, ""}.encode(), "is node c, not b"},
-		{"refuses as another node", frame{kindOtherNode, identity.Node{Cluster: "x", ID: "c"}, ""}.encode(), "is node c, not b"},
-		{"accepts but is this node", frame{kindAccepted, identity.Node{Cluster: "x", ID: "a"}, ""}.encode(), "is node a, not b: the address leads to this node itself"},
+		{"accepts but names another cluster", frame{kindAccepted, peering.Node{Cluster: "y", ID: "b"}, ""}.encode(), "belongs to cluster y, this node to x"},
+		{"refuses", frame{kindOtherCluster, peering.Node{Cluster: "y", ID: "b"}, ""}.encode(), "belongs to cluster y, this node to x"},
+		{"accepts but is another node", frame{kindAccepted, peering.Node{Cluster: "x", ID: "c"}, ""}.encode(), "is node c, not b"},
+		{"refuses as another node", frame{kindOtherNode, peering.Node{Cluster: "x", ID: "c"}, ""}.encode(), "is node c, not b"},
+		{"accepts but is this node", frame{kindAccepted, peering.Node{Cluster: "x", ID: "a"}, ""}.encode(), "is node a, not b: the address leads to this node itself"},
 		{"speaks another version", append([]byte(magic), version+1, kindOtherVersion), "speaks version 3"},
-		{"says hello", frame{kindHello, identity.Node{Cluster: "x", ID: "b"}, ""}.encode(), "reply of unknown kind 0"},
-		{"makes up a verdict", frame{77, identity.Node{Cluster: "x", ID: "b"}, ""}.encode(), "reply of unknown kind 77"},
+		{"says hello", frame{kindHello, peering.Node{Cluster: "x", ID: "b"}, ""}.encode(), "reply of unknown kind 0"},
+		{"makes up a verdict", frame{77, peering.Node{Cluster: "x", ID: "b"}, ""}.encode(), "reply of unknown kind 77"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestDialerChecksTheReply(t *testing.T) {
 				io.Reader
 				io.Writer
 			}{bytes.NewReader(tt.reply), io.Discard}
-			if _, err := introduce(c, identity.Node{Cluster: "x", ID: "a"}, "b"); err == nil || !strings.Contains(err.Error(), tt.want) {
+			if _, err := introduce(c, peering.Node{Cluster: "x", ID: "a"}, "b"); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want an error with %q", err, tt.want)
 			}
 		})
@@ -149,9 +149,9 @@ func TestDialerChecksTheReply(t *testing.T) {
 // FuzzReadFrame checks that the decoder reads no more than a frame can hold, and that any frame it
 // accepts encodes to the same bytes.
 func FuzzReadFrame(f *testing.F) {
-	f.Add(frame{kindHello, identity.Node{Cluster: "cluster", ID: "node0"}, "node1"}.encode())
-	f.Add(frame{kindAccepted, identity.Node{}, ""}.encode())
-	f.Add(frame{kindOtherCluster, identity.Node{Cluster: strings.Repeat("c", identity.MaxLen), ID: strings.Repeat("n", identity.MaxLen)}, ""}.encode())
+	f.Add(frame{kindHello, peering.Node{Cluster: "cluster", ID: "node0"}, "node1"}.encode())
+	f.Add(frame{kindAccepted, peering.Node{}, ""}.encode())
+	f.Add(frame{kindOtherCluster, peering.Node{Cluster: strings.Repeat("c", peering.MaxIDLen), ID: strings.Repeat("n", peering.MaxIDLen)}, ""}.encode())
 	f.Add(wire(0xffff, "", 0, ""))
 	f.Add(wire(2, "\xff\xfe", 1, "\x00"))
 	f.Add([]byte(magic + "\x03"))
@@ -205,7 +205,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 		{"garbage", strings.Repeat("\xde\xad", 500), false, "does not speak keyval's protocol"},
 		{"bare Raft", "\x00\x8a\xa4Term\x01\xa6Leader", false, "does not speak keyval's protocol"},
 		{"id too long", string(wire(0xffff, strings.Repeat("x", 4096), 0, "")), false, "claims a cluster id of 65535 bytes"},
-		{"greeting of another kind", string(frame{kindAccepted, identity.Node{}, ""}.encode()), false, "greeting of unknown kind 1"},
+		{"greeting of another kind", string(frame{kindAccepted, peering.Node{}, ""}.encode()), false, "greeting of unknown kind 1"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestVersionMismatchIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	reply, err := readFrame(c)
-	if err != nil || reply.kind != kindOtherVersion || reply.from != (identity.Node{Cluster: "c", ID: "n"}) {
+	if err != nil || reply.kind != kindOtherVersion || reply.from != (peering.Node{Cluster: "c", ID: "n"}) {
 		t.Errorf("reply: got %+v, %v", reply, err)
 	}
 	_ = c.Close()
@@ -303,7 +303,7 @@ func TestDialingOtherServices(t *testing.T) {
 					return
 				}
 				defer c.Close()
-				_, _ = io.ReadFull(c, make([]byte, len(frame{kindHello, identity.Node{Cluster: "", ID: "a"}, ""}.encode())))
+				_, _ = io.ReadFull(c, make([]byte, len(frame{kindHello, peering.Node{Cluster: "", ID: "a"}, ""}.encode())))
 				_, _ = io.WriteString(c, tt.answer)
 				if tt.hold {
 					_, _ = io.Copy(io.Discard, c)
@@ -355,7 +355,7 @@ func TestLocateFindsNone(t *testing.T) {
 		{"a node that encrypts", string(open(t, rafttransport.Config{ID: "b", TLS: conf}).LocalAddr()), "it uses TLS while this node does not"},
 		{"an older node", answers(t, ""), "or it runs an older release"},
 		{"an HTTP server", strings.TrimPrefix(other.URL, "http://"), "an etcd node waiting for HTTP"},
-		{"another reply", answers(t, string(frame{kindAccepted, identity.Node{}, someHTTP}.encode())), "sent a reply of unknown kind 1"},
+		{"another reply", answers(t, string(frame{kindAccepted, peering.Node{}, someHTTP}.encode())), "sent a reply of unknown kind 1"},
 		{"garbage", answers(t, "\xde\xad\xbe\xef\xde\xad\xbe\xef"), "does not speak keyval's protocol"},
 		{"nobody", testbed.FreeAddr(t), "refused"},
 	} {

@@ -16,9 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
-	"github.com/forkbikash/keyval/transport/internal/presence"
-	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 	"github.com/forkbikash/keyval/transport/resolve"
 )
@@ -73,15 +71,15 @@ func cancelable(dial dialFunc) dialFunc {
 // handshake.
 type layer struct {
 	listener net.Listener
-	self     identity.Node
+	self     peering.Node
 	http     string // this node's HTTP address
-	contact  string // see [identity.Contact]
+	contact  string // see [peering.Contact]
 	settings settings
 	limit    time.Duration // handshake timeout
 	dialer   dialFunc
 	names    resolve.Dialer // the default dialer; Go sets TCP_NODELAY, as it does on accepted connections
 	warnings *throttle.Warnings
-	present  presence.Peers
+	present  peering.Presence
 	dials    sync.Map // the peer of each dial in progress, by its *context.CancelFunc
 
 	checker rafttransport.PeerChecker   // rechecks open connections; may be nil
@@ -107,9 +105,9 @@ type layer struct {
 
 func newLayer(c rafttransport.Config, addr string, s settings, encryption rafttransport.Encryption, log *slog.Logger) *layer {
 	l := &layer{
-		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
+		self:     peering.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,
-		contact:  identity.Contact(addr, c.HTTPAddr),
+		contact:  peering.Contact(addr, c.HTTPAddr),
 		settings: s,
 		limit:    min(s.timeout, handshakeTimeout),
 		names:    resolve.Dialer{Net: net.Dialer{KeepAliveConfig: keepAlive}, Logger: log},
@@ -188,17 +186,17 @@ func (l *layer) admit(c *conn) {
 		l.warnings.Refused(c.RemoteAddr(), peer.ID, err)
 	}
 	if refused := (*untrustedError)(nil); l.claims != nil && errors.As(err, &refused) && refused.claims {
-		identity.ReportClaim(l.claims, peer, refused.contact)
+		peering.ReportClaim(l.claims, peer, refused.contact)
 	}
 }
 
 // answer is the accepting side of TLS and handshake, under one deadline.
-func (l *layer) answer(c *conn) (identity.Node, error) {
+func (l *layer) answer(c *conn) (peering.Node, error) {
 	if err := c.raw.SetDeadline(time.Now().Add(l.limit)); err != nil {
-		return identity.Node{}, err
+		return peering.Node{}, err
 	}
 	if err := l.acceptTLS(c); err != nil {
-		return identity.Node{}, err
+		return peering.Node{}, err
 	}
 	peer, err := receive(c, l.self, l.http, l.tunnels != nil)
 	if err != nil {
@@ -336,7 +334,7 @@ type conn struct {
 	to      peer   // of a dialed connection
 	ended   func() // of a connection that is served
 	forget  sync.Once
-	recheck secure.Recheck
+	recheck peering.Recheck
 
 	// retired means that no new request may start on this dialed connection.
 	retired atomic.Bool
@@ -368,7 +366,7 @@ func (c *conn) Close() error {
 // dial connects to a peer and completes the handshake.
 func (l *layer) dial(to peer) (*conn, error) {
 	want, address := string(to.id), string(to.address)
-	if err := identity.Check("node", want); err != nil {
+	if err := peering.CheckID("node", want); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	deadline := time.Now().Add(l.limit)
@@ -449,5 +447,5 @@ func (l *layer) call(c *conn, address string, deadline time.Time) error {
 	if e.TLS == nil || e.DialPlain {
 		return nil
 	}
-	return encrypt(c, tls.Client(c.raw, secure.ForPeer(e.TLS, address)))
+	return encrypt(c, tls.Client(c.raw, peering.TLSForPeer(e.TLS, address)))
 }

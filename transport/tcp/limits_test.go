@@ -16,7 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/checksum"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -137,7 +137,7 @@ func TestMisbehavingMember(t *testing.T) {
 			var c *net.TCPConn
 			testbed.Until(t, "an introduction, for which a busy machine may take longer than the timeout", func() bool {
 				c = testbed.Dial(t, n)
-				_, err := introduce(c, identity.Node{ID: "mad"}, "n")
+				_, err := introduce(c, peering.Node{ID: "mad"}, "n")
 				return err == nil
 			})
 			if _, err := io.WriteString(c, sends); err != nil {
@@ -168,7 +168,7 @@ func TestPeerWithEndlessResponse(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		if _, err := receive(c, identity.Node{ID: "mad"}, "", false); err != nil {
+		if _, err := receive(c, peering.Node{ID: "mad"}, "", false); err != nil {
 			t.Error(err)
 		}
 		w := checksum.NewWriter(c)

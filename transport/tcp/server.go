@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport/internal/heartbeat"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // Consumer implements raft.Transport.
@@ -112,7 +112,7 @@ func readRPC(s *stream, kind byte) (rpc raft.RPC, err error) {
 
 // deliver passes a request to Raft. A heartbeat bypasses the queue, which a slow disk may block.
 func (n *network) deliver(rpc raft.RPC) error {
-	if handle := n.heartbeats.Load(); handle != nil && *handle != nil && heartbeat.Is(rpc.Command) {
+	if handle := n.heartbeats.Load(); handle != nil && *handle != nil && peering.IsHeartbeat(rpc.Command) {
 		(*handle)(rpc)
 		return nil
 	}

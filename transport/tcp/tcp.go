@@ -16,10 +16,8 @@ import (
 
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
-	"github.com/forkbikash/keyval/transport/internal/hostport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
-	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
@@ -38,7 +36,7 @@ const closeLimit = 10 * time.Second
 // Open listens on c.Bind and returns once peers can connect. Closing the transport closes
 // every connection and waits for its goroutines.
 func Open(c rafttransport.Config) (rafttransport.Transport, error) {
-	addr, err := hostport.Advertised(c.Bind, c.Advertise)
+	addr, err := peering.Advertised(c.Bind, c.Advertise)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +47,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	config := net.ListenConfig{KeepAliveConfig: keepAlive}
 	l, err := config.Listen(context.Background(), "tcp", c.Bind)
 	if err != nil {
-		return nil, hostport.ListenError(c.Bind, err)
+		return nil, peering.ListenError(c.Bind, err)
 	}
 	n.layer.start(l, n.layer.dialTCP, n.serve)
 	return n, nil
@@ -69,7 +67,7 @@ func OpenOn(c rafttransport.Config, l net.Listener, dial func(ctx context.Contex
 	bind := cmp.Or(c.Bind, l.Addr().String())
 	addr := cmp.Or(c.Advertise, bind)
 	if strings.HasPrefix(l.Addr().Network(), "tcp") {
-		if _, err := hostport.Advertised(bind, c.Advertise); err != nil {
+		if _, err := peering.Advertised(bind, c.Advertise); err != nil {
 			return nil, errors.Join(fmt.Errorf("%w (in a program, that flag is Config.Advertise)", err), l.Close())
 		}
 	}
@@ -91,10 +89,10 @@ func newNetwork(c rafttransport.Config, addr string) (*network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tcp transport: %w", err)
 	}
-	if err := errors.Join(identity.Check("cluster", c.ClusterID), identity.Check("node", c.ID), identity.Check("HTTP", c.HTTPAddr)); err != nil {
+	if err := errors.Join(peering.CheckID("cluster", c.ClusterID), peering.CheckID("node", c.ID), peering.CheckID("HTTP", c.HTTPAddr)); err != nil {
 		return nil, fmt.Errorf("tcp transport: %w", err)
 	}
-	conf, err := secure.Config(c.TLS)
+	conf, err := peering.TLSConfig(c.TLS)
 	if err != nil {
 		return nil, fmt.Errorf("tcp transport: %w", err)
 	}

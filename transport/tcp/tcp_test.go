@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -61,7 +61,7 @@ func TestOpenRejectsInvalidConfig(t *testing.T) {
 		want string
 	}{
 		{"unknown option", rafttransport.Config{Arg: "x=1"}, `unknown option "x"`},
-		{"node id too long", rafttransport.Config{ID: strings.Repeat("n", identity.MaxLen+1)}, "the node id has 513 bytes, the limit is 512"},
+		{"node id too long", rafttransport.Config{ID: strings.Repeat("n", peering.MaxIDLen+1)}, "the node id has 513 bytes, the limit is 512"},
 		{"cluster id not text", rafttransport.Config{ClusterID: "a\nb"}, `the cluster id "a\nb" is not printable text`},
 	}
 	for _, tt := range tests {
@@ -179,8 +179,8 @@ func TestNoIDsToCompare(t *testing.T) {
 func TestRejectsInvalidPeerID(t *testing.T) {
 	a := open(t, rafttransport.Config{ID: "a"})
 	for id, want := range map[string]string{
-		"x\x00y":                               `the node id "x\x00y" is not printable text`,
-		strings.Repeat("x", identity.MaxLen+1): "the node id has 513 bytes, the limit is 512",
+		"x\x00y":                                `the node id "x\x00y" is not printable text`,
+		strings.Repeat("x", peering.MaxIDLen+1): "the node id has 513 bytes, the limit is 512",
 	} {
 		if err := testbed.VoteOf(raft.ServerID(id), a, a.LocalAddr()); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

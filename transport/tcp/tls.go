@@ -9,19 +9,18 @@ import (
 	"net"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/secure"
-	"github.com/forkbikash/keyval/transport/internal/untrusted"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 // encrypt sets up TLS and puts c on top of it.
 func encrypt(c *conn, tlsConn *tls.Conn) error {
 	if err := tlsConn.Handshake(); err != nil {
-		if reason := untrusted.Unencrypted(err, magic); reason != "" {
+		if reason := peering.Unencrypted(err, magic); reason != "" {
 			return &untrustedError{reason: reason}
 		}
 		return fmt.Errorf("set up TLS: %w", err)
 	}
-	if err := secure.CheckVersion(tlsConn.ConnectionState()); err != nil {
+	if err := peering.CheckTLSVersion(tlsConn.ConnectionState()); err != nil {
 		return untrustedf("%v", err)
 	}
 	c.Conn, c.encrypted = tlsConn, true
@@ -49,7 +48,7 @@ var _ rafttransport.Switchable = (*network)(nil)
 // replacements are ready, for which it waits at most the handshake timeout.
 func (n *network) SetEncryption(e rafttransport.Encryption) error {
 	var err error
-	if e.TLS, err = secure.Config(e.TLS); err != nil {
+	if e.TLS, err = peering.TLSConfig(e.TLS); err != nil {
 		return fmt.Errorf("tcp transport: %w", err)
 	}
 	outdated := n.layer.setEncryption(e)

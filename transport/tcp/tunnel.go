@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 )
 
 var _ rafttransport.Tunneler = (*network)(nil)
@@ -38,7 +38,7 @@ func (n *network) Tunnel(ctx context.Context, target raft.ServerAddress) (net.Co
 }
 
 // serveTunnel hands an accepted tunnel to the program.
-func (l *layer) serveTunnel(c *conn, peer identity.Node, checked bool) {
+func (l *layer) serveTunnel(c *conn, peer peering.Node, checked bool) {
 	if conn, err := c.release(checked); err == nil {
 		l.tunnels.ServeTunnel(conn, peer.ID, certificate(c))
 	}

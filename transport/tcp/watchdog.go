@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport/internal/heartbeat"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/standby"
 )
 
@@ -49,7 +49,7 @@ func isBulk(request any) bool {
 // is. For a heartbeat or a pre-vote, that is a copy. Other requests wait for Raft's main loop, and so does
 // an empty one, which Raft refuses unread (checkRPCHeader in its raft.go).
 func canary(request any) (kind byte, question, answer any) {
-	if heartbeat.Is(request) {
+	if peering.IsHeartbeat(request) {
 		return appendEntries, new(*request.(*raft.AppendEntriesRequest)), new(raft.AppendEntriesResponse)
 	}
 	if r, ok := request.(*raft.RequestPreVoteRequest); ok {

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/peering"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -127,7 +127,7 @@ func FuzzParser(f *testing.F) {
 // olderLayer is the stream layer of releases that use raft.NetworkTransport. It offers no notices.
 type olderLayer struct{ net.Listener }
 
-var older = identity.Node{ID: "older"}
+var older = peering.Node{ID: "older"}
 
 func (l olderLayer) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()

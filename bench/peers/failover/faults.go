@@ -6,9 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A scenario is a fault on a cluster of some size.

@@ -8,14 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (

@@ -19,10 +19,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // controlPlaneBenchmark runs an API server, a controller manager and a scheduler on the

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // degradedBenchmark measures clusters with slow disks and slow links. Each case has its own cluster.

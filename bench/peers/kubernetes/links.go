@@ -12,11 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 
@@ -130,7 +129,7 @@ func snapshotDuringWrites(ctx context.Context, s store) (figures []figure, err e
 		defer writer.Wait()
 		defer stop()
 		writer.Go(func() {
-			for tick.Sleep(writing, 20*time.Millisecond) == nil {
+			for tick.Sleep(writing, 20*time.Millisecond) {
 				if put, err := client.Put(writing, "counter", ""); err == nil {
 					newest.Store(put.Header.Revision)
 				}

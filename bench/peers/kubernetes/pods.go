@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // podsBenchmark creates large pods on one member, updates them at random, and restarts the member.

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // requestTimeout is far beyond any acceptable latency.

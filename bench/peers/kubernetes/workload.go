@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // These periods are the defaults of the kubelet and the API server.
@@ -211,7 +211,7 @@ func (w *workload) run(ctx context.Context, d, limit time.Duration) trial {
 		}
 	})
 	for i, a := range arrivals {
-		if tick.Sleep(sending, a.at-time.Since(start)) != nil {
+		if !tick.Sleep(sending, a.at-time.Since(start)) {
 			break
 		}
 		wg.Go(func() { send(ctx, requests[i], start.Add(a.at), took) })

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 )
@@ -80,7 +80,7 @@ func (s *server) makeAuditDir(path string) error {
 	if below, _ := filepath.Rel(data, folder); s.cfg.InMemory() || !filepath.IsLocal(below) {
 		return nil
 	}
-	_, err := dirsync.MkdirAll(folder)
+	_, err := files.MkdirAll(folder)
 	return err
 }
 

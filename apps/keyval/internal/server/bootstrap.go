@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/core/node"
@@ -107,7 +107,7 @@ func plainJoinError(err error) error {
 func byRelevance(a, b error) int {
 	rank := func(err error) int {
 		switch {
-		case membership.Starting(err), placeholder.Caused(err):
+		case membership.Starting(err), certs.CausedByPlaceholder(err):
 			return 2
 		case errors.As(plainJoinError(err), new(net.Error)):
 			return 1

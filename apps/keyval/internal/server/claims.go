@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -63,7 +63,7 @@ const skippedRevisions = 1_000_000_000
 
 // beganEmpty reports whether the cluster's data comes from no recovery, backup or etcd member.
 func (s *server) beganEmpty(revision uint64) bool {
-	if _, recovered := rejoin.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
+	if _, recovered := datadir.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
 		return false
 	}
 	mayBeConverted := s.conversion != nil || s.cfg.hasEtcdFlags() && !s.id.founding

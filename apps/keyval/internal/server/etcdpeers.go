@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -278,7 +278,7 @@ func (s *server) recoverAlone(ctx context.Context) error {
 		return err
 	}
 	id := rand.Text()
-	if err := (rejoin.Recovery{ClusterID: id, Index: state.Index, Term: state.Term}).Write(s.id.dir); err != nil {
+	if err := (datadir.Recovery{ClusterID: id, Index: state.Index, Term: state.Term}).Write(s.id.dir); err != nil {
 		return err
 	}
 	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.snapshots); err != nil {

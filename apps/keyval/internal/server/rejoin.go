@@ -133,7 +133,10 @@ func (s *server) currentRecord(link rejoin.Link) (rejoin.Record, bool) {
 	if !s.node.CaughtUp() || !s.node.Recorded() {
 		return rejoin.Record{}, false
 	}
-	r := rejoin.Record{ClusterID: s.id.clusterID, NodeID: s.id.nodeID, Incarnation: s.id.incarnation, Link: link, ListenHTTP: s.cfg.HTTPAddr, ListenRaft: s.cfg.RaftAddr}
+	r := rejoin.Record{
+		Standing: datadir.Standing{ClusterID: s.id.clusterID, NodeID: s.id.nodeID, Incarnation: s.id.incarnation},
+		Link:     link, ListenHTTP: s.cfg.HTTPAddr, ListenRaft: s.cfg.RaftAddr,
+	}
 	for _, m := range s.node.Cluster().Members {
 		if m.ID != s.id.nodeID {
 			r.HTTPAddrs, r.RaftAddrs = rejoin.Merge(r.HTTPAddrs, m.HTTPAddr), rejoin.Merge(r.RaftAddrs, m.RaftAddr)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -93,7 +94,7 @@ func sizeOf(dir string) uint64 {
 	if dir == "" {
 		return 0
 	}
-	size, _ := datadir.Size(dir)
+	size, _ := files.Size(dir)
 	return uint64(max(size, 0))
 }
 

@@ -5,14 +5,14 @@ import (
 	"fmt"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // checkRivals keeps a recovered node from starting beside another that already serves.
 func (s *server) checkRivals(ctx context.Context, reports []membership.Report) error {
-	if _, recovered := rejoin.ReadRecovery(s.id.dir); !recovered || len(reports) == 0 {
+	if _, recovered := datadir.ReadRecovery(s.id.dir); !recovered || len(reports) == 0 {
 		return nil
 	}
 	if members, err := node.StoredMembers(s.id.store, s.id.snapshots); err != nil || len(members) > 1 {
@@ -36,7 +36,7 @@ func (s *server) onRival(r membership.Rival) {
 // cluster as soon as the other is down.
 func (s *server) conflict(r membership.Rival) error {
 	at := ""
-	if from, recovered := rejoin.ReadRecovery(s.id.dir); recovered {
+	if from, recovered := datadir.ReadRecovery(s.id.dir); recovered {
 		at = fmt.Sprintf(" (this one at entry %d of term %d)", from.Index, from.Term)
 	}
 	return cmdline.Usagef("this node and the one at %s were both recovered, as the clusters %s and %s, and only one may continue: "+

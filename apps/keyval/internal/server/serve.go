@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdmetrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
@@ -424,7 +425,7 @@ func (s *server) serveAPI(ctx context.Context) error {
 
 // startTasks starts the background tasks: membership, state comparison, usage and encryption steps.
 func (s *server) startTasks(context.Context) error {
-	_, recovered := rejoin.ReadRecovery(s.id.dir)
+	_, recovered := datadir.ReadRecovery(s.id.dir)
 	k := &membership.Keeper{
 		Node: s.node, Client: s.peers, Addrs: s.joinAddrs(),
 		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),

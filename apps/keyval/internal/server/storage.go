@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/features"
@@ -122,7 +123,7 @@ func (s *server) shadowOptions(dir string) *shadow.Options {
 	return &shadow.Options{
 		Logger: log,
 		Open: func() (logstore.Store, error) {
-			if err := datadir.Empty(dir); err != nil {
+			if err := files.Empty(dir); err != nil {
 				return nil, err
 			}
 			if err := s.tryShadow(dir); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/tick"
@@ -70,7 +71,7 @@ func (s *server) saveTrial() error {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(s.file(trialName), b)
+	return files.WriteFile(s.file(trialName), b)
 }
 
 func (s *server) file(name string) string { return filepath.Join(s.id.dir.Path(), name) }
@@ -140,7 +141,7 @@ func (s *server) giveWay(peer string, f *formerCluster) {
 	}
 	switch {
 	case s.id.dir != nil:
-		err := datadir.WriteFile(s.file(contestedName), []byte(why))
+		err := files.WriteFile(s.file(contestedName), []byte(why))
 		if err == nil {
 			err = s.saveTrial()
 		}

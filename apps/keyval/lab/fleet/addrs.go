@@ -7,8 +7,6 @@ import (
 	"net"
 	"strconv"
 	"sync"
-
-	"github.com/forkbikash/keyval/apps/keyval/lab/freeport"
 )
 
 // Ports come from below the ephemeral range (32768 and up on Linux, 49152 elsewhere).
@@ -34,7 +32,7 @@ type portRange struct {
 func reservePorts() (*portRange, error) {
 	var err error
 	for _, i := range rand.Perm(portRanges) {
-		r := &portRange{first: firstPort + i*rangeSize, probe: freeport.Check}
+		r := &portRange{first: firstPort + i*rangeSize, probe: CheckAddr}
 		if r.reservation, err = net.Listen("tcp", loopback(r.first)); err == nil {
 			return r, nil
 		}

@@ -16,11 +16,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // maxMemory is the memory, in bytes, that a node may use under load from untrusted

@@ -15,11 +15,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // backUp takes a backup while other faults are active. The backup may be interrupted, but

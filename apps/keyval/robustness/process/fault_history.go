@@ -10,10 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (

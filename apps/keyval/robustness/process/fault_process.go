@@ -10,9 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // kill kills a process and restarts it.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // stateEnv names the variable that sets the size of the state to test with, in MiB.
@@ -41,8 +41,8 @@ func TestDiskIsBoundedByTheState(t *testing.T) {
 			case <-stop:
 				return
 			case <-time.After(20 * time.Millisecond):
-				all, _ := datadir.Size(n.dir) // files that are deleted meanwhile do not count
-				snapshots, _ := datadir.Size(filepath.Join(n.dir, "snapshots"))
+				all, _ := files.Size(n.dir) // files that are deleted meanwhile do not count
+				snapshots, _ := files.Size(filepath.Join(n.dir, "snapshots"))
 				most, mostSnapshots = max(most, all), max(mostSnapshots, snapshots)
 			}
 		}

@@ -15,10 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/archive"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // maxRestores bounds the restores of a run, each of which replays the archive from a base.

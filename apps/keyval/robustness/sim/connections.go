@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 

@@ -10,13 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // The promises that a run with Config.Slow checks.

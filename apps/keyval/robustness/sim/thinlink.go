@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport"
 )
 

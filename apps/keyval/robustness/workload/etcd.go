@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
@@ -15,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // etcdSession is a client of etcd's API that uses the same keys as the other clients. It

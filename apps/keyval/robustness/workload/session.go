@@ -11,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // session is one client. It makes one call at a time.

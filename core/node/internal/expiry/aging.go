@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // If each leader gave a lease its full TTL, frequent elections would keep it alive forever. So while an

@@ -17,11 +17,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (

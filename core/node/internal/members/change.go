@@ -9,14 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/outcome"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // Remove permanently removes a member from the cluster; its data directory cannot rejoin. Unless

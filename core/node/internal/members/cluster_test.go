@@ -12,14 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 var errDeposed = errors.New("this node no longer leads")

@@ -6,13 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/outcome"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A Request asks the leader to admit a node, or to update its record. node.JoinRequest describes

@@ -6,12 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/outcome"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // admission identifies a nonvoter as it was admitted. A new data directory or address makes it a

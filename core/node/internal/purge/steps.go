@@ -7,11 +7,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (

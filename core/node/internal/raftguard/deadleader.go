@@ -6,12 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft notices a dead leader only after a heartbeat timeout of silence (runFollower in its

@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // An early election replaces a leader that a majority suspects (deadleader.go), without waiting for the

@@ -3,11 +3,10 @@ package raftguard
 import (
 	"context"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // An entry is committed once a majority of the voters have stored it, and the leader need not be one

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A voter grants no vote while it follows a leader (requestVote in hashicorp/raft's raft.go), and

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft has no way for a voter to leave leadership to others. This file adds one

@@ -5,11 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/invariants"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft checks for a silent leader every one to two heartbeat timeouts (runFollower in its

@@ -7,11 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/blockcache"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // hashicorp/raft bounds the log only by its number of entries, but one entry can hold mebibytes. So

@@ -11,11 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/invariants"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/transport/guard"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A node must campaign even if the newest configuration in its log excludes it, as long as that

@@ -6,11 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/rule"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // An election takes three writes on the candidate and three on each voter, one after the other

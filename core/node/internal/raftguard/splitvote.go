@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // In hashicorp/raft, two voters that campaign within one network delay of each other grant each

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A leader that cannot read its newest snapshot tries to send it again and again (sendLatestSnapshot in

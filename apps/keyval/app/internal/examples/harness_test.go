@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/lab/freeport"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/client"
 )
 
@@ -33,7 +33,7 @@ func freeAddr(t *testing.T) string {
 	t.Helper()
 	for range 100 {
 		addr := fmt.Sprintf("127.%d.%d.%d:%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254), 20000+rand.IntN(10000))
-		if freeport.Check(addr) == nil {
+		if fleet.CheckAddr(addr) == nil {
 			return addr
 		}
 	}

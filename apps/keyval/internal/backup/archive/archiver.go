@@ -12,12 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // Cluster is what the archiver needs of a [client.Client].

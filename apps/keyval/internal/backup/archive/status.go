@@ -10,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A task is a part of the archiver that fails independently of the others.

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // A directory stores each object in a file that only its owner can read.
@@ -46,7 +45,7 @@ func (d directory) Put(_ context.Context, name string, r io.Reader, _ int64) err
 func writeFile(path string, r io.Reader) error {
 	dir := filepath.Dir(path)
 	if _, err := os.Stat(dir); err != nil {
-		if _, err := dirsync.MkdirAll(dir); err != nil {
+		if _, err := files.MkdirAll(dir); err != nil {
 			return err
 		}
 	}
@@ -54,7 +53,7 @@ func writeFile(path string, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(&datadir.SyncingWriter{File: f}, r)
+	_, err = io.Copy(&files.SyncingWriter{File: f}, r)
 	if err = cmp.Or(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
@@ -62,7 +61,7 @@ func writeFile(path string, r io.Reader) error {
 		_ = os.Remove(f.Name()) // otherwise it is pruned
 		return err
 	}
-	return dirsync.Parent(path)
+	return files.SyncParent(path)
 }
 
 func (d directory) Get(_ context.Context, name string) (io.ReadCloser, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/archive"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // A Location is a directory, or a path in a bucket.
@@ -64,7 +64,7 @@ func (l Location) SSE() string {
 // Create creates a directory if it is missing. A bucket must exist.
 func (l Location) Create() (err error) {
 	if l.s3 == nil {
-		_, err = dirsync.MkdirAll(l.dir)
+		_, err = files.MkdirAll(l.dir)
 	}
 	return err
 }

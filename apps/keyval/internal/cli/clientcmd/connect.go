@@ -18,7 +18,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -332,7 +331,7 @@ func (d *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Con
 	within, cancel := context.WithTimeout(ctx, d.dialer.Timeout+handshakeTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{NetDialer: &d.dialer, Config: d.tls}).DialContext(within, network, addr)
-	if placeholder.Caused(err) {
+	if certs.CausedByPlaceholder(err) {
 		err = pinned.ErrNotReady
 	}
 	d.note(ctx, addr, err)

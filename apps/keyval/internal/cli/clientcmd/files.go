@@ -13,8 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // interruptible returns a reader of r whose reads fail once ctx is done. A read from a terminal
@@ -188,7 +187,7 @@ func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) er
 	if err != nil {
 		return cannotWrite(file, err)
 	}
-	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
+	to := bufio.NewWriter(&files.SyncingWriter{File: f})
 	err = errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), target)
@@ -196,7 +195,7 @@ func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) er
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return dirsync.Parent(target)
+	return files.SyncParent(target)
 }
 
 // maxLinks limits a chain of symbolic links, as on Linux.

@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -484,7 +484,7 @@ func unverifiedRoute(endpoints []string) route {
 		MinVersion:         tls.VersionTLS12,
 		InsecureSkipVerify: true, //nolint:gosec // the caller verifies the certificates
 		VerifyConnection: func(state tls.ConnectionState) error {
-			if placeholder.Is(state.PeerCertificates[0]) {
+			if certs.IsPlaceholder(state.PeerCertificates[0]) {
 				return pinned.ErrNotReady
 			}
 			return nil

@@ -16,8 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -202,9 +201,9 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	if err != nil {
 		return d, err
 	}
-	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
+	to := bufio.NewWriter(&files.SyncingWriter{File: f})
 	d, err = g.encryptedBackup(ctx, to, &g.age, nil)
-	if err := dirsync.Finish(f, cmp.Or(err, to.Flush())); err != nil {
+	if err := files.Finish(f, cmp.Or(err, to.Flush())); err != nil {
 		return d, err
 	}
 	if r.undoLogin != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/oldtext"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -255,7 +255,7 @@ const (
 
 // stateAfter returns the state of a node whose status request failed with err.
 func stateAfter(err error) string {
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "starting" || placeholder.Caused(err) {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "starting" || certs.CausedByPlaceholder(err) {
 		return starting
 	}
 	return noAnswer

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
-	"github.com/forkbikash/keyval/apps/keyval/lab/freeport"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 const (
@@ -94,7 +94,7 @@ func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) erro
 		return g.invalid("initial-advertise-peer-urls", "the other nodes cannot connect to %s: name this host", a.raft.addr)
 	}
 	if a.peer.anyPort() {
-		port, err := freeport.Pick(strings.Trim(a.peer.host(), "[]"))
+		port, err := fleet.PickPort(strings.Trim(a.peer.host(), "[]"))
 		if err != nil {
 			return g.invalid("listen-peer-urls", "%w", address.PlainError(err))
 		}

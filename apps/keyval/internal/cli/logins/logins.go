@@ -11,8 +11,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client"
 )
 
@@ -67,7 +66,7 @@ func Refresh(path string, l client.Login) error {
 	}
 	info, err := os.Stat(path)
 	// On Windows both IDs are -1, and a replaced file gets the ACL of its directory.
-	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || fileowner.ID(info) != os.Geteuid() {
+	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || files.Owner(info) != os.Geteuid() {
 		return err
 	}
 	return change(path, func(all []client.Login) []client.Login {
@@ -83,7 +82,7 @@ func Refresh(path string, l client.Login) error {
 // makePrivate undoes what Kubernetes does to a private file when it applies a pod's fsGroup. The image
 // has no chmod.
 func makePrivate(path string) {
-	if info, err := os.Stat(path); err == nil && info.Mode() == 0o660 && fileowner.ID(info) == os.Geteuid() {
+	if info, err := os.Stat(path); err == nil && info.Mode() == 0o660 && files.Owner(info) == os.Geteuid() {
 		_ = os.Chmod(path, 0o600) // otherwise, reading the file reports its mode
 	}
 }
@@ -126,5 +125,5 @@ func change(path string, to func([]client.Login) []client.Login) (err error) {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(path, append(text, '\n'))
+	return files.WriteFile(path, append(text, '\n'))
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/node"
@@ -155,7 +155,7 @@ func writeNew(name string, from io.WriterTo) error {
 	if err != nil {
 		return cmdline.Usagef("cannot write the backup: %v: name a new file in a directory that you can write to", err)
 	}
-	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
+	to := bufio.NewWriter(&files.SyncingWriter{File: f})
 	_, err = from.WriteTo(to)
-	return dirsync.Finish(f, cmp.Or(err, to.Flush()))
+	return files.Finish(f, cmp.Or(err, to.Flush()))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -134,10 +135,10 @@ func inspect(dir *datadir.Dir, store logstore.Store) (*inspection, error) {
 	if err := in.readMembers(store, all); err != nil {
 		return nil, err
 	}
-	if in.LogBytes, err = datadir.Size(dir.LogDir()); err != nil {
+	if in.LogBytes, err = files.Size(dir.LogDir()); err != nil {
 		return nil, err
 	}
-	in.SnapshotBytes, err = datadir.Size(filepath.Join(dir.SnapshotBase(), "snapshots"))
+	in.SnapshotBytes, err = files.Size(filepath.Join(dir.SnapshotBase(), "snapshots"))
 	return in, err
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
@@ -143,7 +143,7 @@ func ownerOf(name string) int {
 	if err != nil {
 		return -1
 	}
-	return fileowner.ID(info)
+	return files.Owner(info)
 }
 
 // warn writes to standard error, so that -o json does not hide the warning.

@@ -26,7 +26,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
@@ -159,7 +158,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	p.printRemains(m, remains, self, result.OtherMembers)
 	p.noteAccess(remains)
 	p.printCopies(result)
-	if from, recovered := rejoin.ReadRecovery(dir); recovered {
+	if from, recovered := datadir.ReadRecovery(dir); recovered {
 		p.PrintLine("\nThis node was recovered before, at entry %d of term %d.", from.Index, from.Term)
 	}
 	if result.DryRun {
@@ -270,7 +269,7 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 		return err
 	}
 	id := rand.Text()
-	if err := (rejoin.Recovery{ClusterID: id, Index: r.Index, Term: r.Term}).Write(dir); err != nil {
+	if err := (datadir.Recovery{ClusterID: id, Index: r.Index, Term: r.Term}).Write(dir); err != nil {
 		return err
 	}
 	if err := r.ForceNewCluster(id, survivor, to); err != nil {
@@ -392,7 +391,7 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 		if runs {
 			running = append(running, s)
 		}
-		if i >= voting || placeholder.Caused(errs[i]) {
+		if i >= voting || certs.CausedByPlaceholder(errs[i]) {
 			continue // without a vote or a certificate, it is in no quorum
 		}
 		if why := tlsAdvice(errs[i]); why != "" {

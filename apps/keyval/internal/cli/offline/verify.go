@@ -16,7 +16,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -240,7 +239,7 @@ func (v *verifier) restore(s snapshots.File) error {
 
 // checkCluster compares a cluster ID found in the data with the marker's.
 func (v *verifier) checkCluster(where string, index uint64, id string) {
-	if from, recovered := rejoin.ReadRecovery(v.dir); recovered && index <= from.Index {
+	if from, recovered := datadir.ReadRecovery(v.dir); recovered && index <= from.Index {
 		return // it is from the former cluster
 	}
 	if own := v.dir.Marker().ClusterID; id != "" && id != own {

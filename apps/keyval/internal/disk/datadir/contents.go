@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/scratch"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 	timelineName  = "timeline"
 	securityName  = "security"
 	encryptedName = "encrypted"
-	tempSuffix    = ".tmp"
+	tempSuffix    = files.TempSuffix
 
 	// usualAuditName is what the manual calls the audit log.
 	usualAuditName = "audit.log"
@@ -111,7 +111,7 @@ func (d *Dir) ignores(name string) bool {
 			return true
 		}
 	}
-	return scratch.Is(name)
+	return IsScratch(name)
 }
 
 // anyFile reports whether any of dirs holds anything.
@@ -154,9 +154,9 @@ func (d *Dir) SetEncrypted(what ...string) error {
 		return nil
 	}
 	if text != "" {
-		err = WriteFile(d.file(encryptedName), []byte(text+"\n"))
+		err = files.WriteFile(d.file(encryptedName), []byte(text+"\n"))
 	} else if err = os.Remove(d.file(encryptedName)); err == nil {
-		err = SyncDir(d.path)
+		err = files.SyncDir(d.path)
 	}
 	if err != nil {
 		return d.explain("cannot write to", err)

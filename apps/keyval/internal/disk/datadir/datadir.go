@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/gofrs/flock"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 var (
@@ -175,7 +177,7 @@ func (d *Dir) change(f func(*Marker) error) error {
 
 // store writes m to the marker file, and then updates the copy in memory.
 func (d *Dir) store(m Marker) error {
-	if err := WriteFile(d.file(markerName), encodeMarker(m)); err != nil {
+	if err := files.WriteFile(d.file(markerName), encodeMarker(m)); err != nil {
 		return d.explain("cannot write to", err)
 	}
 	d.marker = m

@@ -14,7 +14,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // The layout of etcd's data directory, and what keyval adds to it.
@@ -136,11 +136,11 @@ func (d *Dir) guard() error {
 	if exists(name) {
 		return nil
 	}
-	made, err := dirsync.MkdirAll(filepath.Dir(name))
+	made, err := files.MkdirAll(filepath.Dir(name))
 	d.made.dirs = append(d.made.dirs, made...)
 	if err == nil {
 		d.made.guard = name
-		err = WriteFile(name, []byte(guardText))
+		err = files.WriteFile(name, []byte(guardText))
 	}
 	if err != nil {
 		return d.explain("cannot write to", err)
@@ -266,7 +266,7 @@ func moveFiles(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := dirsync.MkdirAll(to); err != nil {
+	if _, err := files.MkdirAll(to); err != nil {
 		return err
 	}
 	var names []string
@@ -282,7 +282,7 @@ func moveFiles(from, to string) error {
 		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil {
 			return errors.Unwrap(err)
 		}
-		if err := errors.Join(SyncDir(to), SyncDir(from)); err != nil {
+		if err := errors.Join(files.SyncDir(to), files.SyncDir(from)); err != nil {
 			return err
 		}
 	}
@@ -309,9 +309,9 @@ func (d *Dir) setFlag(name string, on bool) (err error) {
 	switch {
 	case on == exists(d.path, name):
 	case on:
-		err = WriteFile(d.file(name), nil)
+		err = files.WriteFile(d.file(name), nil)
 	default:
-		err = errors.Join(os.Remove(d.file(name)), SyncDir(d.path))
+		err = errors.Join(os.Remove(d.file(name)), files.SyncDir(d.path))
 	}
 	if err != nil {
 		return d.explain("cannot write to", err)

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // A migration makes a complete copy of the log in a new directory, and then points the marker at
@@ -71,7 +73,7 @@ func (d *Dir) BeginMigration(logStore, arg string) (Migration, error) {
 	if err != nil {
 		return Migration{}, err
 	}
-	if err := WriteFile(d.file(migrationName), append(b, '\n')); err != nil {
+	if err := files.WriteFile(d.file(migrationName), append(b, '\n')); err != nil {
 		return Migration{}, d.explain("cannot write to", err)
 	}
 	return m, d.makeDir(m.dir)
@@ -152,7 +154,7 @@ func (d *Dir) Prune() error {
 			return d.explain("cannot remove an old log of", err)
 		}
 	}
-	return SyncDir(d.path)
+	return files.SyncDir(d.path)
 }
 
 // RemoveShadow removes the files that a shadow log store has left. Like Prune, it does not follow a
@@ -168,7 +170,7 @@ func (d *Dir) RemoveShadow() error {
 	if err := d.checkUnused(dir); err != nil {
 		return err
 	}
-	return Empty(dir)
+	return files.Empty(dir)
 }
 
 // checkUnused returns an error if the log or the snapshots are links into dir.
@@ -196,7 +198,7 @@ func removeLog(dir string) error {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 		return errors.Join(err, os.Remove(dir))
 	}
-	if err := Empty(dir); err != nil {
+	if err := files.Empty(dir); err != nil {
 		return err
 	}
 	_ = os.RemoveAll(dir)
@@ -256,7 +258,7 @@ func (d *Dir) forget() error {
 		return nil
 	}
 	if err == nil {
-		err = SyncDir(d.path)
+		err = files.SyncDir(d.path)
 	}
 	if err != nil {
 		return d.explain("cannot clean up", err)
@@ -304,7 +306,7 @@ func syncTree(dir string) error {
 			return err
 		}
 		if e.IsDir() {
-			return SyncDir(path)
+			return files.SyncDir(path)
 		}
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {

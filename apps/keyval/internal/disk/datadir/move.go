@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // move durably moves a file or directory, if it exists. It can be repeated after a crash. A mount point or
@@ -30,7 +30,7 @@ func (d *Dir) move(from, to string) error {
 	err = d.step(func() error { return os.Rename(from, to) })
 	switch {
 	case err == nil:
-		return errors.Join(SyncDir(filepath.Dir(to)), SyncDir(filepath.Dir(from)))
+		return errors.Join(files.SyncDir(filepath.Dir(to)), files.SyncDir(filepath.Dir(from)))
 	case !errors.As(err, new(*os.LinkError)) || errors.Is(err, fs.ErrPermission):
 		return err
 	case isDir: // on another file system, or the root of one
@@ -39,7 +39,7 @@ func (d *Dir) move(from, to string) error {
 	if err := d.copyIfExists(from, to); err != nil {
 		return err
 	}
-	return d.step(func() error { return errors.Join(os.Remove(from), SyncDir(filepath.Dir(from))) })
+	return d.step(func() error { return errors.Join(os.Remove(from), files.SyncDir(filepath.Dir(from))) })
 }
 
 // moveEntries moves what a directory holds, except the named entries.
@@ -51,7 +51,7 @@ func (d *Dir) moveEntries(from, to string, except ...string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := dirsync.MkdirAll(to); err != nil {
+	if _, err := files.MkdirAll(to); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -66,7 +66,7 @@ func (d *Dir) moveEntries(from, to string, except ...string) error {
 			_ = os.Remove(inner) // it is still there, and empty, if its files were copied
 		}
 	}
-	return SyncDir(from)
+	return files.SyncDir(from)
 }
 
 // copyIfExists copies a file, atomically and durably.
@@ -84,13 +84,13 @@ func (d *Dir) copyIfExists(from, to string) error {
 		if err != nil {
 			return err
 		}
-		_, err = io.Copy(&SyncingWriter{File: f}, source)
-		if err := dirsync.Finish(f, err); err != nil {
+		_, err = io.Copy(&files.SyncingWriter{File: f}, source)
+		if err := files.Finish(f, err); err != nil {
 			return fmt.Errorf("copy %s to %s: %w", from, to, err)
 		}
 		if err := os.Rename(f.Name(), to); err != nil {
 			return err
 		}
-		return SyncDir(filepath.Dir(to))
+		return files.SyncDir(filepath.Dir(to))
 	})
 }

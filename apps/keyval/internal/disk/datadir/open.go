@@ -12,7 +12,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // Options describe the node that opens the directory.
@@ -105,7 +105,7 @@ func (d *Dir) create() error {
 	case exists(d.path, markerName):
 		return nil
 	case err == nil, errors.Is(err, fs.ErrNotExist): // an existing directory may not be durable yet
-		d.made.dirs, err = dirsync.MkdirAll(d.path)
+		d.made.dirs, err = files.MkdirAll(d.path)
 	}
 	if err != nil {
 		return d.explain("cannot create", err)
@@ -146,7 +146,7 @@ func (d *Dir) syncDirs() error {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			continue
 		}
-		if err := SyncDir(dir); err != nil && !dirsync.Unavailable(err) {
+		if err := files.SyncDir(dir); err != nil && !files.SyncUnavailable(err) {
 			return d.explain("cannot sync", err)
 		}
 	}
@@ -277,7 +277,7 @@ func (d *Dir) parseMarker(b []byte) (Marker, error) {
 func (d *Dir) reassign(want Marker) error {
 	if want.LogStore != d.marker.LogStore {
 		// Files left by an empty store would confuse the next one.
-		if err := Empty(d.LogDir()); err != nil {
+		if err := files.Empty(d.LogDir()); err != nil {
 			return d.explain("cannot clear the log of", err)
 		}
 	}
@@ -312,7 +312,7 @@ func (d *Dir) makeDir(name string) error {
 		return nil
 	}
 	if err == nil {
-		err = SyncDir(d.path)
+		err = files.SyncDir(d.path)
 	}
 	if err != nil {
 		return d.explain("cannot write to", err)

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/scratch"
 )
 
 var node0 = datadir.Options{DefaultNodeID: "node0", DefaultLogStore: "bolt"}
@@ -127,7 +126,7 @@ func TestForeignDirectories(t *testing.T) {
 	}{
 		{"empty", nil, nil},
 		{"root of a file system", []string{"lost+found/x"}, nil},
-		{"left by a killed doctor", []string{scratch.Prefix + "1/log"}, nil},
+		{"left by a killed doctor", []string{datadir.ScratchPrefix + "1/log"}, nil},
 		{"a start cut short after the lock", []string{"LOCK"}, nil},
 		{"a start cut short within the marker", []string{"LOCK", "keyval.json.tmp"}, nil},
 		{"the original's", []string{"raft.db", "snapshots/1-2-3/state.bin"}, []string{"original keyval", "another directory", "GET and POST"}},

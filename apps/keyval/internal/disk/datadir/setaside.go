@@ -16,7 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // Setting data aside takes many renames. rejoin.json describes them first, and is removed last. While it
@@ -225,7 +225,7 @@ func (d *Dir) SetAside(r Rejoin) (folder string, err error) {
 		return "", err
 	}
 	d.made = createdFiles{} // Discard must not undo any of it
-	if err := d.step(func() error { return WriteFile(d.file(rejoinName), b) }); err != nil {
+	if err := d.step(func() error { return files.WriteFile(d.file(rejoinName), b) }); err != nil {
 		return "", d.explain("cannot write to", err)
 	}
 	return d.finishSetAside(plan)
@@ -242,7 +242,7 @@ func (d *Dir) checkRoomToMove() error {
 	var needed uint64
 	for _, name := range append(logs, snapshotsName) {
 		if from, err := filepath.EvalSymlinks(d.file(name)); err == nil && onOtherDisk(from, to) {
-			size, _ := Size(from) // likewise
+			size, _ := files.Size(from) // likewise
 			needed += uint64(max(size, 0))
 		}
 	}
@@ -283,7 +283,7 @@ func FinishSetAside(dir string) (folder string, finished bool, err error) {
 		return "", false, nil
 	}
 	if err == nil {
-		err = SyncDir(d.path)
+		err = files.SyncDir(d.path)
 	}
 	if err != nil {
 		return "", false, d.explain("cannot read", err)
@@ -308,8 +308,8 @@ func (d *Dir) finishSetAside(plan rejoinFile) (folder string, err error) {
 		}
 	}
 	steps = append(steps,
-		func() error { return WriteFile(d.file(markerName), plan.Marker) },
-		func() error { return WriteFile(d.file(peersName), plan.Peers) },
+		func() error { return files.WriteFile(d.file(markerName), plan.Marker) },
+		func() error { return files.WriteFile(d.file(peersName), plan.Peers) },
 		func() error { return d.setFlag(rejoinName, false) },
 	)
 	for _, do := range steps {
@@ -325,7 +325,7 @@ func (d *Dir) finishSetAside(plan rejoinFile) (folder string, err error) {
 
 // moveData moves the files that keyval knows, and leaves any that the operator keeps in the directory.
 func (d *Dir) moveData(to string, keepCA bool) error {
-	if _, err := dirsync.MkdirAll(to); err != nil {
+	if _, err := files.MkdirAll(to); err != nil {
 		return err
 	}
 	for _, name := range []string{markerName, peersName} {

@@ -10,9 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshotname"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/logstore"
@@ -43,7 +41,7 @@ type contents struct {
 	dir    *datadir.Dir
 	name   string // of the directory, in advice
 	marker datadir.Marker
-	record rejoin.Record
+	record datadir.Standing
 	owner  owner
 
 	store             logstore.Store
@@ -54,7 +52,7 @@ type contents struct {
 }
 
 func read(dir *datadir.Dir, store logstore.Store) (*contents, error) {
-	c := &contents{dir: dir, marker: dir.Marker(), record: rejoin.ReadRecord(dir.Path()), owner: readOwner(dir), store: store}
+	c := &contents{dir: dir, marker: dir.Marker(), record: datadir.ReadStanding(dir.Path()), owner: readOwner(dir), store: store}
 	state, err := migrate.ReadState(store)
 	if err != nil {
 		return nil, err
@@ -69,7 +67,7 @@ func read(dir *datadir.Dir, store logstore.Store) (*contents, error) {
 	if c.last, err = store.LastIndex(); err != nil {
 		return nil, err
 	}
-	c.snapshotTerm, c.snapshotIndex, err = snapshotname.Newest(dir.SnapshotsDir())
+	c.snapshotTerm, c.snapshotIndex, err = snapshots.NewestNamed(dir.SnapshotsDir())
 	return c, err
 }
 
@@ -98,7 +96,7 @@ func CheckFiles(dir *datadir.Dir, name string, builtin bool) error {
 	if empty, err := IsEmpty(dir.LogDir()); err != nil || !empty || !builtin && guard.Mode(m.Guard) == guard.Off {
 		return err
 	}
-	_, snapshot, err := snapshotname.Newest(dir.SnapshotsDir())
+	_, snapshot, err := snapshots.NewestNamed(dir.SnapshotsDir())
 	switch {
 	case err != nil:
 		return err
@@ -172,7 +170,7 @@ func (c *contents) checkSnapshot() error {
 	if err := c.store.GetLog(c.snapshotIndex, &e); !errors.Is(err, raft.ErrLogNotFound) && (err != nil || e.Term == c.snapshotTerm) {
 		return nil
 	}
-	if r, done := rejoin.ReadRecovery(c.dir); r.ClusterID != "" && !done {
+	if r, done := datadir.ReadRecovery(c.dir); r.ClusterID != "" && !done {
 		return nil // the snapshot of an interrupted recovery, which can be repeated
 	}
 	if id := c.snapshotState().ClusterID(); id != "" && id != c.marker.ClusterID {
@@ -221,7 +219,7 @@ func (c *contents) awaitsFirstRun() bool {
 	if c.hasRun() {
 		return false
 	}
-	if r, recovered := rejoin.ReadRecovery(c.dir); recovered {
+	if r, recovered := datadir.ReadRecovery(c.dir); recovered {
 		return c.snapshotIndex == r.Index+1
 	}
 	return c.dir.Converting() && c.snapshotIndex == 1
@@ -230,7 +228,7 @@ func (c *contents) awaitsFirstRun() bool {
 // checkHistory refuses a log that the node has not used last, although its stamp does not say so.
 func (c *contents) checkHistory() error {
 	// A recovery's snapshot takes the index after the last entry that the recovery has seen.
-	if r, recovered := rejoin.ReadRecovery(c.dir); recovered && c.store.GetLog(r.Index+1, new(raft.Log)) == nil {
+	if r, recovered := datadir.ReadRecovery(c.dir); recovered && c.store.GetLog(r.Index+1, new(raft.Log)) == nil {
 		return &Error{
 			fmt.Sprintf("the Raft log in %s has entries after %d, which were missing when this node was recovered", c.dir.LogDir(), r.Index),
 			fmt.Sprintf("to get their writes, copy the directory, remove the snapshots after entry %d from the copy, and run keyval log backup on it; "+

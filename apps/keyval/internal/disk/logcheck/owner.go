@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/logstore"
 )
 
@@ -89,5 +90,5 @@ func Claim(dir *datadir.Dir, store logstore.Store) error {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(ownerFile(dir), append(b, '\n'))
+	return files.WriteFile(ownerFile(dir), append(b, '\n'))
 }

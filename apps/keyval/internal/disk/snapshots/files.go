@@ -14,8 +14,6 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshotname"
 )
 
 // File is one snapshot in a data directory, in hashicorp/raft's layout. Raft's own store cannot
@@ -52,7 +50,7 @@ func Read(base string) (all Files, err error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		term, index, ok := snapshotname.Parse(e.Name())
+		term, index, ok := ParseName(e.Name())
 		if !ok || !e.IsDir() {
 			continue
 		}

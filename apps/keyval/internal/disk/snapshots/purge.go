@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshotname"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -43,7 +42,7 @@ func (s store) Purge(index uint64) (done bool, err error) {
 			err = errors.Join(err, s.remove(id))
 		}
 	}
-	if err := errors.Join(err, datadir.SyncDir(s.dir)); err != nil {
+	if err := errors.Join(err, files.SyncDir(s.dir)); err != nil {
 		return false, err
 	}
 	s.logCleanupError(s.noteShared())
@@ -62,6 +61,6 @@ func (s store) predates(name string, index uint64) bool {
 
 // writtenBefore reports whether a directory or a link is named after a snapshot before index.
 func writtenBefore(name string, index uint64) bool {
-	_, at, ok := snapshotname.Parse(strings.TrimSuffix(strings.TrimSuffix(name, partial), linkSuffix))
+	_, at, ok := ParseName(strings.TrimSuffix(strings.TrimSuffix(name, partial), linkSuffix))
 	return ok && at < index
 }

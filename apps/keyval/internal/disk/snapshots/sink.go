@@ -14,12 +14,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshotname"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // partial is the suffix of a snapshot's directory until the snapshot is complete.
-const partial = snapshotname.Partial
+const partial = PartialSuffix
 
 // sink is a snapshot that is being written to dir. When the disk is full, hashicorp/raft leaves the
 // partial snapshot, or removes it but keeps the file open (Cancel and Close in its
@@ -29,13 +28,13 @@ type sink struct {
 	*sharing
 	store store
 	dir   string
-	state datadir.SyncingWriter
+	state files.SyncingWriter
 	ended bool
 }
 
 func newSink(begun raft.SnapshotSink, store store, dir string) (*sink, error) {
 	state, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_WRONLY, 0)
-	s := &sink{SnapshotSink: begun, sharing: &sharing{}, store: store, dir: dir, state: datadir.SyncingWriter{File: state}}
+	s := &sink{SnapshotSink: begun, sharing: &sharing{}, store: store, dir: dir, state: files.SyncingWriter{File: state}}
 	if err != nil {
 		return nil, errors.Join(err, s.Cancel())
 	}
@@ -93,7 +92,7 @@ func tidy(dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if _, _, ok := snapshotname.Parse(strings.TrimSuffix(e.Name(), partial)); ok && strings.HasSuffix(e.Name(), partial) {
+		if _, _, ok := ParseName(strings.TrimSuffix(e.Name(), partial)); ok && strings.HasSuffix(e.Name(), partial) {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 				return fmt.Errorf("remove a partial snapshot: %w", err)
 			}
@@ -265,7 +264,7 @@ func (s *sink) finish() error {
 		err = writeSynced(filepath.Join(s.dir, indexFile), s.encode())
 	}
 	if err == nil {
-		err = datadir.SyncDir(s.dir) // hashicorp/raft syncs only its parent
+		err = files.SyncDir(s.dir) // hashicorp/raft syncs only its parent
 	}
 	if err != nil || !s.scattered() {
 		return err

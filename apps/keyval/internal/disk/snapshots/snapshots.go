@@ -18,9 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/samedir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshotname"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -32,15 +30,15 @@ func Open(base string, log *slog.Logger) (raft.SnapshotStore, error) {
 // OpenShared is like Open, but lets large snapshots share files. Other releases need to know that,
 // so it calls note before a snapshot shares files, and again when none does any more.
 func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (raft.SnapshotStore, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(base, keepAll, node.RaftLogger(log))
+	inner, err := raft.NewFileSnapshotStoreWithLogger(base, keepAll, node.RaftLogger(log))
 	if err != nil {
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
 	dir := filepath.Join(base, "snapshots")
-	if err := errors.Join(tidy(dir), datadir.SyncDir(base)); err != nil { // dir may be new
+	if err := errors.Join(tidy(dir), files.SyncDir(base)); err != nil { // dir may be new
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
-	return store{files, dir, samedir.Checker(base), log, note, new(atomic.Uint64), new(sync.Map), new(atomic.Pointer[blockIndex]), roomFrom, shareFrom}, nil
+	return store{inner, dir, files.SameDir(base), log, note, new(atomic.Uint64), new(sync.Map), new(atomic.Pointer[blockIndex]), roomFrom, shareFrom}, nil
 }
 
 // store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
@@ -73,7 +71,7 @@ func (s store) List() ([]*raft.SnapshotMeta, error) {
 	}
 	newest := uint64(0)
 	for _, m := range metas {
-		if term, index, ok := snapshotname.Parse(m.ID); ok {
+		if term, index, ok := ParseName(m.ID); ok {
 			m.Term, m.Index = term, index
 		}
 		if p, err := readParts(filepath.Join(s.dir, m.ID)); err == nil && p != nil {
@@ -86,7 +84,7 @@ func (s store) List() ([]*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		if term, index, ok := snapshotname.Parse(e.Name()); ok && e.IsDir() && index > newest {
+		if term, index, ok := ParseName(e.Name()); ok && e.IsDir() && index > newest {
 			metas = append(metas, &raft.SnapshotMeta{ID: e.Name(), Term: term, Index: index})
 		}
 	}
@@ -107,7 +105,7 @@ func (s store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", filepath.Join(s.dir, id), err)
 	}
-	term, index, ok := snapshotname.Parse(id)
+	term, index, ok := ParseName(id)
 	if ok && (meta.Term != term || meta.Index != index || meta.ID != id) {
 		_ = rc.Close() // nothing was written
 		return nil, nil, fmt.Errorf("%s is damaged: it says that the snapshot is %s, of term %d and index %d",
@@ -165,7 +163,7 @@ func (s store) openParts(id string, p *parts) (*raft.SnapshotMeta, io.ReadCloser
 
 // Newest returns the index of the newest snapshot below base, or 0. That snapshot may be damaged.
 func Newest(base string) (newest uint64, err error) {
-	_, newest, err = snapshotname.Newest(filepath.Join(base, "snapshots"))
+	_, newest, err = NewestNamed(filepath.Join(base, "snapshots"))
 	return newest, err
 }
 
@@ -281,7 +279,7 @@ func (s store) reap(keep int) error {
 		return err
 	}
 	for _, e := range entries {
-		if _, index, ok := snapshotname.Parse(e.Name()); ok && e.IsDir() && !kept[e.Name()] && index <= good[0].Index {
+		if _, index, ok := ParseName(e.Name()); ok && e.IsDir() && !kept[e.Name()] && index <= good[0].Index {
 			err = errors.Join(err, s.remove(e.Name()))
 		}
 	}

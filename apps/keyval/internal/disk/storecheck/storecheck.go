@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/scratch"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
@@ -28,7 +28,7 @@ const (
 // Run probes whether a new store below dir syncs, and whether it keeps its data when its log is
 // truncated. It abandons a store that hangs, and removes its files.
 func Run(ctx context.Context, dir string, open logstore.Opener, arg string) (syncprobe.Result, error) {
-	dir, err := os.MkdirTemp(dir, scratch.Prefix)
+	dir, err := os.MkdirTemp(dir, datadir.ScratchPrefix)
 	if err != nil {
 		return syncprobe.Result{}, err
 	}

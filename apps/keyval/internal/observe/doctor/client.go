@@ -13,7 +13,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -126,7 +125,7 @@ func FailureReason(err error) string {
 	switch {
 	case isTimeout(err):
 		return "timed out"
-	case placeholder.Caused(err):
+	case certs.CausedByPlaceholder(err):
 		return pinned.ErrNotReady.Error()
 	case isThrottled(err):
 		return "the rate limit refuses requests from this client"
@@ -151,7 +150,7 @@ func Why(err error) string { return FailureReason(err) }
 
 // isUnavailable reports whether err means that a node is running but not serving.
 func isUnavailable(err error) bool {
-	return hasStatus(err, http.StatusServiceUnavailable) || placeholder.Caused(err)
+	return hasStatus(err, http.StatusServiceUnavailable) || certs.CausedByPlaceholder(err)
 }
 
 // isThrottled reports whether a node's rate limit has refused a request.

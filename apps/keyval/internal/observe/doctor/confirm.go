@@ -8,9 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/core/tick"
-
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // One round of requests cannot tell a member that has just died from one behind a firewall: in both

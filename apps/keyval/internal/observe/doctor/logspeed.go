@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/scratch"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
@@ -131,7 +131,7 @@ func measure(ctx context.Context, place string, stores map[string]logstore.Opene
 // alternate writes to each store in turn, so that other load affects them equally. Errors of a store
 // are left in it.
 func alternate(ctx context.Context, place string, all []*timedStore) error {
-	dir := filepath.Join(place, scratch.Prefix+rand.Text())
+	dir := filepath.Join(place, datadir.ScratchPrefix+rand.Text())
 	var hung error
 	each := func(step func(*timedStore) error) {
 		for _, s := range all {

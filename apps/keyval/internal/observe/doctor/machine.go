@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/fileowner"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
@@ -106,7 +106,7 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 			r.add("set-aside", ThisMachine, "%s holds the files that keyval rejoin has set aside", folder)
 			r.last().Remedy = setAsideAdvice(d, m.Dir)
 		}
-		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
+		snapshots, _ = files.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.IsDataDir(m.Dir) {
 		r.missing("the data directory's node ID", err.Error())
 	}
@@ -203,7 +203,7 @@ const maxFiles = 10_000
 
 // judgeFiles checks file permissions and ownership. It reports one file per kind of problem.
 func judgeFiles(r *Report, dir string, info fs.FileInfo) {
-	l := fileChecker{r: r, owner: fileowner.ID(info), left: maxFiles, reported: make(map[string]bool)}
+	l := fileChecker{r: r, owner: files.Owner(info), left: maxFiles, reported: make(map[string]bool)}
 	if err := l.walk(dir, mayEnter(info)); err != nil {
 		r.missing("file permissions", err.Error()+": run this as the user that runs keyval")
 	}
@@ -233,7 +233,7 @@ func (c *fileChecker) walk(dir string, open bool) error {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		if owner := fileowner.ID(info); owner != c.owner {
+		if owner := files.Owner(info); owner != c.owner {
 			c.reportOnce("wrong-owner", "%s is owned by user %d, but the directory by user %d", path, owner, c.owner)
 		}
 		if info.IsDir() {

@@ -16,8 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/fileowner"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/scratch"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -70,7 +69,7 @@ func examineMachine(t *testing.T, dir string, stores map[string]logstore.Opener)
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if scratch.Is(e.Name()) {
+		if datadir.IsScratch(e.Name()) {
 			t.Errorf("%s is left behind", e.Name())
 		}
 	}
@@ -179,7 +178,7 @@ func TestFilesReadableByOtherUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fileowner.ID(info) < 0 {
+	if files.Owner(info) < 0 {
 		t.Skip("files have no owners on this system")
 	}
 	write := func(name string, mode os.FileMode) {
@@ -213,7 +212,7 @@ func TestFilesReadableByOtherUsers(t *testing.T) {
 	inspect("secrets-readable", "data-readable", "old-log")
 
 	r := NewReport()
-	l := fileChecker{r: r, owner: fileowner.ID(info) + 1, left: maxFiles, reported: map[string]bool{}}
+	l := fileChecker{r: r, owner: files.Owner(info) + 1, left: maxFiles, reported: map[string]bool{}}
 	if err := l.walk(dir, false); err != nil || !slices.Equal(codes(r), []string{"wrong-owner"}) || len(r.Findings) != 1 {
 		t.Errorf("got %+v, %v", r.Findings, err)
 	}

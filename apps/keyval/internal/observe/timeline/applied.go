@@ -10,7 +10,7 @@ import (
 //
 // Floor is the revision of the node's snapshot, to which a restart without a leader sets it back.
 func AppliedRevision(dir string, floor uint64) uint64 {
-	f := &files{dir: dir, log: slog.New(slog.DiscardHandler)}
+	f := &fileSet{dir: dir, log: slog.New(slog.DiscardHandler)}
 	for _, s := range slices.Backward(f.readSamples()) {
 		if s.Revision > floor {
 			return s.Revision

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -35,9 +35,9 @@ const (
 
 var slotBytes = binary.Size(sample{}) + crc32.Size
 
-// files saves a Recorder's records. Appends are not synced: they survive the end of the process,
+// fileSet saves a Recorder's records. Appends are not synced: they survive the end of the process,
 // and a power failure costs the last seconds. One goroutine uses it at a time.
-type files struct {
+type fileSet struct {
 	dir     string
 	check   func() error // fails once the directory around dir has vanished
 	log     *slog.Logger
@@ -46,7 +46,7 @@ type files struct {
 }
 
 // read returns the readable part of a file.
-func (f *files) read(name string) []byte {
+func (f *fileSet) read(name string) []byte {
 	var b []byte
 	file, err := os.Open(filepath.Join(f.dir, name))
 	if err == nil {
@@ -60,7 +60,7 @@ func (f *files) read(name string) []byte {
 }
 
 // readEvents returns the intact events, in the order in which they were written.
-func (f *files) readEvents() (events []api.TimelineEvent) {
+func (f *fileSet) readEvents() (events []api.TimelineEvent) {
 	for line := range bytes.Lines(f.read(eventsName)) {
 		f.lines++
 		var e api.TimelineEvent
@@ -82,7 +82,7 @@ func appendLine(b, text []byte) []byte {
 }
 
 // readSamples returns the intact samples, oldest first.
-func (f *files) readSamples() (samples []sample) {
+func (f *fileSet) readSamples() (samples []sample) {
 	for slot := range slices.Chunk(f.read(samplesName), slotBytes) {
 		var s sample
 		n, err := binary.Decode(slot, binary.LittleEndian, &s)
@@ -95,7 +95,7 @@ func (f *files) readSamples() (samples []sample) {
 }
 
 // writeEvents appends events to the file, or replaces its contents with them.
-func (f *files) writeEvents(events []api.TimelineEvent, replace bool) (err error) {
+func (f *fileSet) writeEvents(events []api.TimelineEvent, replace bool) (err error) {
 	var b []byte
 	for _, e := range events {
 		if text, err := json.Marshal(e); err == nil { // fails for a clock beyond the year 9999
@@ -105,7 +105,7 @@ func (f *files) writeEvents(events []api.TimelineEvent, replace bool) (err error
 	switch {
 	case replace:
 		if f.lines, err = 0, f.makeDir(); err == nil {
-			err = datadir.WriteFile(filepath.Join(f.dir, eventsName), b)
+			err = files.WriteFile(filepath.Join(f.dir, eventsName), b)
 		}
 	case len(events) > 0:
 		err = f.update(eventsName, os.O_APPEND, func(file *os.File) error {
@@ -119,7 +119,7 @@ func (f *files) writeEvents(events []api.TimelineEvent, replace bool) (err error
 }
 
 // writeSamples writes each sample to its slot.
-func (f *files) writeSamples(samples []sample) error {
+func (f *fileSet) writeSamples(samples []sample) error {
 	if len(samples) == 0 {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (f *files) writeSamples(samples []sample) error {
 }
 
 // update opens a file for one write, so that an operator can delete it at any time.
-func (f *files) update(name string, flag int, write func(*os.File) error) error {
+func (f *fileSet) update(name string, flag int, write func(*os.File) error) error {
 	open := func() (*os.File, error) {
 		return os.OpenFile(filepath.Join(f.dir, name), os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	}
@@ -155,7 +155,7 @@ func (f *files) update(name string, flag int, write func(*os.File) error) error 
 	return errors.Join(write(file), file.Close())
 }
 
-func (f *files) makeDir() error {
+func (f *fileSet) makeDir() error {
 	if err := os.Mkdir(f.dir, 0o700); !errors.Is(err, fs.ErrExist) {
 		return err
 	}

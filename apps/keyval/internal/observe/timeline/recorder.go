@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/samedir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -57,7 +57,7 @@ type Recorder struct {
 	resumed time.Time     // when the last pause ended
 	paused  time.Duration // how long it took, at most
 
-	files    *files    // nil without a directory
+	files    *fileSet  // nil without a directory
 	detached bool      // see Detach
 	unsaved  []*record // new or changed
 	warning  string    // why saving fails
@@ -76,11 +76,11 @@ type tallyKey struct{ kind, reason string }
 // Load names the node, and reads what its earlier runs left in dir, which may be "" for none. It
 // skips what is damaged, and writes nothing.
 func (r *Recorder) Load(nodeID, dir string, log *slog.Logger) {
-	var f *files
+	var f *fileSet
 	var events []api.TimelineEvent
 	var samples []sample
 	if dir != "" {
-		f = &files{dir: dir, check: samedir.Checker(filepath.Dir(dir)), log: log}
+		f = &fileSet{dir: dir, check: files.SameDir(filepath.Dir(dir)), log: log}
 		events, samples = f.readEvents(), f.readSamples()
 	}
 	r.mu.Lock()

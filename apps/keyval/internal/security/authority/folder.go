@@ -16,8 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -77,10 +76,10 @@ func (f Folder) write(name string, b []byte) error {
 		return err
 	}
 	// Even if the folder exists: an earlier call may have failed here.
-	if err := dirsync.Parent(string(f)); err != nil {
+	if err := files.SyncParent(string(f)); err != nil {
 		return err
 	}
-	return datadir.WriteFile(f.file(name), b)
+	return files.WriteFile(f.file(name), b)
 }
 
 // Begin records that the cluster still needs its first user, until [Folder.Secure] completes.
@@ -107,7 +106,7 @@ func (f Folder) remove(name string) error {
 		return nil
 	}
 	if err == nil {
-		err = datadir.SyncDir(string(f))
+		err = files.SyncDir(string(f))
 	}
 	return err
 }
@@ -287,7 +286,7 @@ func (f Folder) Remove() error {
 	if err := os.RemoveAll(string(f)); err != nil {
 		return err
 	}
-	return dirsync.Parent(string(f))
+	return files.SyncParent(string(f))
 }
 
 // Trusts reports whether the node trusts the CA with the given fingerprint. An empty fingerprint

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/dirsync"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
 // The files in a CA's directory.
@@ -140,7 +140,7 @@ func writePair(certFile, keyFile string, cert []byte, key any) error {
 	if err != nil {
 		return err
 	}
-	if _, err := dirsync.MkdirAll(filepath.Dir(certFile)); err != nil {
+	if _, err := files.MkdirAll(filepath.Dir(certFile)); err != nil {
 		return err
 	}
 	if err := writeNew(keyFile, 0o600, "PRIVATE KEY", der); err != nil {
@@ -160,5 +160,5 @@ func writeNew(name string, mode os.FileMode, kind string, der []byte) error {
 	if err != nil {
 		return err
 	}
-	return dirsync.Finish(f, pem.Encode(f, &pem.Block{Type: kind, Bytes: der}))
+	return files.Finish(f, pem.Encode(f, &pem.Block{Type: kind, Bytes: der}))
 }

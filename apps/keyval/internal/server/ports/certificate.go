@@ -18,7 +18,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -122,7 +121,7 @@ func (c *clusterCA) explainDial(err error) error {
 	if !errors.As(err, &unknown) || unknown.Cert == nil {
 		return err
 	}
-	if placeholder.Is(unknown.Cert) {
+	if certs.IsPlaceholder(unknown.Cert) {
 		return pinned.ErrNotReady
 	}
 	select {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/placeholder"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
@@ -44,7 +44,7 @@ func (e *noLeaderError) add(addr string, err error) {
 	switch {
 	case errors.Is(err, errNoLeader), membership.NoLeader(err):
 		why, e.mayElect = errNoLeader.Error(), true
-	case membership.Starting(err), placeholder.Caused(err), errors.Is(err, pinned.ErrNotReady):
+	case membership.Starting(err), certs.CausedByPlaceholder(err), errors.Is(err, pinned.ErrNotReady):
 		why = "it is starting, or waiting for its cluster"
 	case membership.WasRemoved(err):
 		why, e.remedy = "it no longer accepts this node's certificate", needsToken

@@ -5,28 +5,24 @@ import (
 	"os"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
 
 // A Record says how a node reaches its cluster.
 type Record struct {
-	ClusterID string   `json:"cluster_id"`
-	NodeID    string   `json:"node_id"`
+	datadir.Standing
+
 	HTTPAddrs []string `json:"http_addrs"` // of the other members, and from -join
 	RaftAddrs []string `json:"raft_addrs"` // of the other members
 	Link      Link     `json:"link"`
-
-	// Incarnation is the one that had caught up when it wrote the record. Earlier releases omit it.
-	Incarnation uint64 `json:"incarnation,string,omitempty"`
 
 	// ListenHTTP and ListenRaft are the node's own -haddr and -raddr.
 	ListenHTTP string `json:"listen_http,omitempty"`
 	ListenRaft string `json:"listen_raft,omitempty"`
 
-	// Rejoining means that the node's data was set aside, and that it may only join ClusterID.
-	Rejoining bool `json:"rejoining,omitempty"`
-	// Token is the join token that the cluster accepted then, if one was needed.
+	// Token is the join token that the cluster accepted when the node began to rejoin, if one was needed.
 	Token string `json:"token,omitempty"`
 }
 
@@ -51,7 +47,7 @@ func ReadRecord(dir string) Record {
 }
 
 // Write stores r in a data directory.
-func (r Record) Write(dir string) error { return datadir.WriteFile(datadir.PeersFile(dir), r.encode()) }
+func (r Record) Write(dir string) error { return files.WriteFile(datadir.PeersFile(dir), r.encode()) }
 
 func (r Record) encode() []byte {
 	b, err := json.MarshalIndent(r, "", "  ")

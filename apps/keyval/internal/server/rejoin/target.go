@@ -55,7 +55,10 @@ func (t *Target) Risk(lastIndex, lastTerm uint64) string {
 // does not need the token of the request.
 func (t *Target) Apply(saveToken bool) (folder string, err error) {
 	old := t.request.Record
-	r := Record{ClusterID: t.Leader.ClusterID, NodeID: cmp.Or(t.request.Dir.Marker().NodeID, old.NodeID), Link: old.Link, Rejoining: true}
+	r := Record{
+		Standing: datadir.Standing{ClusterID: t.Leader.ClusterID, NodeID: cmp.Or(t.request.Dir.Marker().NodeID, old.NodeID), Rejoining: true},
+		Link:     old.Link,
+	}
 	for _, report := range t.reports {
 		if strings.HasPrefix(report.At, membership.RaftScheme) {
 			report.At = report.Node.HTTPAddr

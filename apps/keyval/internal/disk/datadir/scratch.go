@@ -1,0 +1,10 @@
+package datadir
+
+import "strings"
+
+// ScratchPrefix begins the name of each temporary directory that a command creates in a data directory.
+// A command that is killed leaves one behind, which must not keep a node from starting.
+const ScratchPrefix = ".keyval-scratch-"
+
+// IsScratch reports whether name is that of such a directory.
+func IsScratch(name string) bool { return strings.HasPrefix(name, ScratchPrefix) }

@@ -1,2 +1,0 @@
-// Package fileowner reports who owns a file.
-package fileowner

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package freeport
-
-import "net"
-
-// release only closes l, because other systems cannot shut down a listening socket.
-func release(l *net.TCPListener) error { return l.Close() }
