@@ -82,6 +82,7 @@ reference: ## generate docs/reference from the program and openapi.json
 
 tidy: ## complete each go.mod and go.sum (plain go mod tidy cannot)
 	cd tools && GOWORK=off $(MODULES) tidy
+	@sh tools/scripts/pin.sh -same
 
 include bench/bench.mk deploy/deploy.mk apps/keyval/robustness/robustness.mk tools/tools.mk
 

@@ -4,7 +4,8 @@ go 1.26.0
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270104174827-414911409a06
+	github.com/forkbikash/keyval/client v0.0.0-20270104201236-27544da194fd
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104201236-27544da194fd
 	github.com/forkbikash/keyval/transport v0.0.0-20270104201236-27544da194fd
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3

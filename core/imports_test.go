@@ -71,11 +71,12 @@ func TestImportsNoEngine(t *testing.T) {
 	}
 }
 
-// Of keyval's other modules, core knows the wire types, where HTTP is, the guard of
-// transports, where hashicorp/raft is mended, and their checksums.
+// Of keyval's other modules, core knows the wire types, where HTTP is, and the contract, the
+// guard and the checksums of transports.
 func TestImportsOfKeyval(t *testing.T) {
 	const api = keyval + "client/api"
 	known := map[string][]string{
+		keyval + "core/node":                      {keyval + "rafttransport"},
 		keyval + "core/httpapi":                   {api},
 		keyval + "core/leaderlink":                {api},
 		keyval + "core/service":                   {api},

@@ -44,14 +44,12 @@ standalone: ## build each module outside the workspace, and type-check its tests
 test-tools: ## test the programs that maintain the modules and draw the plots
 	cd tools && GOWORK=off $(GO) test -vet=off ./...
 
-install-check: test-tools ## pin the working tree in a temporary clone, and go install and go get from its git URL
-	cd tools && GOWORK=off $(MODULES) install-check
-
 pin: ## make the modules require each other's current code, and commit: the last step before publishing main
-	cd tools && GOWORK=off $(MODULES) pin
+	@sh tools/scripts/pin.sh
 
-pin-check: ## check that the pins of HEAD are current, and go install and go get from it
-	cd tools && GOWORK=off $(MODULES) pin-check
+pin-check: ## check that the pin of HEAD is current, and go install and go get from it
+	@sh tools/scripts/pin.sh -check
+	cd tools && GOWORK=off $(MODULES) install
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
@@ -68,9 +66,6 @@ VULNDB ?= https://vuln.go.dev
 vulncheck: tools-vuln ## look for known vulnerabilities in code that keyval calls: VULNDB=file:///a/copy
 	@sh tools/scripts/vulncheck.sh 'bin/tools/vuln/govulncheck' '$(VULNDB)' \
 		-C apps/keyval $(foreach module,apps/keyval apps/keyval-sqlite client core logstore rafttransport storage storage/sqlitestore transport,github.com/forkbikash/keyval/$(module)/...)
-
-require: # make the modules require each other at VERSION
-	cd tools && GOWORK=off $(MODULES) require $(VERSION)
 
 release: ## print the release commands, or run them: VERSION=v0.2.0 DRY_RUN=0
 	@GO='$(GO)' VERSION='$(if $(filter command line environment,$(origin VERSION)),$(VERSION))' DRY_RUN=$(or $(DRY_RUN),1) sh tools/scripts/release.sh

@@ -17,7 +17,7 @@ import (
 // earlyElectionVersion is the first version whose nodes take part in early elections.
 const earlyElectionVersion = 10
 
-// peerWatcher is rafttransport.PeerWatcher, which core does not import.
+// peerWatcher has the methods that [rafttransport.PeerWatcher] adds to a transport.
 type peerWatcher interface {
 	WatchPeers(lost func(raft.ServerID))
 	Probe(id raft.ServerID, target raft.ServerAddress) error

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 	"github.com/forkbikash/keyval/core/tick"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -20,15 +21,10 @@ func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	return t.node.newPipeline(id, t.node.Term(), inner), nil
 }
 
-// notifier is rafttransport.Notifier, which core does not import.
-type notifier interface {
-	Notify(*raft.AppendEntriesRequest) bool
-}
-
 // pipeline is to a transport's pipeline what memberTransport is to the transport.
 type pipeline struct {
 	inner    raft.AppendPipeline
-	notifier notifier // inner, if it can send notices
+	notifier rafttransport.Notifier // inner, if it can send notices
 	node     *Node
 	id       raft.ServerID
 	term     uint64
@@ -38,7 +34,7 @@ type pipeline struct {
 
 func (n *Node) newPipeline(id raft.ServerID, term uint64, inner raft.AppendPipeline) *pipeline {
 	p := &pipeline{inner: inner, node: n, id: id, term: term, answers: inner.Consumer()}
-	p.notifier, _ = inner.(notifier)
+	p.notifier, _ = inner.(rafttransport.Notifier)
 	closed := make(chan struct{})
 	p.close = sync.OnceValue(func() error {
 		n.pipelines.remove(p)

@@ -9,7 +9,7 @@ import (
 	"github.com/forkbikash/keyval/core/tick"
 )
 
-// preconnector is rafttransport.Preconnector, which core does not import.
+// preconnector has the method that [rafttransport.Preconnector] adds to a transport.
 type preconnector interface{ Preconnect(members []raft.Server) }
 
 // preconnect tells the transport where the members are, until the node closes. The next election then needs

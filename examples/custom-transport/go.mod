@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104194101-e235ac7afc49
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104194101-e235ac7afc49
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270104201236-27544da194fd
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270104201236-27544da194fd
 	github.com/hashicorp/raft v1.7.3
 )
 
@@ -42,10 +42,10 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270104174827-414911409a06 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270104174827-414911409a06 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270104174827-414911409a06 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270104135038-58ea5163d8e7 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270104201236-27544da194fd // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270104201236-27544da194fd // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270104201236-27544da194fd // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270104201236-27544da194fd // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270104201236-27544da194fd // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect

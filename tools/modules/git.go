@@ -7,9 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 )
 
 // A shell runs commands in a directory.
@@ -56,38 +54,6 @@ func output(cmd *exec.Cmd) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-type commit struct {
-	hash string
-	time time.Time // the committer's, which pseudo-versions contain
-}
-
-func (s shell) lookup(ctx context.Context, revision string) (commit, error) {
-	out, err := s.git(ctx, "log", "-1", "--no-show-signature", "--format=%H %ct", revision+"^{commit}", "--")
-	if err != nil {
-		return commit{}, err
-	}
-	hash, unix, _ := strings.Cut(out, " ")
-	seconds, err := strconv.ParseInt(unix, 10, 64)
-	return commit{hash, time.Unix(seconds, 0)}, err
-}
-
-// commitAll commits the changes to tracked files, if there are any. The commit's date is
-// earliest, or one second after its parent's if that is later: the go command orders
-// pseudo-versions of the same second by their hashes, and could take the parent for the newer.
-func (s shell) commitAll(ctx context.Context, earliest time.Time, message string) error {
-	changes, err := s.git(ctx, "status", "--porcelain", "--untracked-files=no")
-	if err != nil || changes == "" {
-		return err
-	}
-	parent, err := s.lookup(ctx, "HEAD")
-	if err != nil {
-		return err
-	}
-	date := fmt.Sprintf("@%d +0000", max(earliest.Unix(), parent.time.Unix()+1))
-	_, err = s.with("GIT_AUTHOR_DATE="+date, "GIT_COMMITTER_DATE="+date).git(ctx, "commit", "--quiet", "--all", "--message", message)
-	return err
-}
-
 // repositoryVariables select a repository. Git sets them for hooks.
 var repositoryVariables = []string{"GIT_DIR=", "GIT_WORK_TREE=", "GIT_INDEX_FILE=", "GIT_COMMON_DIR=", "GIT_OBJECT_DIRECTORY="}
 
@@ -112,25 +78,4 @@ func (w workspace) clone(ctx context.Context, tmp string) (shell, error) {
 	s = s.without("GIT_CONFIG").with("GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL="+config)
 	_, err := s.git(ctx, "reset", "--quiet", "--hard")
 	return s, err
-}
-
-// copyChanges commits the workspace's uncommitted changes, including new files, in its clone.
-func (w workspace) copyChanges(ctx context.Context, clone shell) error {
-	names, err := w.shell().git(ctx, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-	if err != nil {
-		return err
-	}
-	if _, err := clone.git(ctx, "rm", "--quiet", "-r", "."); err != nil {
-		return err
-	}
-	add := clone.in(w.root).with("GIT_DIR="+filepath.Join(clone.dir, ".git"), "GIT_WORK_TREE="+w.root).
-		command(ctx, "git", "update-index", "--add", "--remove", "-z", "--stdin")
-	add.Stdin = strings.NewReader(names)
-	if _, err := output(add); err != nil {
-		return err
-	}
-	if _, err := clone.git(ctx, "checkout-index", "--all", "--force", "--index"); err != nil {
-		return err
-	}
-	return clone.commitAll(ctx, time.Time{}, "Add the uncommitted changes")
 }

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 )
@@ -20,33 +18,19 @@ import (
 // repository is the prefix of all module paths, and keyval's URL.
 const repository = "github.com/forkbikash/keyval"
 
-// checkHead checks what users get if HEAD is published as main.
-func (w workspace) checkHead(ctx context.Context, tmp string) error {
-	clone, err := w.clone(ctx, tmp)
-	if err != nil {
-		return err
-	}
-	return checkInstall(ctx, tmp, clone)
+// imported lists the directories of the modules that users import.
+var imported = []string{
+	"apps/keyval", "bench", "client", "core", "logstore", "rafttransport", "storage", "storage/sqlitestore", "transport",
 }
 
-// checkWorkingTree checks what users get once the working tree is committed and pinned.
-func (w workspace) checkWorkingTree(ctx context.Context, tmp string) error {
-	clone, err := w.clone(ctx, tmp)
-	if err != nil {
-		return err
+// pin returns the version at which the modules require each other.
+func (w workspace) pin() string {
+	for _, r := range w.work.Replace {
+		if strings.HasPrefix(r.Old.Path, repository+"/") {
+			return r.Old.Version
+		}
 	}
-	if err := w.copyChanges(ctx, clone); err != nil {
-		return err
-	}
-	if w, err = readWorkspace(clone.dir); err != nil {
-		return err
-	}
-	// The dates do not depend on the clock, so another run gets the same versions, and finds
-	// their packages in the build cache.
-	if err := w.pin(ctx, clone, time.Time{}); err != nil {
-		return err
-	}
-	return checkInstall(ctx, tmp, clone)
+	return ""
 }
 
 // A user has Go, and reaches keyval only through its git URL.
@@ -56,13 +40,13 @@ type user struct {
 	w     workspace // of the clone
 }
 
-// checkInstall does with the clone's branch main what new users do.
-func checkInstall(ctx context.Context, tmp string, clone shell) error {
-	w, err := readWorkspace(clone.dir)
+// checkInstall does what new users do once HEAD is published as main.
+func (w workspace) checkInstall(ctx context.Context, tmp string) error {
+	clone, err := w.clone(ctx, tmp)
 	if err != nil {
 		return err
 	}
-	if err := w.checkPins(ctx, clone); err != nil {
+	if w, err = readWorkspace(clone.dir); err != nil {
 		return err
 	}
 	s, err := userShell(ctx, tmp, clone)
@@ -172,10 +156,10 @@ func (u user) install(ctx context.Context, dir string, flags ...string) error {
 	program := filepath.Join(u.dir, "bin", path.Base(dir))
 
 	// Without a linker flag, the version must come from debug.ReadBuildInfo.
-	want := u.w.versions()[repository+"/apps/keyval"]
+	want := u.w.pin()
 	if dir == "apps/keyval" {
 		var err error
-		if want, err = headVersion(ctx, u.clone, member{dir: dir}); err != nil {
+		if want, err = u.run(ctx, "go", "list", "-m", "-f", "{{.Version}}", repository+"/"+dir+"@main"); err != nil {
 			return err
 		}
 	}
@@ -220,16 +204,13 @@ func (u user) getEach(ctx context.Context) error {
 
 // checkSelected fails if a module that got only the one in dir has another of ours at an older pin.
 func (u user) checkSelected(ctx context.Context, s shell, dir string) error {
-	pins := u.w.versions()
-	delete(pins, repository+"/"+dir)
-	// -e passes over the modules that are not required.
-	out, err := s.run(ctx, "go", slices.AppendSeq([]string{"list", "-m", "-e", "-f", "{{.Path}} {{.Version}}"}, maps.Keys(pins))...)
+	out, err := s.run(ctx, "go", "list", "-m", "-f", "{{.Path}} {{.Version}}", repository+"/...")
 	if err != nil {
 		return err
 	}
 	for line := range strings.Lines(out) {
-		if f := strings.Fields(line); len(f) == 2 && f[1] != pins[f[0]] {
-			return fmt.Errorf("the go command selects %s %s, want %s", f[0], f[1], pins[f[0]])
+		if f := strings.Fields(line); f[0] != repository+"/"+dir && f[1] != u.w.pin() {
+			return fmt.Errorf("the go command selects %s %s, want %s", f[0], f[1], u.w.pin())
 		}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A fixture is a repository in which app requires mid and base, and mid requires base. The
@@ -26,7 +25,11 @@ func newFixture(t *testing.T) fixture {
 	f.must("git", "config", "user.name", "test")
 	f.must("git", "config", "user.email", "test@example.com")
 	f.must("git", "commit", "--allow-empty", "--message=Start")
-	f.write("go.work", "go 1.26.0\nuse (\n./app\n./base\n./bench\n./bench/nested // unreleased\n./examples/one // unreleased\n./mid\n)\n")
+	work := "go 1.26.0\nuse (\n./app\n./base\n./bench\n./bench/nested // unreleased\n./examples/one // unreleased\n./mid\n)\nreplace (\n"
+	for _, dir := range []string{"base", "bench", "mid"} {
+		work += repository + "/" + dir + " v0.1.0 => ./" + dir + "\n"
+	}
+	f.write("go.work", work+")\n")
 	f.module("base")
 	f.module("bench", "base")
 	f.module("mid", "base")
@@ -35,7 +38,6 @@ func newFixture(t *testing.T) fixture {
 	f.module("app", "base", "mid")
 	f.write("app/code.go", "package main\nimport (\n\""+repository+"/base\"\n_ \""+repository+"/mid\"\n\"fmt\"\n)\nfunc main() { fmt.Print(base.Old) }\n")
 	f.write("base/code.go", "package base\nconst Old = 1\n")
-	f.check(f.workspace().require("v0.1.0"))
 	f.commit()
 	return f
 }
@@ -81,7 +83,7 @@ func (f fixture) module(dir string, requires ...string) {
 func (f fixture) commit() {
 	f.t.Helper()
 	f.must("git", "add", "--all")
-	f.check(f.commitAll(f.t.Context(), time.Now(), "Change"))
+	f.must("git", "commit", "--message=Change")
 }
 
 func (f fixture) workspace() workspace {
@@ -91,17 +93,16 @@ func (f fixture) workspace() workspace {
 	return w
 }
 
-func (f fixture) pin() error       { return f.workspace().pin(f.t.Context(), f.shell, time.Now()) }
-func (f fixture) checkPins() error { return f.workspace().checkPins(f.t.Context(), f.shell) }
-
-// pinCommits pins, checks the pins, and returns the number of new commits.
-func (f fixture) pinCommits() int {
-	f.t.Helper()
-	before := f.must("git", "rev-parse", "HEAD")
-	f.check(f.pin())
-	f.check(f.checkPins())
-	return len(strings.Fields(f.must("git", "rev-list", before+"..")))
+func (f fixture) script(args ...string) error {
+	script, err := filepath.Abs("../scripts/pin.sh")
+	if err == nil {
+		_, err = f.run(f.t.Context(), "sh", append([]string{script}, args...)...)
+	}
+	return err
 }
+
+func (f fixture) pin() error       { return f.script() }
+func (f fixture) checkPins() error { return f.script("-check") }
 
 // installed returns what app prints when it is installed from the git URL of HEAD.
 func (f fixture) installed() string {
@@ -123,7 +124,7 @@ func (f fixture) user() fixture {
 
 func TestPin(t *testing.T) {
 	f := newFixture(t)
-	f.fails(f.checkPins(), "base v0.1.0: there is no such tag")
+	f.fails(f.checkPins(), "v0.1.0 is not in the history of HEAD")
 	f.must("git", "checkout", "--detach")
 	f.check(f.pin())
 	f.check(f.checkPins())
@@ -135,13 +136,13 @@ func TestPin(t *testing.T) {
 	}
 
 	f.write("bench/nested/more.go", "package nested\n")
-	f.fails(f.pin(), "the working tree has changes")
+	f.fails(f.pin(), "a pin can only name a commit")
 	f.commit()
 	f.check(f.checkPins())
 
 	f.write("base/code.go", "package base\nconst Old = 2\n")
 	f.commit()
-	f.fails(f.checkPins(), "has changed since then, for example base/code.go")
+	f.fails(f.checkPins(), "base/code.go has changed since")
 	if got := f.installed(); got != "1" {
 		t.Errorf("with stale pins, the program prints %s, want 1", got)
 	}
@@ -160,70 +161,45 @@ func TestPinTakesOneCommit(t *testing.T) {
 	f.write("base/code.go", "package base\nconst Old, New = 2, 2\n")
 	f.write("mid/new.go", "package mid\nimport \""+repository+"/base\"\nconst _ = base.New\n")
 	f.commit()
-	if got := f.pinCommits(); got != 1 {
-		t.Errorf("got %d commits, want 1", got)
-	}
+	f.check(f.pin())
 	if got := f.installed(); got != "2" {
 		t.Errorf("the program prints %s, want 2", got)
 	}
 
 	f.write("mid/go.mod", f.must("git", "show", "HEAD:mid/go.mod")+"\nretract v0.0.1\n")
 	f.commit()
-	f.fails(f.checkPins(), "its go.mod has changed")
+	f.fails(f.checkPins(), "mid/go.mod has changed")
 }
 
 // The module bench needs only a package of mid that does not import base, and so does not list base.
-// A program that gets bench can still import the rest of mid.
-func TestPinCoversUnlistedModules(t *testing.T) {
+// A program that gets bench can still import the rest of mid, and then gets base at the previous pin.
+func TestInstallFindsUnlistedModule(t *testing.T) {
 	f := newFixture(t)
 	f.module("bench", "mid")
 	f.write("bench/code.go", "package bench\nimport _ \""+repository+"/mid/leaf\"\n")
 	f.write("mid/leaf/code.go", "package leaf\n")
 	f.commit()
 	f.check(f.pin())
-
-	f.write("base/new.go", "package base\nconst New = 2\n")
-	f.write("mid/new.go", "package mid\nimport \""+repository+"/base\"\nconst New = base.New\n")
+	f.write("base/new.go", "package base\n")
 	f.commit()
-	if got := f.pinCommits(); got != 2 {
-		t.Errorf("got %d commits, want 2", got)
-	}
-	u := f.user()
-	u = fixture{t, u.in(filepath.Join(u.dir, "program"))}
-	u.write("go.mod", "module example.com/program\ngo 1.26.0\n")
-	u.write("main.go", "package main\nimport (\n_ \""+repository+"/bench\"\n\""+repository+"/mid\"\n\"fmt\"\n)\nfunc main() { fmt.Print(mid.New) }\n")
-	u.must("go", "get", repository+"/bench@main")
-	u.must("go", "mod", "tidy")
-	if got := u.must("go", "run", "."); got != "2" {
-		t.Errorf("the program prints %s, want 2", got)
-	}
-
-	check := user{w: f.workspace()}
-	f.check(check.checkSelected(t.Context(), u.shell, "bench"))
-	f.check(f.workspace().require("v0.2.0"))
-	check.w = f.workspace()
-	f.fails(check.checkSelected(t.Context(), u.shell, "bench"), "want v0.2.0")
-}
-
-// A commit that is dated before the previous pin has a lower version.
-func TestPinAfterClockWentBack(t *testing.T) {
-	f := newFixture(t)
 	f.check(f.pin())
-	f.write("base/code.go", "package base\nconst Old = 2\n")
-	f.write("mid/new.go", "package mid\n")
-	f.must("git", "add", "--all")
-	fixture{t, f.with("GIT_COMMITTER_DATE=@1000000000 +0000")}.must("git", "commit", "--message=Change")
-	f.pinCommits()
-	if got := f.installed(); got != "2" {
-		t.Errorf("the program prints %s, want 2", got)
+
+	u := user{shell: f.user().shell, w: f.workspace()}
+	check := func(dir string) error {
+		source := "package user\nimport _ \"" + repository + "/" + dir + "\"\nimport _ \"" + repository + "/mid\"\n"
+		s, err := u.newModule(t.Context(), dir, map[string]string{"user.go": source}, dir)
+		f.check(err)
+		return u.checkSelected(t.Context(), s, dir)
 	}
+	f.check(check("mid"))
+	f.fails(check("bench"), "the go command selects "+repository+"/base")
 }
 
 func TestPinAfterRebase(t *testing.T) {
 	f := newFixture(t)
 	f.check(f.pin())
 	f.must("git", "rebase", "--root", "--signoff")
-	f.fails(f.checkPins(), "not an ancestor of HEAD")
+	f.fails(f.checkPins(), "not in the history of HEAD")
 	f.check(f.pin())
 	f.check(f.checkPins())
 	f.installed()
@@ -232,7 +208,7 @@ func TestPinAfterRebase(t *testing.T) {
 func TestPinAfterRelease(t *testing.T) {
 	f := newFixture(t)
 	f.check(f.pin())
-	f.check(f.workspace().require("v0.2.0"))
+	f.check(f.script("v0.2.0"))
 	f.commit()
 	for _, m := range f.workspace().modules {
 		f.must("git", "tag", "--annotate", "--message=release", m.dir+"/v0.2.0")
@@ -242,25 +218,10 @@ func TestPinAfterRelease(t *testing.T) {
 	f.write("mid/more.go", "package mid\n")
 	f.commit()
 	f.check(f.pin())
-	versions := f.workspace().versions()
-	if base, mid := versions[repository+"/base"], versions[repository+"/mid"]; base != "v0.2.0" || !strings.HasPrefix(mid, "v0.2.1-0.") {
-		t.Errorf("got base %s and mid %s, want v0.2.0 and a pseudo-version after it", base, mid)
+	if pin := f.workspace().pin(); !strings.HasPrefix(pin, "v0.2.1-0.") {
+		t.Errorf("got the pin %s, want a pseudo-version after v0.2.0", pin)
 	}
 	f.installed()
-}
-
-func TestPinContinuesAfterFailedCommit(t *testing.T) {
-	f := newFixture(t)
-	f.fails(fixture{t, f.with("GIT_AUTHOR_NAME=")}.pin(), "git commit")
-	f.check(f.pin())
-	f.check(f.checkPins())
-}
-
-func TestPinRejectsCycle(t *testing.T) {
-	f := newFixture(t)
-	f.module("base", "mid")
-	f.commit()
-	f.fails(f.pin(), "cycle")
 }
 
 // The fixture turns off all downloads.
@@ -269,31 +230,13 @@ func TestWorkspacesBuildWithStalePins(t *testing.T) {
 	f.check(f.pin())
 	ctx, tmp := t.Context(), t.TempDir()
 
-	// A new API, a new requirement of a pinned module, and one of a module that has no pin.
+	// A new API, and a new requirement.
 	f.write("base/new.go", "package base\nconst New = 1\n")
 	f.write("mid/new.go", "package mid\nimport (\n\""+repository+"/base\"\n_ \""+repository+"/bench\"\n)\nconst _ = base.New\n")
-	f.write("go.work", f.must("git", "show", "HEAD:go.work")+"\nuse ./fresh\n")
-	f.module("fresh")
-	f.write("base/fresh.go", "package base\nimport _ \""+repository+"/fresh\"\n")
 	f.check(f.workspace().tidy(ctx, tmp))
+	f.check(f.script("-same"))
 	f.check(f.workspace().checkTidy(ctx, tmp))
 	fixture{t, f.with("GOWORK=")}.must("go", "build", "work")
-
-	f.check(os.Remove(filepath.Join(f.dir, "bench/nested/code.go")))
-	before := f.must("git", "status", "--porcelain")
-	s, err := f.workspace().clone(ctx, tmp)
-	f.check(err)
-	f.check(f.workspace().copyChanges(ctx, s))
-	clone := fixture{t, s}
-	if got := clone.must("git", "diff", "--name-status", "HEAD~"); !strings.Contains(got, "A\tbase/new.go") || !strings.Contains(got, "D\tbench/nested/code.go") {
-		t.Errorf("the clone has these changes, want the new and the deleted files too:\n%s", got)
-	}
-	clone.fails(clone.checkPins(), "never been pinned")
-	clone.check(clone.pin())
-	clone.installed()
-	if after := f.must("git", "status", "--porcelain"); after != before {
-		t.Errorf("the status of the repository changed from\n%s\nto\n%s", before, after)
-	}
 }
 
 func TestStandaloneChecksTests(t *testing.T) {
@@ -302,7 +245,7 @@ func TestStandaloneChecksTests(t *testing.T) {
 	check := func(imports, statement string) error {
 		f.write("mid/code_test.go", "//go:build long\n\npackage mid\nimport \""+repository+"/"+imports+"\"\nfunc _() { "+statement+" }\n")
 		w := f.workspace()
-		w.modules = slices.DeleteFunc(w.modules, func(m member) bool { return m.dir == "app" || !w.released(m) }) // it is slow to link
+		w.modules = slices.DeleteFunc(w.modules, func(m member) bool { return m.dir != "base" && m.dir != "mid" }) // a program is slow to link
 		return w.standalone(t.Context(), t.TempDir())
 	}
 	f.check(check("base", "_ = base.New(1)"))
@@ -314,7 +257,7 @@ func TestTidyCheckFindsSecondVersion(t *testing.T) {
 	f := newFixture(t)
 	f.check(f.pin())
 	f.module("mid", "base")
-	f.fails(f.workspace().checkTidy(t.Context(), t.TempDir()), "mid/go.mod")
+	f.fails(f.workspace().checkTidy(t.Context(), t.TempDir()), "mid requires "+repository+"/base v0.1.0")
 }
 
 func TestLinkCacheHidesPrivatePaths(t *testing.T) {

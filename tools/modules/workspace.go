@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/mod/modfile"
@@ -19,18 +18,6 @@ type member struct {
 }
 
 func (m member) path() string { return m.file.Module.Mod.Path }
-
-// required returns the version of other that m's go.mod lists, or "".
-func (m member) required(other member) string {
-	for _, r := range m.file.Require {
-		if r.Mod.Path == other.path() {
-			return r.Mod.Version
-		}
-	}
-	return ""
-}
-
-func (m member) requires(other member) bool { return m.required(other) != "" }
 
 type workspace struct {
 	root    string
@@ -95,22 +82,6 @@ func readMember(root, dir string) (member, error) {
 	return member{filepath.ToSlash(filepath.Clean(dir)), file}, nil
 }
 
-// released reports whether a release tags m. In go.work, the other modules have a comment.
-func (w workspace) released(m member) bool {
-	return slices.ContainsFunc(w.work.Use, func(use *modfile.Use) bool {
-		return use.Path == "./"+m.dir && len(use.Syntax.Suffix) == 0
-	})
-}
-
-func (w workspace) owns(path string) bool {
-	for _, m := range w.modules {
-		if m.path() == path {
-			return true
-		}
-	}
-	return false
-}
-
 // outside writes to dir a copy of m's go.mod and go.sum in which the other modules are
 // replaced by their directories. It returns the path to pass to -modfile.
 func (w workspace) outside(dir string, m member) (string, error) {
@@ -163,9 +134,6 @@ func (w workspace) standalone(ctx context.Context, tmp string) error {
 }
 
 func (w workspace) checkTidy(ctx context.Context, tmp string) error {
-	if err := w.checkVersions(); err != nil {
-		return fmt.Errorf("%w (run make tidy to fix it)", err)
-	}
 	if err := w.checkDependencies(); err != nil {
 		return err
 	}
@@ -200,10 +168,9 @@ func (w workspace) checkDependencies() error {
 	return errors.Join(errs...)
 }
 
-// tidy completes each go.mod and go.sum. A new requirement of one of our modules gets the
-// version that the others require.
+// tidy completes each go.mod and go.sum.
 func (w workspace) tidy(ctx context.Context, tmp string) error {
-	failed := w.each(func(m member) error {
+	return w.each(func(m member) error {
 		name, err := w.outside(tmp, m)
 		if err != nil {
 			return err
@@ -226,11 +193,6 @@ func (w workspace) tidy(ctx context.Context, tmp string) error {
 		}
 		return w.write(m, file, sumName(name))
 	})
-	w, err := readWorkspace(w.root)
-	if err == nil {
-		err = w.setVersions(w.versions())
-	}
-	return errors.Join(failed, err)
 }
 
 // write saves file as m's go.mod, and copies sums to its go.sum unless that file is

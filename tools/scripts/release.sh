@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: VERSION=v0.2.0 DRY_RUN=0 release.sh
 #
-# Releases the modules at one version: replaces the pins with that
+# Releases the modules at one version: replaces the pin with that
 # version, tags the commit, installs from it, and only then pushes. With DRY_RUN=1 it
 # prints the commands and changes nothing.
 #
@@ -55,7 +55,7 @@ if [ "$VERSION" != vX.Y.Z ]; then
 fi
 
 # One commit is enough, since no go.sum names our own modules.
-run make require VERSION="$VERSION"
+run sh tools/scripts/pin.sh "$VERSION"
 run make tidy-check standalone
 if [ "$DRY_RUN" = 1 ] || ! git diff --quiet; then
 	run git commit --all -m "Release $VERSION"

@@ -159,7 +159,7 @@ func showsFailure(c command) bool {
 	return slices.ContainsFunc(c.want, func(line string) bool { return strings.HasPrefix(line, "keyval: ") })
 }
 
-// fromURL matches a program that go install would download. make install-check tests that.
+// fromURL matches a program that go install would download. make pin-check tests that.
 var fromURL = regexp.MustCompile(`github\.com/forkbikash/keyval/(\S+)@\S+`)
 
 // install runs go install on the working tree. Linking takes longer than most sessions, so only the
