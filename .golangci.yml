@@ -35,7 +35,6 @@ linters:
             - "!$test"
             - "!**/certify/**"
             - "!**/logstoretest/**"
-            - "!**/storagetest/**"
             - "!**/transporttest/**"
             - "!**/certify/**"
             - "!**/bench/**"
@@ -43,8 +42,6 @@ linters:
           deny:
             - { pkg: github.com/forkbikash/keyval/rafttransport/transporttest, desc: kits are for tests }
             - { pkg: github.com/forkbikash/keyval/logstore/logstoretest, desc: kits are for tests }
-            - { pkg: github.com/forkbikash/keyval/storage/storagetest, desc: kits are for tests }
-            - { pkg: github.com/forkbikash/keyval/transport/transporttest, desc: kits are for tests }
     errcheck:
       exclude-functions: # no data is lost if closing a connection fails
         - (net.Conn).Close

@@ -92,11 +92,6 @@ const (
 	HiddenAccess = "access"
 )
 
-// HiddenFigures is the former name of [HiddenMetrics].
-//
-// Deprecated: Use [HiddenMetrics].
-const HiddenFigures = HiddenMetrics
-
 // MemberTimeline is one member's part of a [Timeline].
 type MemberTimeline struct {
 	ID string `json:"id"`

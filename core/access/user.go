@@ -23,11 +23,6 @@ type User struct {
 // Anonymous is the anonymous user for requests while access is not enforced. It may do everything.
 var Anonymous = &User{record: &pb.User{}, root: true}
 
-// Everybody is the former name of [Anonymous].
-//
-// Deprecated: Use [Anonymous].
-var Everybody = Anonymous
-
 // ID returns the user's id, which is never reused.
 func (u *User) ID() uint64 { return u.record.GetId() }
 

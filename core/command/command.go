@@ -98,11 +98,6 @@ func GrantLeaseWithID(id uint64, ttl time.Duration) *pb.Command {
 	return c
 }
 
-// GrantLeaseCalled is the former name of [GrantLeaseWithID].
-//
-// Deprecated: Use [GrantLeaseWithID].
-func GrantLeaseCalled(id uint64, ttl time.Duration) *pb.Command { return GrantLeaseWithID(id, ttl) }
-
 // KeepLease returns a command that renews a lease.
 func KeepLease(id uint64) *pb.Command {
 	return &pb.Command{Op: &pb.Command_KeepLease{KeepLease: &pb.KeepLease{Id: id}}}

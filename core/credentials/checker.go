@@ -30,21 +30,6 @@ var (
 	ErrJoinOnly = errors.New("this is a join token: it can only be used to add nodes to the cluster")
 )
 
-// ErrWrong is the former name of [ErrInvalid].
-//
-// Deprecated: Use [ErrInvalid].
-var ErrWrong = ErrInvalid
-
-// ErrEnded is the former name of [ErrExpired].
-//
-// Deprecated: Use [ErrExpired].
-var ErrEnded = ErrExpired
-
-// SlowDownError is the former name of [ThrottledError].
-//
-// Deprecated: Use [ThrottledError].
-type SlowDownError = ThrottledError
-
 // ThrottledError reports that a password was not checked, because too many wrong ones came for its
 // name or from its address.
 type ThrottledError struct{ After time.Duration }

@@ -188,11 +188,6 @@ const sweepChunk = 512
 // call [State.Sweep].
 func (s *State) NeedsSweep() bool { return s.unswept.Load() }
 
-// Unswept is the former name of [State.NeedsSweep].
-//
-// Deprecated: Use [State.NeedsSweep].
-func (s *State) Unswept() bool { return s.NeedsSweep() }
-
 // Sweep does part of the cleanup after deletions, and reports whether more remains. It changes
 // nothing that readers can see, and holds the lock for a millisecond or two. Calling it is
 // optional, because every applied entry also sweeps a little, but deleted keys use memory until

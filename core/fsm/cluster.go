@@ -325,13 +325,6 @@ func (s *State) ForceNewCluster(index, term uint64, now time.Time, clusterID, su
 	s.staged = staged{}
 }
 
-// Refound is [State.ForceNewCluster] without a time.
-//
-// Deprecated: Use [State.ForceNewCluster].
-func (s *State) Refound(index, term uint64, clusterID, survivor string) {
-	s.ForceNewCluster(index, term, time.Time{}, clusterID, survivor)
-}
-
 // ClusterID returns the cluster's name, empty before the first InitCluster.
 func (s *State) ClusterID() string { return s.currentCluster().id }
 

@@ -34,16 +34,7 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 	return composeBackup(w, New(), version4, revision, settings)
 }
 
-// ComposeWithAccess is like [Compose] for a backup with users, roles and tokens, whose ids must not
-// exceed lastID. Only a cluster that uses version 9 can restore it, or a later one if the rules need that.
-func ComposeWithAccess(w io.Writer, revision uint64, settings *pb.Settings, rules *access.Rules, lastID uint64) (*Composer, error) {
-	s := New()
-	s.access.Store(rules)
-	s.lastID = lastID
-	return composeBackup(w, s, version9, revision, settings)
-}
-
-// ComposeRebuild is like [ComposeWithAccess] for data that a keyval cluster once had, which may have
+// ComposeRebuild is like [Compose] for data that a keyval cluster once had, which may have
 // gone on to later revisions. The backup has o's quotas. A cluster that restores it skips revisions and
 // ids as for any backup of another cluster, so o.ClusterID must not be empty, or that cluster's id.
 // It ignores o.Index, o.Term, o.Revisions and o.Version.

@@ -139,11 +139,6 @@ func (e *fullOfLeasesError) Error() string {
 
 func (*fullOfLeasesError) Unwrap() error { return ErrFull }
 
-// ErrNotYours is the former name of [ErrNotOwner].
-//
-// Deprecated: Use [ErrNotOwner].
-var ErrNotYours = ErrNotOwner
-
 // ErrSnapshot means that a snapshot is damaged, truncated or not a keyval snapshot. The message
 // names the byte offset.
 var ErrSnapshot = errors.New("snapshot is not readable")

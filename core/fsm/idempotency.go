@@ -122,11 +122,6 @@ func (s *State) CheckForgotten(c *pb.Command) (r Result, refused bool) {
 	return Result{Revision: s.revision, Answered: s.dedup.answered, Err: ErrForgotten}, true
 }
 
-// Forgot is the former name of [State.CheckForgotten].
-//
-// Deprecated: Use [State.CheckForgotten].
-func (s *State) Forgot(c *pb.Command) (r Result, refused bool) { return s.CheckForgotten(c) }
-
 // applyOnce applies a command that has an identity, unless it was applied before.
 func (s *State) applyOnce(c *pb.Command, r *Result) error {
 	if c.GetSessionId() != 0 {

@@ -198,14 +198,6 @@ func (s *State) SpanAt(t time.Time) (Span, error) {
 	return all, nil
 }
 
-// RevisionAt returns the first revision of [State.SpanAt].
-//
-// Deprecated: Later revisions may also precede the time. Use [State.SpanAt].
-func (s *State) RevisionAt(t time.Time) (uint64, error) {
-	span, err := s.SpanAt(t)
-	return span.First, err
-}
-
 // spanInEra resolves a time by the clock of one era.
 //
 // A clock that goes back by some amount has jumped forward by as much: earlier if it was ahead, or

@@ -366,11 +366,6 @@ func (s *Scan) NearCompaction(revision uint64) bool {
 	return h.change(h.next-1).bytes-before >= keep.historyBytes/2
 }
 
-// Fading is the former name of [Scan.NearCompaction].
-//
-// Deprecated: Use [Scan.NearCompaction].
-func (s *Scan) Fading(revision uint64) bool { return s.NearCompaction(revision) }
-
 // End ends the scan, so that the state retains nothing more for it.
 func (s *Scan) End() {
 	s.state.mu.Lock()

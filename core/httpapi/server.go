@@ -228,11 +228,6 @@ func CountHijacked(r *http.Request) (free func(), err error) {
 	return c.closed, nil
 }
 
-// KeepPlace is the former name of [CountHijacked].
-//
-// Deprecated: Use [CountHijacked].
-func KeepPlace(r *http.Request) (free func(), err error) { return CountHijacked(r) }
-
 // closed is called for a hijacked connection that is counted.
 func (c *connection) closed() {
 	c.all.mu.Lock()

@@ -502,13 +502,6 @@ func RetryEventStream(w http.ResponseWriter, r *http.Request, why api.Problem) b
 	return true
 }
 
-// HaveReopened is the former name of [RetryEventStream].
-//
-// Deprecated: Use [RetryEventStream].
-func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
-	return RetryEventStream(w, r, why)
-}
-
 // reset tells an EventSource that it has missed changes, and continues from the current revision.
 // Otherwise it would reconnect with the same position forever.
 func (s *watchStream) reset(why *failure) error {

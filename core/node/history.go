@@ -42,11 +42,6 @@ func HistoryCapacity(memory, stateBytes uint64) uint64 {
 	return usable - min(usable, stateBytes)
 }
 
-// HistoryRoom is the former name of [HistoryCapacity].
-//
-// Deprecated: Use [HistoryCapacity].
-func HistoryRoom(memory, stateBytes uint64) uint64 { return HistoryCapacity(memory, stateBytes) }
-
 // CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
 func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
 

@@ -15,15 +15,6 @@ func NeedsLeader(o node.ReadOptions) bool {
 	return o.Consistency == node.ReadLeader || o.Consistency == node.ReadStrong
 }
 
-// VisibleLeases removes the leases that the caller may not see.
-func (c *Caller) VisibleLeases(ctx context.Context, leases []node.Lease) ([]node.Lease, error) {
-	u, err := c.User(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(leases, func(l node.Lease) bool { return !l.IsFor(u) }), nil
-}
-
 // VisibleKeys removes the keys of a lease that the caller may not read. It returns [fsm.ErrNotOwner]
 // if the caller may not see the lease.
 func (c *Caller) VisibleKeys(ctx context.Context, l node.Lease, keys []string) ([]string, error) {

@@ -83,13 +83,6 @@ func (r *revoker) supervise(call *revocable) (stop func()) {
 	}
 }
 
-// Guard is the former name of [Caller.AfterRevoked].
-//
-// Deprecated: Use [Caller.AfterRevoked].
-func (c *Caller) Guard(may func(*access.User) error, end func(why error)) (stop func()) {
-	return c.AfterRevoked(may, end)
-}
-
 func (r *revoker) add(call *revocable) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -85,16 +85,6 @@ func (a *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) 
 	return a.sender()
 }
 
-// BatchUser returns the user of an operation on the caller's stream, so that it can be served in a
-// batch. OnBehalfOf is the user that the operation names, and named reports whether that counts. If ok
-// is false, the operation must be served as a request.
-//
-// Deprecated: Use [Caller.BatchSender], with which the state machine can check the credential.
-func (c *Caller) BatchUser(onBehalfOf []byte) (id uint64, named, ok bool) {
-	id, _, named, ok = c.BatchSender(onBehalfOf, nil)
-	return id, named, ok
-}
-
 // BatchSender returns the user and the credential of an operation on the caller's stream, so that it can
 // be served in a batch. OnBehalfOf and checked are the operation's, as in [Credentials], and named reports
 // whether they count. If ok is false, the operation must be served as a request.

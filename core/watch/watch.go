@@ -40,11 +40,6 @@ func (w *Watch) At() fsm.Position { return w.at }
 // [Watch.Follow].
 func (w *Watch) SkipTo(at fsm.Position) { w.reach(at) }
 
-// GoOn is the former name of [Watch.SkipTo].
-//
-// Deprecated: Use [Watch.SkipTo].
-func (w *Watch) GoOn(at fsm.Position) { w.SkipTo(at) }
-
 func (w *Watch) reach(at fsm.Position) {
 	w.at = at
 	w.reached.Store(at.Revision)

@@ -64,16 +64,6 @@ const (
 	Unchecked Outcome = "unchecked"
 )
 
-// Kept is the former name of [Passed].
-//
-// Deprecated: Use [Passed].
-const Kept = Passed
-
-// Lacks is the former name of [Unsupported].
-//
-// Deprecated: Use [Unsupported].
-const Lacks = Unsupported
-
 // RuleResult is a store's result for one rule.
 type RuleResult struct {
 	Rule    string  `json:"rule"`
@@ -168,11 +158,6 @@ func (v Verdict) crash(name string) CrashResult {
 	}
 	return CrashResult{}
 }
-
-// Keeps is the former name of [Verdict.MeetsContract].
-//
-// Deprecated: Use [Verdict.MeetsContract].
-func (v Verdict) Keeps() bool { return v.MeetsContract() }
 
 // Causes returns the causes of all failures after crashes, the most frequent first.
 func (v Verdict) Causes() (all []Cause) {

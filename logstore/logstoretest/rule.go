@@ -31,9 +31,6 @@ type Rule struct {
 	// and start with "logstore/".
 	Source string
 
-	// Deprecated: Use Description and Source, which have the same values.
-	Says, Relies string
-
 	// Durable marks a rule that does not apply to stores that lose their data on Close.
 	Durable bool
 
@@ -46,23 +43,14 @@ type Rule struct {
 // Rules returns the table, the simple rules first. A store that breaks a simple rule
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
-	rules := slices.Concat(
+	return slices.Concat(
 		logRules(), fieldRules(), gapRules(), optionalRules(), deleteRules(), reappendRules(), stableRules(),
 		bufferRules(), closeRules(), openRules(), readOnlyRules(), concurrencyRules(), largeRules())
-	for i, r := range rules {
-		rules[i].Says, rules[i].Relies = r.Description, r.Source
-	}
-	return rules
 }
 
 // RequiredByRaft reports whether hashicorp/raft depends on the rule. The other rules are advice,
 // which is not part of the verdict on a store.
 func (r Rule) RequiredByRaft() bool { return !strings.HasPrefix(r.Source, "logstore/") }
-
-// OfRaft is the former name of [Rule.RequiredByRaft].
-//
-// Deprecated: Use [Rule.RequiredByRaft].
-func (r Rule) OfRaft() bool { return r.RequiredByRaft() }
 
 // Check checks a store against the rule and returns any violation. The directory must be
 // empty, and the store may use it freely; the store is closed afterwards. A volatile

@@ -57,16 +57,6 @@ const (
 	Unchecked Outcome = "unchecked"
 )
 
-// Kept is the former name of [Passed].
-//
-// Deprecated: Use [Passed].
-const Kept = Passed
-
-// Lacks is the former name of [Unsupported].
-//
-// Deprecated: Use [Unsupported].
-const Lacks = Unsupported
-
 // of returns the result for rule.
 func (r Result) of(rule transporttest.Rule) RuleResult {
 	for _, found := range r.Rules {

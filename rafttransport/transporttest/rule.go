@@ -29,9 +29,6 @@ type Rule struct {
 	// module and start with "rafttransport/".
 	Source string
 
-	// Deprecated: Use Description and Source, which have the same values.
-	Says, Relies string
-
 	// waits marks a check that waits for a deadline of the transport's, and does
 	// little else.
 	waits bool
@@ -50,11 +47,6 @@ type Rule struct {
 // rules are advice, which is not part of the verdict on a transport.
 func (r Rule) RequiredByRaft() bool { return !strings.HasPrefix(r.Source, "rafttransport/") }
 
-// OfRaft is the former name of [Rule.RequiredByRaft].
-//
-// Deprecated: Use [Rule.RequiredByRaft].
-func (r Rule) OfRaft() bool { return r.RequiredByRaft() }
-
 // broken returns the test failure message for the rule.
 func (r Rule) broken(err error) string {
 	if r.RequiredByRaft() || r.secures {
@@ -66,14 +58,10 @@ func (r Rule) broken(err error) string {
 // Rules returns the table, the simple rules first. A transport that breaks a simple rule
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
-	rules := slices.Concat(
+	return slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
 		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(), stableRules(), lateRules(),
 		untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
-	for i, r := range rules {
-		rules[i].Says, rules[i].Relies = r.Description, r.Source
-	}
-	return rules
 }
 
 // patience is the time limit for a check. Only a hang, or a transport whose timeout for

@@ -172,9 +172,6 @@ func TestRuleSourcesExist(t *testing.T) {
 		if names[r.Name] || r.Description == "" {
 			t.Errorf("%s: the name is not unique, or it says nothing", r.Name)
 		}
-		if r.Says != r.Description || r.Relies != r.Source {
-			t.Errorf("%s: the deprecated fields are %q and %q, want the description and the source", r.Name, r.Says, r.Relies)
-		}
 		names[r.Name] = true
 		file, what, _ := strings.Cut(r.Source, ":")
 		path := filepath.Join(strings.TrimSpace(string(out)), file)

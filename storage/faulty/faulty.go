@@ -69,10 +69,9 @@ type Fault struct {
 // Script is a list of faults. The zero value injects none. It is safe for concurrent use
 // and may be shared by several stores, whose calls it counts together.
 type Script struct {
-	mu      sync.Mutex
-	faults  []*rule
-	calls   map[Op]int
-	hanging int
+	mu     sync.Mutex
+	faults []*rule
+	calls  map[Op]int
 }
 
 // rule is a fault, and how many calls it has seen.
@@ -109,13 +108,6 @@ func (s *Script) Calls(ops Op) int {
 	return n
 }
 
-// Hanging returns the number of calls currently blocked on a Hang channel.
-func (s *Script) Hanging() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.hanging
-}
-
 // begin counts a call to op and applies any delay, hang or panic. It returns the fault so
 // that the caller can apply the rest.
 func (s *Script) begin(op Op) Fault {
@@ -124,7 +116,7 @@ func (s *Script) begin(op Op) Fault {
 		time.Sleep(f.Delay)
 	}
 	if f.Hang != nil {
-		s.hang(f.Hang)
+		<-f.Hang
 	}
 	if f.Panic != nil {
 		panic(f.Panic)
@@ -151,18 +143,6 @@ func (s *Script) next(op Op) Fault {
 		}
 	}
 	return found
-}
-
-func (s *Script) hang(until <-chan struct{}) {
-	s.count(1)
-	defer s.count(-1)
-	<-until
-}
-
-func (s *Script) count(n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hanging += n
 }
 
 var _ logstore.Store = (*store)(nil)

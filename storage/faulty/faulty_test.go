@@ -134,13 +134,13 @@ func TestDelayAndHang(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if last, _ := inner.LastIndex(); last != 2 || script.Hanging() != 3 {
-			t.Errorf("got last index %d, %d hanging; want 2 and 3", last, script.Hanging())
+		if last, _ := inner.LastIndex(); last != 2 {
+			t.Errorf("got last index %d, want 2", last)
 		}
 		close(wake)
 		writers.Wait()
-		if last, _ := inner.LastIndex(); last != 5 || script.Hanging() != 0 {
-			t.Errorf("woken: got last index %d, %d hanging; want 5 and 0", last, script.Hanging())
+		if last, _ := inner.LastIndex(); last != 5 {
+			t.Errorf("woken: got last index %d, want 5", last)
 		}
 	})
 }

@@ -267,11 +267,6 @@ func Unguard(s raft.StableStore) error {
 	return nil
 }
 
-// TakeOff is the former name of [Unguard].
-//
-// Deprecated: Use [Unguard].
-func TakeOff(s raft.StableStore) error { return Unguard(s) }
-
 func (k termKey) writeBack(s raft.StableStore) error {
 	p, authoritative, err := k.read(s)
 	if err != nil || !authoritative {

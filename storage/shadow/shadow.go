@@ -32,9 +32,6 @@ type Options struct {
 	// Logger receives differences and the reason the candidate was disabled. Nil discards
 	// them.
 	Logger *slog.Logger
-
-	// Deprecated: Use Timeout.
-	Patience time.Duration
 }
 
 func (o Options) withDefaults() Options {
@@ -44,7 +41,7 @@ func (o Options) withDefaults() Options {
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 64 << 20
 	}
-	o.Timeout = cmp.Or(o.Timeout, o.Patience, 30*time.Second)
+	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -46,11 +46,6 @@ type Detector struct {
 	scrubTicks int // since the last one began
 }
 
-// Watch is the former name of a [Detector].
-//
-// Deprecated: use [Detector].
-type Watch = Detector
-
 // call is a slot for a call in progress. Its name is empty while the slot is free.
 type call struct {
 	name  string

@@ -38,11 +38,6 @@ func (t Table) IsBuiltin(logStore string) bool {
 	return t.LogStores[logStore] != nil && opener(t) == opener(Builtin())
 }
 
-// ComesAlong is the former name of [Table.IsBuiltin].
-//
-// Deprecated: Use [Table.IsBuiltin].
-func (t Table) ComesAlong(logStore string) bool { return t.IsBuiltin(logStore) }
-
 // DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
 // "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
 func (t Table) DefaultLogStore() string { return t.defaultLogStore(runtime.GOOS) }

@@ -21,11 +21,6 @@ var (
 	ErrBroken = errors.New("the stream broke")
 )
 
-// ErrNotBegun is the former name of [ErrNotStarted].
-//
-// Deprecated: Use [ErrNotStarted].
-var ErrNotBegun = ErrNotStarted
-
 const (
 	// maxResult exceeds the size of any valid result, in bytes.
 	maxResult = 256 << 20

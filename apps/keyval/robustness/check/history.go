@@ -117,11 +117,6 @@ func (h *History) AddOp(o Op) {
 	h.Ops = append(h.Ops, o)
 }
 
-// Did is the former name of [History.AddOp].
-//
-// Deprecated: Use [History.AddOp].
-func (h *History) Did(o Op) { h.AddOp(o) }
-
 // EachOp calls visit for each call recorded so far. The function must not call methods of h.
 func (h *History) EachOp(visit func(Op)) {
 	h.mu.Lock()
@@ -131,22 +126,12 @@ func (h *History) EachOp(visit func(Op)) {
 	}
 }
 
-// Look is the former name of [History.EachOp].
-//
-// Deprecated: Use [History.EachOp].
-func (h *History) Look(visit func(Op)) { h.EachOp(visit) }
-
 // AddWatch records the events of a watch that has ended.
 func (h *History) AddWatch(w Watch) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Watches = append(h.Watches, w)
 }
-
-// Saw is the former name of [History.AddWatch].
-//
-// Deprecated: Use [History.AddWatch].
-func (h *History) Saw(w Watch) { h.AddWatch(w) }
 
 // AddLease records a lease that is no longer being renewed.
 func (h *History) AddLease(l Lease) {
@@ -155,22 +140,12 @@ func (h *History) AddLease(l Lease) {
 	h.Leases = append(h.Leases, l)
 }
 
-// Leased is the former name of [History.AddLease].
-//
-// Deprecated: Use [History.AddLease].
-func (h *History) Leased(l Lease) { h.AddLease(l) }
-
 // AddState records the checksum of a node.
 func (h *History) AddState(s State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.States = append(h.States, s)
 }
-
-// Stood is the former name of [History.AddState].
-//
-// Deprecated: Use [History.AddState].
-func (h *History) Stood(s State) { h.AddState(s) }
 
 // Sum requires the numbers in all keys with the prefix to add up to total whenever such
 // keys exist. Each value is "NUMBER#" followed by a unique suffix.

@@ -97,13 +97,6 @@ func (h *History) Visualize(w io.Writer, key string, patience time.Duration) err
 	return porcupine.Visualize(register, info, w)
 }
 
-// Picture is the former name of [History.Visualize].
-//
-// Deprecated: Use [History.Visualize].
-func (h *History) Picture(w io.Writer, key string, patience time.Duration) error {
-	return h.Visualize(w, key, patience)
-}
-
 // registers returns the single-key calls, grouped by key.
 func (h *History) registers() map[string][]porcupine.Operation {
 	var deletions []*Op // range deletions

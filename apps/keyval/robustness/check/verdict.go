@@ -64,11 +64,6 @@ func (v *Verdict) Violated(rule Rule) bool {
 	return slices.ContainsFunc(v.Violations, func(x Violation) bool { return x.Rule == rule })
 }
 
-// Broke is the former name of [Verdict.Violated].
-//
-// Deprecated: Use [Verdict.Violated].
-func (v *Verdict) Broke(rule Rule) bool { return v.Violated(rule) }
-
 func (v *Verdict) String() string {
 	var lines []string
 	for _, x := range v.Violations {

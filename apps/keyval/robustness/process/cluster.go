@@ -66,7 +66,7 @@ func (c *Cluster) now() time.Duration { return time.Since(c.start) }
 
 // startCluster starts the nodes and waits until all are voters.
 func startCluster(ctx context.Context, o Options) (*Cluster, error) {
-	o.UntrustedLock = cmp.Or(o.UntrustedLock, o.Strangers, new(sync.Mutex))
+	o.UntrustedLock = cmp.Or(o.UntrustedLock, new(sync.Mutex))
 	c := &Cluster{opts: o, start: time.Now(), canceled: ctx.Done()}
 	c.network = newNetwork(c.ownerOf)
 	err := c.prepare()

@@ -82,7 +82,7 @@ var errNotApplicable = errors.New("not applicable to this kind of cluster")
 
 // probe determines which needs can be met, and creates the router if one is wanted.
 func (c *Cluster) probe() {
-	c.maxUntrusted = min(cmp.Or(c.opts.MaxUntrusted, c.opts.Crowd, defaultUntrusted), connectionBudget())
+	c.maxUntrusted = min(cmp.Or(c.opts.MaxUntrusted, defaultUntrusted), connectionBudget())
 	c.lacks = map[need]error{kernel: errNotApplicable}
 	if c.opts.Workload != nil {
 		c.lacks[usual] = errNotApplicable

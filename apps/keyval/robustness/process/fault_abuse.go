@@ -139,11 +139,6 @@ func MaybeRunUntrustedClients() {
 	select {}
 }
 
-// BeStrangers is the former name of [MaybeRunUntrustedClients].
-//
-// Deprecated: Use [MaybeRunUntrustedClients].
-func BeStrangers() { MaybeRunUntrustedClients() }
-
 // rampUp is how long the idle clients may take to connect. The other clients start later,
 // because they would leave them little CPU time.
 const rampUp = 5 * time.Second

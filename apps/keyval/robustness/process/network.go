@@ -79,11 +79,6 @@ func (n *Network) Proxy(at, node, target string) error {
 	return nil
 }
 
-// Door is the former name of [Network.Proxy].
-//
-// Deprecated: Use [Network.Proxy].
-func (n *Network) Door(at, node, target string) error { return n.Proxy(at, node, target) }
-
 // Set applies the given faults, keyed by sender and receiver. All other links become
 // healthy.
 func (n *Network) Set(links map[[2]string]Link) {

@@ -43,12 +43,6 @@ type Options struct {
 	// Workload, if set, replaces the clients of package workload and all checks of keys. It excludes
 	// Secured and Namespaces.
 	Workload Workload
-
-	// Deprecated: Use MaxUntrusted.
-	Crowd int
-
-	// Deprecated: Use UntrustedLock.
-	Strangers *sync.Mutex
 }
 
 // SQLite is the log store that only keyval-sqlite has.

@@ -170,21 +170,11 @@ type Totals struct {
 	Broken   int     `json:"broken"` // clusters that violated a guarantee
 }
 
-// Lived is the former name of [Totals].
-//
-// Deprecated: Use [Totals].
-type Lived = Totals
-
 // Attempts counts the faults applied to a log store, or to a node without client writes.
 type Attempts struct {
 	N      int `json:"n"`
 	Broken int `json:"broken"` // faults that led to a violation
 }
-
-// Tried is the former name of [Attempts].
-//
-// Deprecated: Use [Attempts].
-type Tried = Attempts
 
 // tallyOf returns the totals and the runs of a report directory.
 func tallyOf(dir string) (Tally, []Run, error) {

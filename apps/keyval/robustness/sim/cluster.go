@@ -90,7 +90,7 @@ func newCluster(config Config) *cluster {
 		m.host, m.join, m.elections = m.id, []string{allMachines}, c.elections
 		m.place.Store(&place{number: i})
 		m.snaps = c.newSnapshots(m)
-		if (config.ClockDrift || config.WildClocks) && i == 0 {
+		if config.ClockDrift && i == 0 {
 			m.skew *= 5
 		}
 		m.disk.Store(newDisk(c.rand.IntN(2) == 0, config.DisksLie))

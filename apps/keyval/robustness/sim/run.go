@@ -78,9 +78,6 @@ type Config struct {
 
 	// DisksForgetVotes makes a power loss erase terms and votes, even synced ones.
 	DisksForgetVotes bool
-
-	// Deprecated: Use ClockDrift.
-	WildClocks bool
 }
 
 // Result is the outcome of a run.
@@ -143,7 +140,7 @@ func (r *Result) simulate(config Config) {
 		})
 		return
 	}
-	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, ClockDrift: config.ClockDrift || config.WildClocks, Cue: c.awaitLeader}
+	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, ClockDrift: config.ClockDrift, Cue: c.awaitLeader}
 	if config.Quiet {
 		o.Pause = 3 * time.Second
 	}
@@ -221,8 +218,3 @@ func (r *Result) Save(t *testing.T, dir string) string {
 	}
 	return dir
 }
-
-// Leave is the former name of [Result.Save].
-//
-// Deprecated: Use [Result.Save].
-func (r *Result) Leave(t *testing.T, dir string) string { return r.Save(t, dir) }

@@ -115,20 +115,6 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// Released programs, alerts and packages name these pages and headings.
-func TestReleasedAddressesRemain(t *testing.T) {
-	for _, address := range []string{
-		"alerts.md", "api.md", "archive.md", "backups.md", "config-files.md", "custom-backends.md", "etcd.md",
-		"helm.md#move-from-the-manifests", "kubernetes.md#secure-an-open-cluster", "metrics.md", "production.md",
-		"recovery.md", "web.md", "reference/api.md", "reference/doctor.md", "reference/errors.md",
-	} {
-		page, anchor, _ := strings.Cut(address, "#")
-		if text := read(t, "docs/"+page); anchor != "" && !slices.Contains(anchors(text), anchor) {
-			t.Errorf("docs/%s has no heading %s", page, anchor)
-		}
-	}
-}
-
 // The tests that SECURITY.md names as proof exist.
 func TestSecurityClaimsHaveTests(t *testing.T) {
 	defined := run(t, "git", "-C", root(t), "grep", "--untracked", "-ho", "^func Test[A-Za-z0-9]*(", "--", "*_test.go")

@@ -55,7 +55,7 @@ func (s *session) get(ctx context.Context, key string) {
 
 func (s *session) readAtLeader(ctx context.Context, key string) {
 	shows := current
-	if s.w.opts.ClockDrift || s.w.opts.DoubtClocks {
+	if s.w.opts.ClockDrift {
 		shows = old
 	}
 	s.read(ctx, key, shows, client.FromLeader())

@@ -57,9 +57,6 @@ type Options struct {
 	// Epoch is the longest time for which clients use the same keys. The linearizability
 	// check slows down with every unknown outcome on a key. Default 20 s.
 	Epoch time.Duration
-
-	// Deprecated: Use ClockDrift.
-	DoubtClocks bool
 }
 
 func (o Options) withDefaults() Options {

@@ -15,16 +15,7 @@ type Contact struct {
 	LastIndex uint64 // of the member's log when it answered
 	Matched   bool   // its log was once compared with the leader's, and agreed
 
-	sentTo raft.ServerAddress
 	leased time.Time // when the leader leases that it has granted expire
-}
-
-// HeardAt returns Sent if the request went to the given address, and otherwise the zero time.
-func (c Contact) HeardAt(address raft.ServerAddress) time.Time {
-	if c.sentTo != address {
-		return time.Time{}
-	}
-	return c.Sent
 }
 
 // Responds reports whether the member has acknowledged a request that this node sent, as the leader,
@@ -35,7 +26,6 @@ func (p Peer) Responds() bool { return p.asOf.Sub(p.Sent) < p.timeout }
 type Ack struct {
 	Term      uint64
 	Sent      time.Time
-	SentTo    raft.ServerAddress
 	Heartbeat bool          // which does not compare the logs
 	Lease     time.Duration // of the leader lease that the member has granted, counted from Sent
 	Bytes     uint64        // of the request's entries
@@ -62,7 +52,7 @@ func (t *Tracker) NoteAck(id raft.ServerID, a Ack, now time.Time) {
 	if a.LastIndex != p.LastIndex {
 		p.advanced = now
 	}
-	p.Sent, p.sentTo, p.LastIndex = a.Sent, a.SentTo, a.LastIndex
+	p.Sent, p.LastIndex = a.Sent, a.LastIndex
 }
 
 // NoteDrop records that a request with entries has failed, or may have.

@@ -15,7 +15,6 @@ type modelPeer struct {
 	Member
 	reachedAt raft.ServerAddress // where requests go
 	heard     time.Time
-	heardAt   raft.ServerAddress
 	failed    uint64
 	failing   bool
 	behind    bool
@@ -77,7 +76,7 @@ func (m *model) step() (name string, changed []raft.ServerID) {
 		}
 		return "begin a term", nil
 	case 5:
-		m.tracker.NoteAck(id, Ack{Term: m.term - 1, Sent: m.now, SentTo: p.reachedAt}, m.now)
+		m.tracker.NoteAck(id, Ack{Term: m.term - 1, Sent: m.now}, m.now)
 		m.tracker.AwaitEntry(id, m.term-1, 1)
 		return "hear of an earlier term", nil
 	case 6:
@@ -91,8 +90,8 @@ func (m *model) step() (name string, changed []raft.ServerID) {
 		return "fall behind", nil
 	}
 	m.tracker.NoteAnswer(id)
-	m.tracker.NoteAck(id, Ack{Term: m.term, Sent: m.now, SentTo: p.reachedAt}, m.now)
-	p.heard, p.heardAt, p.failing = m.now, p.reachedAt, false
+	m.tracker.NoteAck(id, Ack{Term: m.term, Sent: m.now}, m.now)
+	p.heard, p.failing = m.now, false
 	return "acknowledge", nil
 }
 
@@ -110,17 +109,14 @@ func (m *model) check(wantChanged []raft.ServerID) error {
 	}
 	type view struct {
 		address                   raft.ServerAddress
-		heardAtRecorded           time.Time
+		heard                     time.Time
 		failed                    uint64
 		responds, failing, behind bool
 	}
 	for id, p := range m.members {
 		known := m.tracker.Get(id, m.now)
-		got := view{m.tracker.AddressOf(id, p.Address), known.HeardAt(p.Address), known.Traffic.Failed, known.Responds(), known.Silence.Failing, known.Behind()}
-		want := view{p.reachedAt, time.Time{}, p.failed, m.now.Sub(p.heard) < time.Second, p.failing, p.behind}
-		if p.heardAt == p.Address {
-			want.heardAtRecorded = p.heard
-		}
+		got := view{m.tracker.AddressOf(id, p.Address), known.Sent, known.Traffic.Failed, known.Responds(), known.Silence.Failing, known.Behind()}
+		want := view{p.reachedAt, p.heard, p.failed, m.now.Sub(p.heard) < time.Second, p.failing, p.behind}
 		if got != want {
 			return fmt.Errorf("%s: got %+v, want %+v", id, got, want)
 		}
@@ -162,7 +158,8 @@ func TestHeartbeatsDoNotAllocate(t *testing.T) {
 	got := testing.AllocsPerRun(10, func() {
 		tracker.Get("n1", now)
 		tracker.NoteAnswer("n1")
-		tracker.NoteAck("n1", Ack{Term: 1, Sent: now, SentTo: tracker.AddressOf("n1", "a1")}, now)
+		tracker.AddressOf("n1", "a1")
+		tracker.NoteAck("n1", Ack{Term: 1, Sent: now}, now)
 		tracker.Count("n1", Traffic{Sent: 1})
 		tracker.Prove(1, "n0", servers) // only a new proof is allocated
 	})

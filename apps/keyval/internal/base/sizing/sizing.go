@@ -11,9 +11,6 @@ const (
 	restoreFactor, restoreBase     = 5, 512 << 20
 )
 
-// ForOperation returns the memory that the machine of a full node needs in normal operation.
-func ForOperation(quota uint64) uint64 { return operationFactor*quota + operationBase }
-
 // ForRestore returns the memory with which a full node can also replace its state with one that has
 // nothing in common with it. It is the size to recommend.
 func ForRestore(quota uint64) uint64 { return restoreFactor*quota + restoreBase }

@@ -25,7 +25,8 @@ func TestManualHasTheRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	const gib = 1 << 30
-	for _, rule := range []func(uint64) uint64{ForOperation, ForRestore} {
+	forOperation := func(quota uint64) uint64 { return operationFactor*quota + operationBase }
+	for _, rule := range []func(uint64) uint64{forOperation, ForRestore} {
 		want := fmt.Sprintf("plus %d MiB | %.1f GiB | %.1f GiB |", rule(0)>>20, float64(rule(gib))/gib, float64(rule(4*gib))/gib)
 		if !strings.Contains(string(page), want) {
 			t.Errorf("docs/production.md has no row that ends with %q", want)

@@ -35,11 +35,6 @@ func IsDataDir(dir string) bool {
 	return err == nil
 }
 
-// Marked is the former name of [IsDataDir].
-//
-// Deprecated: Use [IsDataDir].
-func Marked(dir string) bool { return IsDataDir(dir) }
-
 // SecurityDir returns the directory for the cluster-issued certificates of the node in dir. It may
 // not exist.
 func SecurityDir(dir string) string { return filepath.Join(home(dir), securityName) }

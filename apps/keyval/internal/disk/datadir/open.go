@@ -354,11 +354,6 @@ func Inspect(dir string) (*Dir, error) {
 	return d, err
 }
 
-// Look is the former name of [Inspect].
-//
-// Deprecated: Use [Inspect].
-func Look(dir string) (*Dir, error) { return Inspect(dir) }
-
 func openExisting(dir string, lock func(*Dir) error) (*Dir, error) {
 	d, err := at(dir)
 	if err != nil {

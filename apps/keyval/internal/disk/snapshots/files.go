@@ -107,25 +107,6 @@ func (f *File) State() (io.ReadCloser, error) {
 	return openState(f.dir, f.parts)
 }
 
-// Open opens the state as a file, or as a pipe if it spans several files.
-//
-// Deprecated: use [File.State].
-func (f *File) Open() (*os.File, error) {
-	state, err := f.State()
-	if file, ok := state.(*os.File); err != nil || ok {
-		return file, err
-	}
-	r, w, err := os.Pipe()
-	if err != nil {
-		return nil, errors.Join(err, state.Close())
-	}
-	go func() {
-		_, _ = io.Copy(w, state) // the reader notices a truncated state
-		_, _ = w.Close(), state.Close()
-	}()
-	return r, nil
-}
-
 // readMeta reads the metadata, and returns the state's checksum.
 func (f *File) readMeta() ([]byte, error) {
 	b, err := os.ReadFile(filepath.Join(f.dir, "meta.json"))

@@ -158,7 +158,7 @@ func expectState(t *testing.T, s store, base, id string, want []byte) {
 		if f.ID != id {
 			continue
 		}
-		file, err := f.Open()
+		file, err := f.State()
 		if f.Err != nil || err != nil || f.Size != int64(len(want)) {
 			t.Fatalf("%s has %d bytes, %v, %v", id, f.Size, f.Err, err)
 		}

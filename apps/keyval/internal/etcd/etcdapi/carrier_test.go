@@ -45,11 +45,6 @@ func TestCertificateHooksGetTheCarrier(t *testing.T) {
 		"plain text":       n.KVClient,
 		"gRPC's transport": certificateOf("root", true),
 		"net/http":         connectThrough(routed(HTTP2Routes{PerRequest: func(*tls.ConnectionState) bool { return true }})),
-		"ConfigureHTTP2": connectThrough(func(s *Server) *http.Server {
-			web := httpapi.NewServer(s.Handler(s.HTTP), httpapi.Options{})
-			ConfigureHTTP2(web, nil)
-			return web
-		}),
 	} {
 		if _, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("a")}); err != nil {
 			t.Errorf("%s: %v", name, err)

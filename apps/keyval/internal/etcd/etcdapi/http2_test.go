@@ -35,7 +35,6 @@ import (
 type middleware struct {
 	refuse atomic.Bool
 	calls  atomic.Int32
-	offers bool // use ConfigureHTTP2
 }
 
 func (m *middleware) wrap(next http.Handler) http.Handler {
@@ -44,7 +43,7 @@ func (m *middleware) wrap(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		if isGRPCType(r.Header.Get("Content-Type")) || r.Method == "PRI" && !m.offers {
+		if isGRPCType(r.Header.Get("Content-Type")) || r.Method == "PRI" {
 			m.calls.Add(1)
 		}
 		next.ServeHTTP(w, r)
@@ -57,10 +56,6 @@ func serveBehind(t *testing.T, m *middleware, o httpapi.Options, perRequest func
 	n := startNodes(t, 1)[0]
 	_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(s *Server) *http.Server {
 		web := httpapi.NewServer(m.wrap(s.Handler(s.HTTP)), o)
-		if m.offers {
-			ConfigureHTTP2(web, perRequest)
-			return web
-		}
 		RouteHTTP2(web, HTTP2Routes{PerRequest: perRequest, Server: func(*tls.ConnectionState) *Server {
 			if m.refuse.Load() {
 				return nil
@@ -155,12 +150,7 @@ func TestTLSProhibitedCipherSuites(t *testing.T) {
 
 // Middleware can reject a client. Once it accepts the client, the client moves to gRPC's transport.
 func TestTLSMiddlewareCanRejectClient(t *testing.T) {
-	t.Run("RouteHTTP2", func(t *testing.T) { testMiddlewareRejects(t, false) })
-	t.Run("ConfigureHTTP2", func(t *testing.T) { testMiddlewareRejects(t, true) })
-}
-
-func testMiddlewareRejects(t *testing.T, offers bool) {
-	m := middleware{offers: offers}
+	var m middleware
 	m.refuse.Store(true)
 	conn := connectTLS(t, serveBehind(t, &m, httpapi.Options{}, nil))
 	for range 2 {

@@ -301,11 +301,7 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == "PRI" && r.RequestURI == "*" && r.ProtoMajor == 2:
-			if taken, offered := r.Context().Value(offerKey{}).(**Server); offered {
-				*taken = s
-			} else {
-				s.hijackConn(w, r)
-			}
+			s.hijackConn(w, r)
 		case r.ProtoMajor == 2 && isGRPCType(r.Header.Get("Content-Type")):
 			if err := httpapi.CheckConnLimit(r.Context()); err != nil {
 				w.Header().Set("Connection", "close")

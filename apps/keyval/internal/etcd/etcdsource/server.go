@@ -1,7 +1,6 @@
 package etcdsource
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -43,9 +42,6 @@ type Config struct {
 	User, Password string
 	// RetryTimeout is how long to retry when a member that has responded becomes unavailable.
 	RetryTimeout time.Duration
-
-	// Deprecated: Use RetryTimeout.
-	Patience time.Duration
 }
 
 // server is a running etcd.
@@ -81,7 +77,7 @@ func Dial(c Config) (Source, error) {
 }
 
 func newServer(c Config) (*server, error) {
-	s := &server{patience: cmp.Or(c.RetryTimeout, c.Patience), user: c.User, password: c.Password}
+	s := &server{patience: c.RetryTimeout, user: c.User, password: c.Password}
 	members := manual.NewBuilderWithScheme("etcd")
 	var all resolver.State
 	for _, addr := range c.Addresses {

@@ -39,11 +39,6 @@ type Client struct {
 	URLOf func(api.Member) string
 }
 
-// Asker is the former name of [Client].
-//
-// Deprecated: Use [Client].
-type Asker = Client
-
 // An answer is a response, with the local times at which the request was sent and the response
 // arrived.
 type answer struct {
@@ -142,11 +137,6 @@ func FailureReason(err error) string {
 	}
 	return address.PlainError(err).Error()
 }
-
-// Why is the former name of [FailureReason].
-//
-// Deprecated: Use [FailureReason].
-func Why(err error) string { return FailureReason(err) }
 
 // isUnavailable reports whether err means that a node is running but not serving.
 func isUnavailable(err error) bool {

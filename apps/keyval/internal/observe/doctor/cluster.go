@@ -63,11 +63,6 @@ func (x *Examination) Diagnose(r *Report) {
 	}
 }
 
-// Judge is the former name of [Examination.Diagnose].
-//
-// Deprecated: Use [Examination.Diagnose].
-func (x *Examination) Judge(r *Report) { x.Diagnose(r) }
-
 // member returns the member with the given ID, or nil.
 func (x *Examination) member(id string) *Member {
 	if i := slices.IndexFunc(x.Members, func(m *Member) bool { return m.ID == id }); i >= 0 {
@@ -321,11 +316,6 @@ func (x *Examination) judgeHistoryTime(r *Report) {
 func (x *Examination) CheckLocalClock(r *Report) {
 	judgeClock(r, ThisMachine, clock{known: true}, x.reference())
 }
-
-// JudgeMachineClock is the former name of [Examination.CheckLocalClock].
-//
-// Deprecated: Use [Examination.CheckLocalClock].
-func (x *Examination) JudgeMachineClock(r *Report) { x.CheckLocalClock(r) }
 
 // judgeDifferences reports values that should be the same on all members but are not.
 func (x *Examination) judgeDifferences(r *Report) {

@@ -120,11 +120,6 @@ func (r *Report) NeedsAttention() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Note })
 }
 
-// NeedsSomebody is the former name of [Report.NeedsAttention].
-//
-// Deprecated: Use [Report.NeedsAttention].
-func (r *Report) NeedsSomebody() bool { return r.NeedsAttention() }
-
 // A Condition is a kind of finding.
 type Condition struct {
 	Code     string

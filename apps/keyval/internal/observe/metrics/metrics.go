@@ -118,13 +118,6 @@ func (m *Metrics) LogCalls(store string) func(c stall.Call, took time.Duration, 
 	}
 }
 
-// LogCall counts a call of a log store without a name.
-//
-// Deprecated: LogCalls tells the stores apart.
-func (m *Metrics) LogCall(c stall.Call, took time.Duration, err error) {
-	m.LogCalls("")(c, took, err)
-}
-
 const (
 	// scrapeTimeout limits one scrape. Prometheus gives up after ten seconds.
 	scrapeTimeout = 10 * time.Second
@@ -218,11 +211,6 @@ func (m *Metrics) DataRequests() (total, failed uint64) {
 func (m *Metrics) LongLivedRequest(route string, status int) {
 	m.requests.total.WithLabelValues(route, strconv.Itoa(status)).Inc()
 }
-
-// Lasting is the former name of [Metrics.LongLivedRequest].
-//
-// Deprecated: Use [Metrics.LongLivedRequest].
-func (m *Metrics) Lasting(route string, status int) { m.LongLivedRequest(route, status) }
 
 func (r *requests) add(a routeStatus) series {
 	r.adding.Lock()

@@ -300,16 +300,6 @@ func (r *Recorder) SpaceWarning(cause api.PrefixWarning, message string) {
 	r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Severity: warning, Subject: cause.Prefix, Reason: reason, Message: message})
 }
 
-// SpaceShort records a warning about space as older releases did. The message may name the prefix, which
-// may be empty.
-//
-// Deprecated: [Recorder.SpaceWarning] records whether the message tells of a prefix.
-func (r *Recorder) SpaceShort(prefix, message string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Severity: warning, Subject: prefix, Message: message})
-}
-
 // SyncFailed records that the log store has failed or hangs.
 func (r *Recorder) SyncFailed(err error) {
 	r.own(api.TimelineEvent{Kind: api.KindSyncFailed, Severity: critical, Message: "cannot use its log: " + err.Error()})

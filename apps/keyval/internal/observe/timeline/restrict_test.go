@@ -20,10 +20,13 @@ func TestHiddenPrefixesRevealNoLimits(t *testing.T) {
 		all.quotas([]fsm.Quota{{Prefix: "secret", MaxKeys: 771}, {Prefix: "\xff", MaxKeys: 772}},
 			[]fsm.Quota{{Prefix: "secret", MaxKeys: 773}, {Prefix: "\xff", MaxKeys: 774}})
 		r := load("a", "")
-		r.SpaceShort("secret", api.PrefixWarning{Prefix: "secret", Message: "uses 775"}.String())
-		r.SpaceShort("", api.PrefixWarning{Message: "uses 776"}.String())
-		r.SpaceShort("", clusterWide+"; "+api.PrefixWarning{Message: "uses 777"}.String())
-		r.SpaceShort("", clusterWide)
+		stored := func(prefix, message string) { // earlier releases gave these events no reason
+			r.add(api.TimelineEvent{At: time.Now(), Kind: api.KindSpaceShort, Severity: warning, Subject: prefix, Message: message})
+		}
+		stored("secret", api.PrefixWarning{Prefix: "secret", Message: "uses 775"}.String())
+		stored("", api.PrefixWarning{Message: "uses 776"}.String())
+		stored("", clusterWide+"; "+api.PrefixWarning{Message: "uses 777"}.String())
+		stored("", clusterWide)
 		got := api.Timeline{Events: append(all, r.Local(always).Events...)}
 		HidePrefixes(&got, visible)
 		return got

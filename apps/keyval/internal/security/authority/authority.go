@@ -144,11 +144,6 @@ func InterimTLS() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}, err
 }
 
-// Meantime is the former name of [InterimTLS].
-//
-// Deprecated: Use [InterimTLS].
-func Meantime() (*tls.Config, error) { return InterimTLS() }
-
 // Fingerprint identifies the CA to a party that knows nothing else about it.
 func (a *Authority) Fingerprint() string { return pinned.Fingerprint(a.cert) }
 

@@ -94,11 +94,6 @@ func (f Folder) Finished() bool {
 // Finish ends Begin: the cluster has its first user, or the node joins a cluster instead.
 func (f Folder) Finish() error { return f.remove(unfinished) }
 
-// GiveUp is the former name of [Folder.Finish].
-//
-// Deprecated: Use [Folder.Finish].
-func (f Folder) GiveUp() error { return f.Finish() }
-
 // remove succeeds if the file does not exist.
 func (f Folder) remove(name string) error {
 	err := os.Remove(f.file(name))

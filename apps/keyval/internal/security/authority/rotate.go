@@ -103,13 +103,6 @@ func (a *Authority) IssueMember(r Request, member nodecert.Node) (string, error)
 	return string(chain), err
 }
 
-// Certify is the former name of [Authority.IssueMember].
-//
-// Deprecated: Use [Authority.IssueMember].
-func (a *Authority) Certify(r Request, member nodecert.Node) (string, error) {
-	return a.IssueMember(r, member)
-}
-
 // KeepKey installs the CAs and the key that another node has sent. The key belongs to the first CA.
 // If k has no key, the node stops signing and only trusts the CAs.
 func (f Folder) KeepKey(k Key) error {

@@ -76,8 +76,3 @@ func ExplainError(err error) (words string, commandLine bool) {
 	}
 	return "", false
 }
-
-// WhyNot is the former name of [ExplainError].
-//
-// Deprecated: Use [ExplainError].
-func WhyNot(err error) (words string, commandLine bool) { return ExplainError(err) }

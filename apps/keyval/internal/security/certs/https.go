@@ -285,11 +285,6 @@ const maxCached = 1000
 // IdentifiesNodes reports whether certificates distinguish nodes from clients.
 func (h *HTTPS) IdentifiesNodes() bool { return h.current.Load().identifiesNodes() }
 
-// TellsNodes is the former name of [HTTPS.IdentifiesNodes].
-//
-// Deprecated: Use [HTTPS.IdentifiesNodes].
-func (h *HTTPS) TellsNodes() bool { return h.IdentifiesNodes() }
-
 func (s *httpsSettings) identifiesNodes() bool { return s.trust.nodes != nil && !s.trust.shared }
 
 // Node returns the peer's certificate if the peer is a node, and nil otherwise. Nodes can be told
@@ -358,11 +353,6 @@ func (h *HTTPS) ExpiredNode(state *tls.ConnectionState) *x509.Certificate {
 	}
 	return cert
 }
-
-// EndedNode is the former name of [HTTPS.ExpiredNode].
-//
-// Deprecated: Use [HTTPS.ExpiredNode].
-func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate { return h.ExpiredNode(state) }
 
 // User returns the common name in a client's certificate, if a client CA is configured and the
 // certificate is still valid.

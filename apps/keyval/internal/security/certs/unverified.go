@@ -23,12 +23,8 @@ func Unverified(hosts ...string) (*tls.Config, error) {
 	}, err
 }
 
-// UnverifiedHTTPS is [OpenHTTPS] for such a node. It admits every client.
-func UnverifiedHTTPS(hosts ...string) (*HTTPS, error) {
-	return OpenUnverifiedHTTPS(HTTPSFiles{}, hosts...)
-}
-
-// OpenUnverifiedHTTPS is like [UnverifiedHTTPS], with the MinVersion and CipherSuites of f.
+// OpenUnverifiedHTTPS is [OpenHTTPS] for such a node. It admits every client, and uses only the
+// MinVersion and CipherSuites of f.
 func OpenUnverifiedHTTPS(f HTTPSFiles, hosts ...string) (*HTTPS, error) {
 	suites, err := ParseSuites(f.CipherSuites)
 	if err != nil {

@@ -23,7 +23,7 @@ func TestUnverified(t *testing.T) {
 		t.Error("a node that checks the others let in one that has made its own certificate")
 	}
 
-	web, err := UnverifiedHTTPS("a.example")
+	web, err := OpenUnverifiedHTTPS(HTTPSFiles{}, "a.example")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,11 +33,6 @@ type Config struct {
 // GreetFunc greets all other nodes concurrently, and returns the answer from each address.
 type GreetFunc func(ctx context.Context, g Greeting) []Answer
 
-// Meet is the former name of [GreetFunc].
-//
-// Deprecated: Use [GreetFunc].
-type Meet = GreetFunc
-
 // A Node is a node without a cluster. It is safe for concurrent use.
 type Node struct {
 	self        Greeting // without a promise
@@ -328,11 +323,6 @@ func existing(answers []Answer) string {
 func ClusterLost(answers []Answer) bool {
 	return existing(answers) == "" && !slices.ContainsFunc(answers, func(a Answer) bool { return a.Err != nil })
 }
-
-// Gone is the former name of [ClusterLost].
-//
-// Deprecated: Use [ClusterLost].
-func Gone(answers []Answer) bool { return ClusterLost(answers) }
 
 // candidates returns the nodes without a cluster, including self, by precedence. Several addresses
 // may lead to the same node.

@@ -83,11 +83,6 @@ func (r *Refusal) Error() string { return fmt.Sprintf("%s refused the join: %s",
 // Reason returns only the reason, as the refusing node gave it.
 func (r *Refusal) Reason() string { return r.why }
 
-// Why is the former name of [Refusal.Reason].
-//
-// Deprecated: Use [Refusal.Reason].
-func (r *Refusal) Why() string { return r.Reason() }
-
 // WasRemoved reports whether err means that the cluster has removed this node.
 func WasRemoved(err error) bool {
 	var r *Refusal
@@ -113,11 +108,6 @@ func NoLeader(err error) bool { return errors.As(err, new(noLeaderError)) }
 // NotKeyvalError means that the server at a join address is not a keyval node.
 type NotKeyvalError struct{ at, why string }
 
-// StrangerError is the former name of [NotKeyvalError].
-//
-// Deprecated: Use [NotKeyvalError].
-type StrangerError = NotKeyvalError
-
 // Error implements error.
 func (e *NotKeyvalError) Error() string {
 	return fmt.Sprintf("%s is not a keyval node (%s): check -join", e.at, e.why)
@@ -125,11 +115,6 @@ func (e *NotKeyvalError) Error() string {
 
 // RequestTimeout limits requests that the other node can answer immediately.
 const RequestTimeout = 5 * time.Second
-
-// AskTimeout is the former name of [RequestTimeout].
-//
-// Deprecated: Use [RequestTimeout].
-const AskTimeout = RequestTimeout
 
 const maxAnswer = 1 << 20
 

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -37,12 +36,6 @@ type Keeper struct {
 	// forked means that Addrs may lead to a cluster with another history. Asking there again would put this
 	// node in its twin's place as soon as that reboots.
 	forked atomic.Bool
-
-	// Deprecated: Use LeaderTimeout.
-	Patience time.Duration
-
-	// Deprecated: Use Restarted.
-	Returns bool
 }
 
 const keeperInterval = 250 * time.Millisecond
@@ -53,13 +46,13 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if k.Restarted || k.Returns {
+	if k.Restarted {
 		asking.Go(func() { k.askWhetherReplaced(ctx) })
 	}
 	asking.Go(func() { k.reportMove(ctx) })
 	asking.Go(func() { k.awaitTarget(ctx) })
 	ledAt := time.Now()
-	timeout := cmp.Or(k.LeaderTimeout, k.Patience)
+	timeout := k.LeaderTimeout
 	pause := timeout
 	var nextAsk time.Time
 	lost := false // the warning that no member answers has been logged

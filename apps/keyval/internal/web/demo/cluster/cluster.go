@@ -44,11 +44,6 @@ var (
 	ErrStopped = errors.New("the node is not running")
 )
 
-// ErrRuns is the former name of [ErrRunning].
-//
-// Deprecated: Use [ErrRunning].
-var ErrRuns = ErrRunning
-
 // Cluster is the nodes and the network between them. It is safe for concurrent use.
 type Cluster struct {
 	record   *recording.Recorder
@@ -243,11 +238,6 @@ func (c *Cluster) Heal() error {
 	}
 	return nil
 }
-
-// Mend is the former name of [Cluster.Heal].
-//
-// Deprecated: Use [Cluster.Heal].
-func (c *Cluster) Mend() error { return c.Heal() }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 

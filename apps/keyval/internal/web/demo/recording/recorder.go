@@ -140,8 +140,3 @@ func (r *Recorder) View(f func(p *Picture)) {
 	r.picture.removeArrived(r.Now())
 	f(&r.picture)
 }
-
-// See is the former name of [Recorder.View].
-//
-// Deprecated: Use [Recorder.View].
-func (r *Recorder) See(f func(p *Picture)) { r.View(f) }

@@ -1,4 +1,0 @@
-// Package storagetest is the former import path of package logstoretest.
-//
-// Deprecated: Use github.com/forkbikash/keyval/logstore/logstoretest.
-package storagetest
