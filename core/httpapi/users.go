@@ -152,7 +152,8 @@ func (h *Handler) changeUser(name string, c *commandpb.Command) proposal {
 	}
 }
 
-func wireRole(r *commandpb.Role) api.Role {
+// RoleOf converts a stored role. Unlike in a response, Rights has all its rights.
+func RoleOf(r *commandpb.Role) api.Role {
 	role := api.Role{Name: r.GetName(), Permissions: []api.Permission{}, Rights: []string{}}
 	for _, p := range r.GetPermissions() {
 		may := api.AccessReadWrite
@@ -164,6 +165,15 @@ func wireRole(r *commandpb.Role) api.Role {
 		}
 		role.Permissions = append(role.Permissions, api.Permission{Access: may, From: string(p.GetFrom()), To: string(p.GetTo())})
 	}
+	for _, right := range r.GetRights() {
+		role.Rights = append(role.Rights, access.NameOf(right))
+	}
+	return role
+}
+
+func wireRole(r *commandpb.Role) api.Role {
+	role := RoleOf(r)
+	role.Rights = role.Rights[:0]
 	for _, right := range r.GetRights() {
 		if right < commandpb.Right_RIGHT_ARCHIVE {
 			role.Rights = append(role.Rights, access.NameOf(right))

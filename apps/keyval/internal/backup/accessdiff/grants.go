@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 // A grant is one thing that a subject has.
@@ -119,7 +120,7 @@ func quoted(text string) string {
 func FromRecords(stored access.Records) client.AccessRules {
 	r := client.AccessRules{Enforced: stored.Enforced, PasswordIDs: map[string]string{}}
 	for _, role := range stored.Roles {
-		r.Roles = append(r.Roles, roleOf(role))
+		r.Roles = append(r.Roles, httpapi.RoleOf(role))
 	}
 	names := map[uint64]string{}
 	for _, u := range stored.Users {
@@ -137,24 +138,6 @@ func FromRecords(stored access.Records) client.AccessRules {
 		r.Tokens = append(r.Tokens, token)
 	}
 	return r
-}
-
-func roleOf(stored *pb.Role) api.Role {
-	role := api.Role{Name: stored.GetName()}
-	for _, p := range stored.GetPermissions() {
-		may := api.AccessReadWrite
-		switch {
-		case !p.GetWrite():
-			may = api.AccessRead
-		case !p.GetRead():
-			may = api.AccessWrite
-		}
-		role.Permissions = append(role.Permissions, api.Permission{Access: may, From: string(p.GetFrom()), To: string(p.GetTo())})
-	}
-	for _, right := range stored.GetRights() {
-		role.Rights = append(role.Rights, access.NameOf(right))
-	}
-	return role
 }
 
 // Restored returns what a restore takes of r: all but the join tokens.
