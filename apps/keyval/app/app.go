@@ -49,7 +49,6 @@ type program struct {
 	plugs   Plugs
 	serve   func(ctx context.Context, cfg server.Config, p Plugs, stdout, stderr io.Writer) error
 	outputs *outputs // set by run
-	isEtcd  bool     // the program was invoked as etcd
 }
 
 func newProgram(p Plugs, stdout, stderr io.Writer) program {
@@ -59,7 +58,6 @@ func newProgram(p Plugs, stdout, stderr io.Writer) program {
 
 func (p program) run(ctx context.Context, args []string) int {
 	if len(args) > 0 && calledEtcd(args[0]) {
-		p.isEtcd = true
 		args = append([]string{args[0], etcdName}, args[1:]...)
 	}
 	p.outputs = &outputs{rawStdout: p.Stdout, rawStderr: p.Stderr}
@@ -100,7 +98,6 @@ func (p program) app() *cli.App {
 	}, clientcmd.Commands(p.Process, p.plugs), offline.Commands(p.Process, p.plugs), []*cli.Command{
 		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
 	})
-	p.preferDataDirs(app.Commands, node)
 	return app
 }
 

@@ -121,12 +121,9 @@ func TestCommandsWithResultsTakeOutputFormat(t *testing.T) {
 	})
 }
 
-// The name of a newer command still means an existing data directory.
+// A data directory does not hide the command of the same name.
 func TestDataDirectoryNamedVersion(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if got := invoke(nil, "version"); got.cfg != nil || !strings.HasPrefix(got.stdout, "keyval ") {
-		t.Errorf("without a directory: got %+v, want the version", got)
-	}
 	dir, err := datadir.Open("version", datadir.Options{NodeID: "node0", LogStore: "wal"})
 	if err == nil {
 		err = dir.Close()
@@ -134,8 +131,11 @@ func TestDataDirectoryNamedVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"version", "-id node0 version"} {
-		if got := invoke(nil, strings.Fields(line)...); got.cfg == nil || got.cfg.Dir != "version" {
+	if got := invoke(nil, "version"); got.cfg != nil || !strings.HasPrefix(got.stdout, "keyval ") {
+		t.Errorf("keyval version: got %+v, want the version", got)
+	}
+	for _, line := range []string{"./version", "serve version"} {
+		if got := invoke(nil, strings.Fields(line)...); got.cfg == nil || filepath.Base(got.cfg.Dir) != "version" {
 			t.Errorf("keyval %s: got %+v, want a node in that directory", line, got)
 		}
 	}

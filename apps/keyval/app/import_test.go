@@ -101,7 +101,6 @@ func TestImportWithUnusualResponses(t *testing.T) {
 		"refused midway":     {"-batch 1", "/key/p/b", forbidden, `removes the lease from "p/a".*1 key stored so far.*keyval revert`},
 		"incomplete history": {"", "/history", `{"complete":{"revision":1000}}`, `had a lease\nadded.*-endpoints \S+\n$`},
 		"history refused":    {"", "/history", forbidden, `cannot tell whether another client`},
-		"no history":         {"", "/status", `{"command_version":7,"min_command_version":7}`, `revision \d+\n$`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			replay(t, node, "del -prefix p/")

@@ -29,10 +29,6 @@ func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
 	if err != nil {
 		return err
 	}
-	return p.serveNode(c, flags, args)
-}
-
-func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) error {
 	cfg, err := flags.Config(p.Getenv)
 	if err != nil {
 		return err
@@ -157,34 +153,6 @@ func isDir(arg string, isCommandElsewhere, more bool) bool {
 		return err == nil || errors.Is(err, fs.ErrPermission)
 	}
 	return err == nil && len(entries) == 0 && !more
-}
-
-// firstCommands are the commands of the first release. Before any other command was added, keyval
-// NAME served a data directory of that name, and users may still rely on that.
-var firstCommands = []string{
-	"serve", "help", "log", "recover", "cert", "get", "put", "del", "list", "txn", "watch", "export", "import",
-	"lease", "lock", "elect", "status", "members", "bench", "completion", completeName,
-}
-
-// preferDataDirs makes each newer command, when run without arguments or flags, serve the data
-// directory of the same name if the working directory has one.
-func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
-	for _, cmd := range commands {
-		if cmd.Name == etcdName && p.isEtcd {
-			continue
-		}
-		run := cmd.Action
-		cmd.Action = func(c *cli.Context) error {
-			if c.NArg() > 0 || c.NumFlags() > 0 || !yieldsToDir(cmd.Name) {
-				return run(c)
-			}
-			if cfg, err := flags.Config(p.Getenv); err == nil { // otherwise serveNode reports the error
-				_, stderr := p.outputs.standard(cfg)
-				cfg.Logger(stderr).Warn("keyval "+cmd.Name+" is now a command, but still serves the directory of that name: use ./"+cmd.Name+" instead", "dir", cmd.Name)
-			}
-			return p.serveNode(c, flags, []string{cmd.Name})
-		}
-	}
 }
 
 // crashBySignal makes a panic on any goroutine end the process with SIGABRT. Go's default exit code

@@ -5,16 +5,13 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 )
 
 // commandFirst moves a command's flags from before its name to after it, where the parser expects
 // them. It returns the command line of a node unchanged. words excludes the program name.
 func commandFirst(app *cli.App, words []string) []string {
 	if line, ok := moveFlags(app.Commands, nil, words); ok {
-		last := len(words) - 1
-		if line[0] == "serve" || words[last] == line[0] && accepts(app.Flags, words[:last]) && yieldsToDir(line[0]) {
+		if line[0] == "serve" {
 			return words
 		}
 		return line
@@ -60,11 +57,6 @@ func moveFlags(commands []*cli.Command, earlier, words []string) (line []string,
 		}
 	}
 	return nil, false
-}
-
-// yieldsToDir reports whether the name of a command means a data directory. See preferDataDirs.
-func yieldsToDir(name string) bool {
-	return !slices.Contains(firstCommands, name) && datadir.IsDataDir(name)
 }
 
 // accepts reports whether words consists only of the given flags and their values.

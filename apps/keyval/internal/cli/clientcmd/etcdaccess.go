@@ -226,8 +226,7 @@ type accessReport struct {
 	refusal                 string   // why the last invalid name was rejected
 }
 
-// refused records err and returns true if err rejects a name. The cluster has the last word: it
-// rejects colons while a member runs an older release.
+// refused records err and returns true if err rejects a name. The cluster has the last word.
 func (r *accessReport) refused(what, name string, err error) bool {
 	var problem *client.Error
 	switch {

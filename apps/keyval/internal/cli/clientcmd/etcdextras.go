@@ -9,7 +9,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -38,23 +37,17 @@ func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 	if e.Extras, err = source.Extras(); e.Extras == nil || i.merge {
 		return err
 	}
-	recent := i.requireVersion(ctx, api.QuotaVersion) == nil
-	if !recent {
-		i.note("warning: while a member runs an older release, the import takes no quotas, and revisions and fencing tokens may repeat")
-	}
 	if i.prefix != "" {
 		return nil
 	}
-	if e.settings = e.Settings; recent {
-		e.quotas = e.Quotas
-	}
+	e.settings, e.quotas = e.Settings, e.Quotas
 	if err := i.noteOwnLimits(ctx); err != nil {
 		return err
 	}
 	if err := i.noteRevivedCA(ctx, "snapshot", ""); err != nil {
 		return err
 	}
-	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 || !recent || i.declinesAccess() {
+	if e.Access == nil || len(e.Access.Users)+len(e.Access.Roles) == 0 || i.declinesAccess() {
 		return nil
 	}
 	now, err := i.AccessRules(ctx)

@@ -206,7 +206,7 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 		return fmt.Errorf("the data imported at revision %d differs from etcd: %s with checksum %016x there, %s with %016x here, and %s missing",
 			revision, keyCount(was.keys), was.sum.Sum64(), keyCount(is.keys), is.sum.Sum64(), counted(missing, "lease"))
 	}
-	quotas, _ := i.Quotas(ctx) // an older release has none, and the import has succeeded
+	quotas, _ := i.Quotas(ctx) // the import has succeeded
 	i.noteExceededPrefixes("import", quotas)
 	i.importAccess(ctx)
 	verdict, differs := "equal", i.verifyAccess(ctx)

@@ -41,9 +41,9 @@ func importInto(t *testing.T, cluster http.HandlerFunc) (*etcdImport, *strings.B
 // An import copies all names that the cluster accepts, and lists the rest.
 func TestImportOfNames(t *testing.T) {
 	for _, test := range []struct {
-		older bool // the cluster rejects colons in names
-		added []string
-		left  string
+		strict bool // the cluster rejects more names than the command does
+		added  []string
+		left   string
 	}{
 		{false, []string{"system:reader []", "bob [system:reader]", "system:node []"}, `skipped role "a\nb".`},
 		{true, []string{"bob []"}, `skipped role "system:reader", role "a\nb", user "system:node".`},
@@ -53,7 +53,7 @@ func TestImportOfNames(t *testing.T) {
 		i, notes := importInto(t, func(w http.ResponseWriter, r *http.Request) {
 			var u api.NewUser // which has the name of a role, too
 			_ = json.NewDecoder(r.Body).Decode(&u)
-			if test.older && strings.Contains(u.Name, ":") {
+			if test.strict && strings.Contains(u.Name, ":") {
 				w.Header().Set("Content-Type", "application/problem+json")
 				w.WriteHeader(http.StatusBadRequest)
 				_, _ = io.WriteString(w, `{"status":400,"code":"invalid_name","detail":"no colon"}`)
@@ -70,7 +70,7 @@ func TestImportOfNames(t *testing.T) {
 		}, nil, nil)
 		mu.Lock()
 		if err != nil || !slices.Equal(added, test.added) || !strings.Contains(notes.String(), test.left) {
-			t.Errorf("older %v: got %q, %v and the notes %q, want %q and %q", test.older, added, err, notes, test.added, test.left)
+			t.Errorf("strict %v: got %q, %v and the notes %q, want %q and %q", test.strict, added, err, notes, test.added, test.left)
 		}
 		mu.Unlock()
 	}

@@ -77,9 +77,6 @@ func (s *session) resolveTime(ctx context.Context, f *momentFlag) error {
 
 func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
 	t, err := s.Timeline(ctx, q)
-	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code == "not_found" {
-		return errors.New("the node runs an older release without a timeline: upgrade it, or choose another with -endpoints")
-	}
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
-	entry "github.com/forkbikash/keyval/core/command"
 )
 
 // withMessage adds the flag -m to a command that writes keys.
@@ -28,43 +27,24 @@ func withMessage(cmd *command) *command {
 	})
 	run := cmd.run
 	cmd.run = func(ctx context.Context, s *session) error {
-		if message == "" {
-			return run(ctx, s)
+		if message != "" {
+			ctx = client.WithMessage(ctx, message)
 		}
-		if err := s.requireHistory(ctx); err != nil {
-			return err
-		}
-		return run(client.WithMessage(ctx, message), s)
+		return run(ctx, s)
 	}
 	return cmd
 }
 
-// requireHistory fails if a member runs a release without the history. Such a node would drop a
-// message, and the others would make the command retry until it times out. A new cluster gets a
-// second to learn the versions of its members. It also refuses moments that this cluster would misread.
-func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) error {
+// checkReadable refuses moments that this cluster would misread.
+func (s *session) checkReadable(ctx context.Context, moments ...*momentFlag) error {
 	s.noteBareRevisions(moments...)
-	return s.requireVersion(ctx, api.HistoryVersion, moments...)
-}
-
-// requireVersion is like [session.requireHistory] for what any format version has added.
-func (s *session) requireVersion(ctx context.Context, version uint32, moments ...*momentFlag) error {
-	for end := time.Now().Add(time.Second); ; time.Sleep(50 * time.Millisecond) {
-		status := s.anyStatus(ctx)
-		for _, f := range moments {
-			if err := cmp.Or(f.checkNumber(status.Revision), f.checkClock(status.HistoryTime)); err != nil {
-				return err
-			}
-		}
-		switch {
-		case status.MinVersion >= version, status.CommandVersion == 0: // 0: no node answered
-			return nil
-		case status.CommandVersion >= version && (!status.CaughtUp || status.Leader == nil): // it cannot tell
-			return nil
-		case time.Now().After(end):
-			return entry.ErrTooNew
+	status := s.anyStatus(ctx)
+	for _, f := range moments {
+		if err := cmp.Or(f.checkNumber(status.Revision), f.checkClock(status.HistoryTime)); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // prefixFlag selects keys for a command that otherwise takes one KEY.

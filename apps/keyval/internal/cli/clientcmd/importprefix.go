@@ -245,7 +245,7 @@ func (p *prefixImporter) undoOfAll(ctx context.Context, limits map[string]uint64
 	for _, w := range p.writes {
 		back = append(back, rewrite{key: w.key, now: &api.KeyValue{ModRevision: p.written.last}, want: w.now})
 	}
-	if batches, _, _ := divide(back, limits); p.written.count != 1 || len(batches) != 1 || p.requireHistory(ctx) != nil {
+	if batches, _, _ := divide(back, limits); p.written.count != 1 || len(batches) != 1 {
 		return p.undo(ctx, fmt.Sprint("-expect ", p.written.last))
 	}
 	return p.revertCommand(fmt.Sprint("-change r", p.written.last))
@@ -258,7 +258,7 @@ func (p *prefixImporter) revertCommand(flags string) string {
 // undo returns the command that reverts the prefix to before what was written, if there is one, and warns
 // if it does more or less than that. The flag in guard keeps it from reverting later writes unnoticed.
 func (p *prefixImporter) undo(ctx context.Context, guard string) string {
-	if p.stored == 0 || p.requireHistory(ctx) != nil {
+	if p.stored == 0 {
 		return ""
 	}
 	own := keySet{}

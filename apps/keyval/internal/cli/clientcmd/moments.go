@@ -84,7 +84,7 @@ func (s *session) noteBareRevisions(moments ...*momentFlag) {
 // checkMoments prepares a read of the history of keys, whose options are given. Nodes read a revision
 // that does not exist yet as now, which would hide a typo or a revision of another cluster, so it warns.
 func (s *session) checkMoments(ctx context.Context, keys client.Range, options []client.ReadOption, moments ...*momentFlag) error {
-	if err := s.requireHistory(ctx, moments...); err != nil {
+	if err := s.checkReadable(ctx, moments...); err != nil {
 		return err
 	}
 	for _, f := range moments {

@@ -2,7 +2,6 @@ package clientcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
-	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
@@ -28,9 +26,6 @@ Rates cover the last minute, and ~ marks estimates from a sample or a shorter ti
 		settings: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: cmdline.Count(&limit, 1, math.MaxInt64)}},
 		run: func(ctx context.Context, s *session) error {
 			r, err := s.Usage(ctx, append(s.args, "")[0], int(min(limit, math.MaxInt32)))
-			if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "not_found" {
-				return errors.New("the node runs an older release, which cannot show usage: upgrade it, or ask another node with -endpoints")
-			}
 			switch {
 			case err != nil:
 				return err
@@ -124,15 +119,6 @@ a limit that you want to keep. Quotas may nest, and a write must fit all of them
 				return s.line("removed the quota of", s.args[0])
 			},
 		},
-	}
-	for _, cmd := range all {
-		run := cmd.run
-		cmd.run = func(ctx context.Context, s *session) error {
-			if err := s.requireVersion(ctx, api.QuotaVersion); err != nil {
-				return err
-			}
-			return run(ctx, s)
-		}
 	}
 	return all
 }

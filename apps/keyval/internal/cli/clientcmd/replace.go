@@ -76,9 +76,6 @@ func (g *gate) inspects() bool { return g.asks() || g.saves() }
 
 // check is all that a dry run does: it returns an error if r does not fit, and says what would be lost.
 func (g *gate) check(ctx context.Context, r *replacement) error {
-	if err := g.requireVersion(ctx, r.backup.Version); err != nil {
-		return err
-	}
 	checked, err := g.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
 	if err != nil {
 		return explainRefusal(err, r.backup.Bytes)
@@ -129,18 +126,15 @@ type holdings struct {
 	leases         int
 }
 
-// holdings completes the result of a check. An older release counts only the leases that the user may see.
+// holdings completes the result of a check.
 func (s *session) holdings(ctx context.Context, checked api.RestoreResponse) (h holdings, err error) {
 	if h.keys, h.revision, err = s.Count(ctx, client.Prefix(""), client.Linearizable()); err != nil {
 		return h, err
 	}
 	if checked.Leases != nil {
 		h.leases = *checked.Leases
-		return h, nil
 	}
-	leases, err := s.Leases(ctx)
-	h.leases = len(leases)
-	return h, err
+	return h, nil
 }
 
 // losses says what the cluster loses to a backup, or returns "" if it has nothing.
@@ -156,9 +150,6 @@ func (g *gate) losses(ctx context.Context, backup fsm.Description, checked api.R
 	switch target, err := g.Members(ctx); {
 	case err != nil || target.ClusterID != backup.ClusterID:
 		replaced = fmt.Sprintf("%s, and discards its whole history, up to revision %d", replaced, h.revision)
-		if !backup.Time.IsZero() && !g.upgraded(ctx) {
-			replaced += "; while a member runs an older release or has -max-format, the cluster cannot record that, and reads of that past will give the other cluster's values"
-		}
 	case h.revision > backup.Revision:
 		return fmt.Sprintf("%s, and discards its history after revision %d, up to %d", replaced, backup.Revision, h.revision)
 	}
@@ -216,15 +207,7 @@ func (g *gate) save(ctx context.Context, r *replacement) (d fsm.Description, err
 	if r.undoLogin != nil {
 		g.note("that command uses a new login with the role root, which is valid for a day or until that user's password changes; after that, log in and omit -login; to end it sooner, run keyval logout -login %s", shellword.Quote(fullName(f.Name()+undoLoginSuffix)))
 	}
-	if !g.upgraded(ctx) {
-		g.note("warning: until all members are upgraded and run without -max-format, that command leaves settings and quotas that only the new state has")
-	}
 	return d, nil
-}
-
-// upgraded reports whether all members restore exactly, and record a past that they discard.
-func (g *gate) upgraded(ctx context.Context) bool {
-	return g.requireVersion(ctx, api.ExactRestoreVersion) == nil
 }
 
 // undoCommand returns the command line that restores a saved state. It may be run in another shell, so it

@@ -89,11 +89,7 @@ func (r *restorer) run(ctx context.Context, s *session) error {
 	if r.limits, err = r.readLimits(ctx); err != nil {
 		return err
 	}
-	if r.options.Exact && !r.upgraded(ctx) { // the keys must not wait for an upgrade
-		r.options.Exact = false
-		r.noteInexact()
-	}
-	r.options.ExceedQuota = r.limits.exceededByHistory(r.backup) && r.upgraded(ctx)
+	r.options.ExceedQuota = r.limits.exceededByHistory(r.backup)
 	if err := r.shrinkToFit(ctx); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ type clusterLimits struct {
 
 func (s *session) readLimits(ctx context.Context) (clusterLimits, error) {
 	// This read is linearizable, so the node then has the current settings too.
-	quotas, _ := s.Quotas(ctx) // an older release has none, and they never stop a restore
+	quotas, _ := s.Quotas(ctx) // they never stop a restore
 	settings, err := s.Settings(ctx)
 	if err != nil {
 		return clusterLimits{}, err
@@ -65,20 +65,6 @@ func (l clusterLimits) exceededBy(backup fsm.Description) bool {
 func (l clusterLimits) exceededByHistory(backup fsm.Description) bool {
 	own := backup.Settings.GetQuotaBytes()
 	return l.exceededBy(backup) && own != 0 && own <= l.settings["quota_bytes"]
-}
-
-// noteInexact names what an exact restore would reset, and an ordinary one keeps.
-func (r *restorer) noteInexact() {
-	exact, ordinary := r.limits.after(r.backup, true), r.limits.after(r.backup, false)
-	const why = "warning: -exact has no effect while a member runs an older release or has -max-format"
-	for _, name := range settingNames() {
-		if kept, known := ordinary.settings[name]; known && kept != exact.settings[name] {
-			r.note("%s, so the setting %s stays %s: reset it with keyval settings %[2]s=%[4]d", why, name, shownSetting(name, kept), exact.settings[name])
-		}
-	}
-	if len(exact.quotas) < len(ordinary.quotas) {
-		r.note("%s, so the quotas of prefixes stay: see keyval quota list", why)
-	}
 }
 
 // noteLimitChanges names the settings and quotas that source, a backup or an import, replaces with other values.
@@ -167,7 +153,7 @@ func errExceedsQuota(size int64) error {
 }
 
 // checkAccepted returns the reason for which the cluster would reject the backup, or nil. It repeats
-// the cluster's own checks, because its dry run knows only the sizes, and older releases have none.
+// the cluster's own checks, because its dry run knows only the sizes.
 func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 	root := slices.Contains(self.Roles, access.Root)
 	switch {
@@ -175,8 +161,6 @@ func (r *restorer) checkAccepted(ctx context.Context, self api.Self) error {
 		return errAccessNeedsRoot("restore")
 	case self.Enforced && !root && !slices.Contains(self.Rights, "backup"):
 		return errors.New("a restore requires the backup permission; nothing was changed")
-	case r.limits.exceededBy(r.backup) && !r.upgraded(ctx):
-		return errExceedsQuota(r.backup.Bytes)
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func revertCommand() *command {
 		if !to.given() {
 			return errNoRevertTarget
 		}
-		if err := s.requireHistory(ctx, to); err != nil {
+		if err := s.checkReadable(ctx, to); err != nil {
 			return err
 		}
 		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
@@ -270,9 +270,6 @@ func purgeCommand() *command {
 		run: func(ctx context.Context, s *session) error {
 			keys, err := f.target(s, "purge")
 			if err != nil {
-				return err
-			}
-			if err := s.requireHistory(ctx); err != nil {
 				return err
 			}
 			if err := s.confirm(ctx, "a purge cannot be undone"+s.remaining(ctx, keys), yes); err != nil {

@@ -34,9 +34,6 @@ func (r changeReverter) run(ctx context.Context, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	if err := r.requireHistory(ctx); err != nil {
-		return err
-	}
 	done, err := r.RevertChange(ctx, keys, r.revision, client.RevertOptions{DryRun: dryRun})
 	if err == nil && dryRun {
 		err = r.checkFits(ctx, done.Keys)

@@ -101,7 +101,7 @@ func isConflict(err error) bool {
 
 // checkGrowth refuses transactions that a quota might stop halfway.
 func (s *session) checkGrowth(ctx context.Context, batches [][]rewrite, limits map[string]uint64) error {
-	quotas, _ := s.Quotas(ctx) // an older release has none
+	quotas, _ := s.Quotas(ctx) // the cluster enforces them in any case
 	for _, q := range quotas {
 		if g := growth(batches, q.Prefix); exceeds(q.Keys, g.Keys, q.MaxKeys) || exceeds(q.Bytes, g.Bytes, q.MaxBytes) {
 			return fmt.Errorf("the prefix %q needs a quota of about %d bytes and %s: raise it with keyval quota set",

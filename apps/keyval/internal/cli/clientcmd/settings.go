@@ -60,11 +60,6 @@ func settingsCommand() *command {
 			if err != nil {
 				return err
 			}
-			if version := settingsVersion(changed); version > 1 {
-				if err := s.requireVersion(ctx, version); err != nil {
-					return err
-				}
-			}
 			var known api.Settings
 			if len(changes) > 0 {
 				known, err = s.ChangeSettings(ctx, changed)
@@ -82,14 +77,6 @@ func settingsCommand() *command {
 			return s.showSettings(ctx, known, shown)
 		},
 	}
-}
-
-// settingsVersion returns the first format version that has all the settings that are present.
-func settingsVersion(s api.Settings) (version uint32) {
-	for name := range settingValues(s) {
-		version = max(version, setting.Named(name).Version)
-	}
-	return version
 }
 
 // parseSettingsArgs returns the settings to show and the arguments that change settings. The first
@@ -137,9 +124,6 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	}
 	for _, name := range names {
 		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
-		if _, present := all[name]; !present {
-			value = "- (until all members are upgraded and run without -max-format)"
-		}
 		rows = append(rows, []string{name, value})
 	}
 	return s.table(rows...)
@@ -178,8 +162,7 @@ func settingValues(s api.Settings) map[string]uint64 {
 	return values
 }
 
-// settingNames returns the names of the settings that this release knows, in order. A cluster
-// reports some of them only once all its members are upgraded.
+// settingNames returns the names of the settings that this release knows, in order.
 func settingNames() (names []string) {
 	for f := range reflect.TypeFor[api.Settings]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/oldtext"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -181,7 +180,7 @@ func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error
 	if err != nil {
 		return nil //nolint:nilerr // the user did not ask for the leader, which may be down
 	}
-	for _, w := range oldtext.Warnings(c.WarningDetails, c.Warnings) {
+	for _, w := range c.WarningDetails {
 		if w.Code == api.WarningSilent && slices.ContainsFunc(answers, leads) {
 			continue
 		}
@@ -234,7 +233,7 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 		if a.Usage == nil {
 			continue
 		}
-		for _, w := range oldtext.Warnings(a.Usage.WarningDetails, a.Usage.Warnings) {
+		for _, w := range a.Usage.WarningDetails {
 			text := w.String()
 			if w.Member == "" {
 				text = a.Node.ID + ": " + text

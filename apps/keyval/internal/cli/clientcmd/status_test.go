@@ -143,16 +143,16 @@ func TestStatusOfANodeThatRefusesTheLogin(t *testing.T) {
 
 // The leader's warnings about other members are printed once, whichever node is asked.
 func TestStatusPrintsTheLeadersWarnings(t *testing.T) {
-	const silent, behind = "n1 has not answered for 1m0s", "n2 is behind by 1MiB"
-	for id, own := range map[string]string{"n0": `"` + silent + `"`, "n3": ""} {
+	silent, behind := api.Warning{Code: api.WarningSilent, Member: "n1"}, api.Warning{Code: api.WarningBehind, Member: "n2"}
+	for id, own := range map[string][]api.Warning{"n0": {silent}, "n3": nil} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set(api.HeaderNode, id)
-			body := `{"node":{"id":"` + id + `"},"leader":{"id":"n0"},"usage":{"warnings":[` + own + `]}}`
+			var body any = api.Status{Node: api.Node{ID: id}, Leader: &api.Node{ID: "n0"}, Usage: &api.Usage{WarningDetails: own}}
 			if r.URL.Path == "/cluster" {
-				body = `{"warnings":["` + silent + `","` + behind + `"]}`
+				body = api.Cluster{WarningDetails: []api.Warning{silent, behind}}
 			}
-			_, _ = io.WriteString(w, body)
+			_ = json.NewEncoder(w).Encode(body)
 		}))
 		t.Cleanup(node.Close)
 		c, err := client.New([]string{node.URL}, client.Options{})
@@ -163,7 +163,7 @@ func TestStatusPrintsTheLeadersWarnings(t *testing.T) {
 		s := &session{Client: c, format: formatTable, stdout: bufio.NewWriter(&out)}
 		err = errors.Join(s.status(t.Context(), []string{node.URL}, nil), s.stdout.Flush())
 		c.Close()
-		if got := out.String(); err != nil || strings.Count(got, silent) != 1 || strings.Count(got, behind) != 1 {
+		if got := out.String(); err != nil || strings.Count(got, silent.String()) != 1 || strings.Count(got, behind.String()) != 1 {
 			t.Errorf("the status of %s is %q, %v; want each warning once", id, got, err)
 		}
 	}

@@ -83,7 +83,7 @@ func (w *watchStart) resolve(ctx context.Context, s *session, keys client.Range)
 	if w.at.time.IsZero() {
 		return w.id, nil
 	}
-	if err := s.requireHistory(ctx, &w.at); err != nil {
+	if err := s.checkReadable(ctx, &w.at); err != nil {
 		return "", err
 	}
 	var revision uint64
