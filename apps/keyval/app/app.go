@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/offline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
@@ -73,7 +74,7 @@ func (p program) run(ctx context.Context, args []string) int {
 // app builds the command line. Without a subcommand it runs a node, as the original keyval did.
 func (p program) app() *cli.App {
 	node := server.NewFlags(p.plugs)
-	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, cmdline.TokenVariable, client.LoginVariable, server.JoinTokenVariable}, new(cmdline.TLS).Variables()...)
+	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, cmdline.TokenVariable, client.LoginVariable, server.JoinTokenVariable}, new(tlsflags.Flags).Variables()...)
 	var flags []cli.Flag // accepted both before and after "serve"
 	for _, s := range node.Settings() {
 		flags, p.Variables = append(flags, s.Flag()), append(p.Variables, s.Env())

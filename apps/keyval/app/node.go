@@ -14,7 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/hangup"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
@@ -57,7 +56,7 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 	if p.Restartable {
 		ownOutputs(stderr)
 		crashBySignal()
-		hangup.IgnoreWithoutTerminal()
+		cmdline.IgnoreHangupWithoutTerminal()
 		if cfg.AuditFile() != "" {
 			cfg.ReopenAudit = cmdline.Hangups()
 		}

@@ -91,15 +91,6 @@ func StopSignals() []os.Signal {
 	return all
 }
 
-// Hangups returns a channel that receives SIGHUP, which log rotation tools send. After the call,
-// SIGHUP no longer stops the program.
-func Hangups() <-chan os.Signal {
-	signal.Ignore(syscall.SIGHUP) // undoes earlier calls of Notify
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	return hangups
-}
-
 // Exit codes common to all commands. Some commands have more.
 const (
 	ExitFailure = 1 // the command failed; a write changed nothing, and an import says how far it got

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
@@ -125,13 +124,13 @@ func readLine(r io.Reader) (string, error) {
 const maxSecretFile = 64 << 10
 
 // SecretFile reads a file that contains only a password, with or without a trailing newline
-// or blank lines.
-func SecretFile(name string) (string, error) {
+// or blank lines. decode converts the file to UTF-8.
+func SecretFile(name string, decode func(io.Reader) (io.Reader, error)) (string, error) {
 	written, err := ReadFile(name, maxSecretFile)
 	if err != nil {
 		return "", Usagef("%w", err)
 	}
-	text, err := interchange.Text(bytes.NewReader(written), interchange.EncodingAuto)
+	text, err := decode(bytes.NewReader(written))
 	if err != nil {
 		return "", Usagef("%s: %w", name, err)
 	}

@@ -1,12 +1,9 @@
 package cmdline
 
 import (
-	"crypto/tls"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 )
 
 // A Setting is a flag and its environment variable. It stores the raw text and parses it only in
@@ -103,64 +100,4 @@ func (s *Setting) Label() string {
 // wherever it is given.
 func (s *Setting) Flag() cli.Flag {
 	return &cli.GenericFlag{Name: s.Name, Value: s}
-}
-
-// TLS holds the flags of commands that connect to nodes over HTTPS.
-type TLS struct{ files certs.Files }
-
-// Settings returns the flags.
-func (t *TLS) Settings() []*Setting {
-	return []*Setting{
-		{
-			Name: "ca", Arg: "FILE",
-			Usage: "CA certificate that signed the nodes' HTTPS certificates; with it, addresses default to https://",
-			Shown: "the system's CAs",
-			Parse: Text(&t.files.CA, CheckFile),
-		},
-		{
-			Name: "cert", Arg: "FILE",
-			Usage: "client certificate, for nodes that require one",
-			Parse: Text(&t.files.Cert, CheckFile),
-		},
-		{
-			Name: "key", Arg: "FILE",
-			Usage: "private key for -cert",
-			Parse: Text(&t.files.Key, CheckFile),
-		},
-	}
-}
-
-// Variables returns the names of the flags' environment variables.
-func (t *TLS) Variables() (names []string) {
-	for _, s := range t.Settings() {
-		names = append(names, s.Env())
-	}
-	return names
-}
-
-// Config returns the client's TLS configuration, or nil if none of the flags was given.
-func (t *TLS) Config() (*tls.Config, error) {
-	if t.files == (certs.Files{}) {
-		return nil, nil
-	}
-	if (t.files.Cert == "") != (t.files.Key == "") {
-		return nil, Usagef("-cert and -key go together: specify both or neither")
-	}
-	conf, err := certs.ForClient(t.files)
-	if err != nil {
-		return nil, Usagef("certificates: %w", err)
-	}
-	return conf, nil
-}
-
-// Authorities returns the CA certificates from -ca in PEM format, or "" if it was not given.
-func (t *TLS) Authorities() (string, error) {
-	if t.files.CA == "" {
-		return "", nil
-	}
-	pem, err := certs.ReadPEM(t.files.CA)
-	if err != nil {
-		return "", Usagef("-ca: %w", err)
-	}
-	return string(pem), nil
 }

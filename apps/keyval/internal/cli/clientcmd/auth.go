@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -200,7 +201,7 @@ func addUserCommand() *command {
 
 func (s *session) newPassword(ctx context.Context, file string) (string, error) {
 	if file != "" {
-		return cmdline.SecretFile(file)
+		return cmdline.SecretFile(file, interchange.AutoText)
 	}
 	return s.questions.NewSecret(ctx, "new password")
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/childprocess"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/hangup"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -66,7 +66,7 @@ type session struct {
 	version      string      // likewise
 	getenv       func(string) string
 	endpoints    []string // distinct URLs
-	tls          cmdline.TLS
+	tls          tlsflags.Flags
 	tlsConfig    *tls.Config // built from tls; nil for the defaults
 	timeout      time.Duration
 	timeoutGiven bool // -timeout was given, so it also applies to watches
@@ -177,7 +177,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	ctx, cancel := context.WithCancelCause(c.Context)
 	defer cancel(nil)
 	if p.Restartable && cmd.service {
-		hangup.IgnoreWithoutTerminal()
+		cmdline.IgnoreHangupWithoutTerminal()
 	}
 	if p.Restartable && cmd.runsCommand != nil && cmd.runsCommand(s.args) {
 		var relayed bool

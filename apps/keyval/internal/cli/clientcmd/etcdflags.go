@@ -10,6 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 )
@@ -110,7 +111,7 @@ func (f *etcdFlags) open(ctx context.Context, s *session) (etcdsource.Source, er
 
 func (f *etcdFlags) password(ctx context.Context, s *session) (string, error) {
 	if f.passwordFile != "" {
-		return cmdline.SecretFile(f.passwordFile)
+		return cmdline.SecretFile(f.passwordFile, interchange.AutoText)
 	}
 	return s.questions.Secret(ctx, "etcd password for "+f.user)
 }

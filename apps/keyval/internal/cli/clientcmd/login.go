@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
@@ -209,7 +210,7 @@ func (s *session) logInWithPassword(ctx context.Context, l *client.Login, f *log
 // password reads the password from file, or prompts for it if file is empty.
 func (s *session) password(ctx context.Context, file, what string) (string, error) {
 	if file != "" {
-		return cmdline.SecretFile(file)
+		return cmdline.SecretFile(file, interchange.AutoText)
 	}
 	return s.questions.Secret(ctx, what)
 }

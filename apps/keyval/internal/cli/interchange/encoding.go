@@ -262,3 +262,6 @@ func (d decompressReader) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+// AutoText is [Text] with [EncodingAuto].
+func AutoText(r io.Reader) (io.Reader, error) { return Text(r, EncodingAuto) }

@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
@@ -59,7 +60,7 @@ To save a node's data without recovering, use keyval log backup.
 
 // recoverCommand is keyval recover.
 func (p program) recoverCommand() *cli.Command {
-	secure := new(cmdline.TLS)
+	secure := new(tlsflags.Flags)
 	settings := secure.Settings()
 	flags := []cli.Flag{&cli.BoolFlag{Name: "dry-run"}}
 	for _, s := range settings {
@@ -292,7 +293,7 @@ func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Pe
 const statusTimeout = 10 * time.Second
 
 // peersOver returns a client that uses HTTPS if any TLS flag is set.
-func peersOver(secure *cmdline.TLS) (*membership.Client, error) {
+func peersOver(secure *tlsflags.Flags) (*membership.Client, error) {
 	conf, err := secure.Config()
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -45,7 +46,7 @@ cluster, and never founds one.
 // rejoinOptions are the flags of keyval rejoin.
 type rejoinOptions struct {
 	rejoin.Request
-	secure cmdline.TLS
+	secure tlsflags.Flags
 	yes    bool
 }
 
