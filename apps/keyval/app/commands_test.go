@@ -171,3 +171,13 @@ func TestLogoutDoesNotAdviseLogout(t *testing.T) {
 		t.Errorf("logout: got %+v, want the cause without that advice", got)
 	}
 }
+
+func TestRefusesEndpointsOfDifferentClusters(t *testing.T) {
+	both := serveInMemory(t).HTTPAddr + "," + serveInMemory(t).HTTPAddr
+	for _, line := range []string{"put k v", "get k", "watch k", "members", "settings", "export", "lease grant 5", "secure -yes", "whoami"} {
+		got := invoke(map[string]string{cmdline.EndpointsVariable: both}, strings.Fields(line)...)
+		if got.code != cmdline.ExitUsage || !strings.HasPrefix(got.stderr, "keyval: the endpoints belong to different clusters") {
+			t.Errorf("keyval %s: got %+v, want a usage error", line, got)
+		}
+	}
+}

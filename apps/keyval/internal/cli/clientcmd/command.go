@@ -210,13 +210,9 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	s.stdin = interruptible(ctx, p.Stdin)
 	s.questions = p.Ask(s.stdin)
 	if !cmd.allowMixedClusters && (cmd.offline == nil || !cmd.offline()) {
-		if err = s.checkEndpoints(ctx); err == nil {
-			s.warnOfWildcard(ctx, cmd)
-		}
+		s.warnOfWildcard(ctx, cmd)
 	}
-	if err == nil {
-		err = cmd.run(ctx, s)
-	}
+	err = cmd.run(ctx, s)
 	if errors.Is(err, client.ErrUnauthorized) {
 		if !cmd.skipLogin && !slices.Equal(to.endpoints, s.endpoints) { // the command has found other nodes
 			to, _ = s.route(ctx, s.endpoints) // it has used that route

@@ -19,7 +19,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
@@ -422,55 +421,6 @@ func unreachableExit(cause error) error {
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: silent}
 	case errors.As(cause, &insecure):
 		return cmdline.ExitError{Code: insecure.code, Err: insecure}
-	}
-	return nil
-}
-
-const (
-	// firstStatusTimeout is how long a command waits for the first endpoint to report its cluster.
-	firstStatusTimeout = time.Second
-	// The other endpoints get this multiple of the first one's response time, subject to a minimum,
-	// so that one machine that is down does not delay every command.
-	stragglerFactor  = 4
-	minStragglerWait = 20 * time.Millisecond
-)
-
-// checkEndpoints rejects endpoints that belong to different clusters, since one command would not
-// see what another wrote. It ignores nodes without a leader, which may be left over from a
-// recovery.
-func (s *session) checkEndpoints(ctx context.Context) error {
-	if len(s.endpoints) == 1 {
-		return nil
-	}
-	type answer struct {
-		from   string
-		status api.Status
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	answers := make(chan answer, len(s.endpoints))
-	for _, e := range s.endpoints {
-		go func() {
-			status, _ := s.Status(ctx, e) // a node that does not answer counts as having no leader
-			answers <- answer{e, status}
-		}()
-	}
-	began, late := time.Now(), time.After(firstStatusTimeout)
-	var first answer
-	for range s.endpoints {
-		select {
-		case a := <-answers:
-			switch {
-			case a.status.Leader == nil:
-			case first.from == "":
-				first, late = a, time.After(max(minStragglerWait, stragglerFactor*time.Since(began)))
-			case a.status.ClusterID != first.status.ClusterID:
-				return cmdline.Usagef("the endpoints belong to different clusters, %s to %s and %s to %s: specify nodes of one cluster",
-					first.from, first.status.ClusterID, a.from, a.status.ClusterID)
-			}
-		case <-late:
-			return nil
-		}
 	}
 	return nil
 }

@@ -9,12 +9,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
-	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
@@ -32,39 +29,6 @@ func (n nodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.Header().Set(api.HeaderNode, r.URL.Host)
 	err := json.NewEncoder(w).Encode(status)
 	return w.Result(), err
-}
-
-func TestEndpointsOfDifferentClusters(t *testing.T) {
-	leader := &api.Node{ID: "n"}
-	all := nodes{
-		"one": {ClusterID: "1", Leader: leader}, "same": {ClusterID: "1", Leader: leader},
-		"other": {ClusterID: "2", Leader: leader}, "rest": {ClusterID: "3"},
-	}
-	for _, test := range []struct {
-		endpoints string
-		wrong     bool
-		limit     time.Duration
-	}{
-		{"http://one", false, 0},
-		{"http://one http://same", false, 0},
-		{"http://one http://same http://other", true, 0},
-		{"http://rest http://one", false, 0}, // left over from a recovery
-		{"http://off http://one", false, minStragglerWait},
-		{"http://off http://away", false, firstStatusTimeout},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			endpoints := strings.Fields(test.endpoints)
-			c, err := client.New(endpoints, client.Options{Transport: all})
-			if err != nil {
-				t.Fatal(err)
-			}
-			began := time.Now()
-			err = (&session{Client: c, endpoints: endpoints}).checkEndpoints(t.Context())
-			if took := time.Since(began); (err != nil) != test.wrong || took > test.limit {
-				t.Errorf("%s: got %v after %v", test.endpoints, err, took)
-			}
-		})
-	}
 }
 
 func TestTokenRequiresHTTPSToOtherHosts(t *testing.T) {

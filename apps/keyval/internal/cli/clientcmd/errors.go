@@ -50,6 +50,8 @@ func failure(ctx context.Context, err error) error {
 		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", why, otherPort(err))}
 	case ctx.Err() != nil:
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New("interrupted")}
+	case errors.Is(err, client.ErrSeveralClusters):
+		return cmdline.Usagef("%s", cause(err))
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(describeConflict(err))}
 	case errors.As(err, &refused) && refused.Begin != nil:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -86,6 +87,11 @@ func listMembers(ctx context.Context, s *session) error {
 	c, err := s.Members(ctx)
 	if err != nil {
 		return err
+	}
+	if len(s.endpoints) > 1 { // Members answers even if they belong to different clusters
+		if _, err := s.Settings(ctx); errors.Is(err, client.ErrSeveralClusters) {
+			return err
+		}
 	}
 	c.Members = sortedMembers(c.Members)
 	var asked []string

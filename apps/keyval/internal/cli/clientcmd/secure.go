@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const secureAbout = `The cluster creates a certificate authority and issues certificates to its nodes. The nodes then accept
@@ -134,8 +135,8 @@ func awaitEnforced(ctx context.Context, c *client.Client) error {
 		if access, err := c.Access(ctx); err != nil || access.Enforced {
 			return err
 		}
-		if err := pause(ctx); err != nil {
-			return err
+		if !tick.Sleep(ctx, pollInterval) {
+			return ctx.Err()
 		}
 	}
 }
@@ -237,15 +238,6 @@ const (
 	slowNodeWarning = 5 * time.Second
 )
 
-func pause(ctx context.Context) error {
-	select {
-	case <-time.After(pollInterval):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // awaitMembers waits until the leader has heard from every member of a cluster that requires TLS.
 // Leaving that step disables authentication at once, and a member that is down then blocks the way
 // both forward and back.
@@ -274,8 +266,8 @@ func (s *session) awaitMembers(ctx context.Context, e api.Encryption) error {
 			warned = true
 			s.note("waiting for %s: start it, or remove it if it is permanently gone; nothing has changed yet", strings.Join(silent, ", "))
 		}
-		if err := pause(ctx); err != nil {
-			return err
+		if !tick.Sleep(ctx, pollInterval) {
+			return ctx.Err()
 		}
 	}
 }
@@ -304,8 +296,8 @@ func (s *session) advanceTo(ctx context.Context, c *client.Client, goal string) 
 				_, _ = fmt.Fprintln(s.stderr, "keyval: authentication is off meanwhile, even if you interrupt this command; keyval secure turns it on")
 			}
 		}
-		if err := pause(ctx); err != nil {
-			return e, err
+		if !tick.Sleep(ctx, pollInterval) {
+			return e, ctx.Err()
 		}
 		now, err := c.Encryption(ctx)
 		switch {
