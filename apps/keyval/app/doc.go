@@ -1,5 +1,4 @@
-// Package app is the keyval program. It assembles the command line from the node in package server,
-// the commands in clientcmd and offline, and a few commands of its own.
+// Package app is the keyval program, with the backends that the caller chooses.
 //
 // A program with a custom backend takes three lines:
 //

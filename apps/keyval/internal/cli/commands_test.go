@@ -1,0 +1,184 @@
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// eachCommand calls visit for the commands that do more than group others.
+func eachCommand(path []string, commands []*cli.Command, visit func(path []string, cmd *cli.Command)) {
+	for _, cmd := range commands {
+		path := append(slices.Clone(path), cmd.Name)
+		if len(cmd.Flags) > 0 {
+			visit(path, cmd)
+		}
+		eachCommand(path, cmd.Subcommands, visit)
+	}
+}
+
+func TestClientCommandsAreConsistent(t *testing.T) {
+	app := newProgram(plugs.Builtin(), nil, nil).app()
+	nonstandard := regexp.MustCompile(`(?i)\b(moments?|figures|brings? back|undo|differences?|whoever|nobody|(the|metrics) right)\b`)
+	commands := append(clientcmd.Commands(cmdline.Process{}, plugs.Builtin()), app.Command("ready"))
+	eachCommand(nil, commands, func(path []string, cmd *cli.Command) {
+		name := strings.Join(path, " ")
+		flags := []string{"-o", "json", "--endpoints", "get"} // the value is also a command
+		want := slices.Concat(path, flags, []string{"x"})
+		for at := range len(path) + 1 {
+			if got := commandFirst(app, slices.Concat(path[:at], flags, path[at:], []string{"x"})); !slices.Equal(got, want) {
+				t.Errorf("%s with flags after %d words: got %q, want %q", name, at, got, want)
+			}
+		}
+		for _, f := range cmd.Flags {
+			s := f.(*cli.GenericFlag).Value.(*cmdline.Setting)
+			valid := map[string][]string{"REV": {"r9", "9"}, "WHEN": {"r9", "2026-12-23T03:10:05+01:00", "~2026-12-23T03:10:05+01:00", "2h"}}[s.Arg]
+			switch {
+			case s.Arg == "SIZE" || s.Arg == "BYTES":
+				valid = []string{"1024", "1.5MiB", "1Mi"}
+			case s.Name == "o":
+				valid = []string{"json"}
+			case valid == nil && strings.Contains(s.Name, "rev"):
+				t.Errorf("%s -%s takes %s, want REV", name, s.Name, s.Arg)
+			}
+			for _, text := range valid {
+				if err := s.Parse(text); err != nil {
+					t.Errorf("%s -%s %s: %v", name, s.Name, text, err)
+				}
+			}
+		}
+		help := invoke(nil, append(path, "-h")...).stdout
+		if word := nonstandard.FindString(help); word != "" || strings.Contains(help, "[KEYVAL_CA]") {
+			t.Errorf("the help of %s has the term %q, or repeats the connection flags:\n%s", name, word, help)
+		}
+	})
+}
+
+// An invalid KEYVAL_ENDPOINTS stops each example after its own flags and arguments were accepted.
+func TestExamplesInHelpAreValid(t *testing.T) {
+	example := regexp.MustCompile(`(?m)^  (?:\w+=\$\()?keyval ([^>)\n]*)`)
+	var covered []string
+	eachCommand(nil, clientcmd.Commands(cmdline.Process{}, plugs.Builtin()), func(path []string, _ *cli.Command) {
+		_, text, found := strings.Cut(invoke(nil, append(path, "-h")...).stdout, "\nExamples:\n")
+		if found {
+			covered = append(covered, strings.Join(path, " "))
+		}
+		for _, m := range example.FindAllStringSubmatch(text, -1) {
+			words := shellWords(t, m[1])
+			if i := slices.Index(words, "-endpoints"); i >= 0 {
+				words = slices.Delete(words, i, i+2)
+			}
+			got := invoke(map[string]string{cmdline.EndpointsVariable: "not an address"}, words...)
+			if !strings.HasPrefix(got.stderr, "keyval: "+cmdline.EndpointsVariable) {
+				t.Errorf("keyval %s: got %q, want only the endpoints to be refused", m[1], got.stderr)
+			}
+		}
+	})
+	for _, name := range []string{"get", "put", "del", "list", "txn", "watch", "history", "diff", "revert", "lease grant", "lock", "backup", "restore"} {
+		if !slices.Contains(covered, name) {
+			t.Errorf("the help of %s has no example", name)
+		}
+	}
+}
+
+// The help describes every setting, with the default that a new cluster has.
+func TestSettingsHelp(t *testing.T) {
+	node := serveInMemory(t)
+	help := strings.Join(strings.Fields(invoke(nil, "settings", "-h").stdout), " ")
+	replay(t, node, "quota list") // waits until the cluster knows that its members have all settings
+	before := replay(t, node, "settings -o json")
+	for f := range reflect.TypeFor[api.Settings]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		entry := help[strings.LastIndex(help, " "+name+" ")+1:]
+		m := regexp.MustCompile(`^` + name + ` [^(]*\(default: (\w+)`).FindStringSubmatch(entry)
+		if m == nil {
+			t.Errorf("the help does not describe %s", name)
+		} else if got := replay(t, node, "settings -o json "+name+"="+m[1]); got != before {
+			t.Errorf("%s is not the default of %s: got %s, want %s", m[1], name, got, before)
+		}
+	}
+}
+
+func TestCommandsWithResultsTakeOutputFormat(t *testing.T) {
+	eachCommand(nil, newProgram(plugs.Builtin(), nil, nil).app().Commands, func(path []string, cmd *cli.Command) {
+		if findFlag(cmd.Flags, "o") == nil && !slices.Contains([]string{"serve", etcdName, "demo"}, path[0]) {
+			t.Errorf("keyval %s has no -o", strings.Join(path, " "))
+		}
+	})
+}
+
+// A data directory does not hide the command of the same name.
+func TestDataDirectoryNamedVersion(t *testing.T) {
+	t.Chdir(t.TempDir())
+	dir, err := datadir.Open("version", datadir.Options{NodeID: "node0", LogStore: "wal"})
+	if err == nil {
+		err = dir.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := invoke(nil, "version"); got.cfg != nil || !strings.HasPrefix(got.stdout, "keyval ") {
+		t.Errorf("keyval version: got %+v, want the version", got)
+	}
+	for _, line := range []string{"./version", "serve version"} {
+		if got := invoke(nil, strings.Fields(line)...); got.cfg == nil || filepath.Base(got.cfg.Dir) != "version" {
+			t.Errorf("keyval %s: got %+v, want a node in that directory", line, got)
+		}
+	}
+}
+
+func TestBackupReportsOverwriting(t *testing.T) {
+	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "backup")
+	if err := os.WriteFile(file, nil, 0o600); err != nil { // as mktemp does
+		t.Fatal(err)
+	}
+	for _, want := range []string{"", "keyval: overwrote " + file} {
+		got := invoke(nil, "-endpoints", node.HTTPAddr, "backup", "-o", "json", "-consistency", "stale", file)
+		var result struct{ File string }
+		if err := json.Unmarshal([]byte(got.stdout), &result); err != nil || got.code != 0 || result.File != file {
+			t.Errorf("got %+v, %v, want the file's name as JSON", got, err)
+		}
+		if !strings.HasPrefix(got.stderr, want) || (want == "") != (got.stderr == "") {
+			t.Errorf("got standard error %q, want %q", got.stderr, want)
+		}
+	}
+}
+
+// The node has stopped using TLS since the login.
+func TestLogoutDoesNotAdviseLogout(t *testing.T) {
+	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "logins")
+	if _, err := logins.Save(file, client.Login{Endpoints: []string{"https://" + node.HTTPAddr}, ClusterID: "earlier", User: "alice", Token: "stale"}); err != nil {
+		t.Fatal(err)
+	}
+	if got := invoke(nil, "whoami", "-login", file); !strings.Contains(got.stderr, "keyval logout -endpoints https://"+node.HTTPAddr) {
+		t.Errorf("whoami: got %+v, want the advice to log out of that cluster", got)
+	}
+	if got := invoke(nil, "logout", "-login", file); !strings.Contains(got.stderr, "plain HTTP") || strings.Contains(got.stderr, "keyval logout") {
+		t.Errorf("logout: got %+v, want the cause without that advice", got)
+	}
+}
+
+func TestRefusesEndpointsOfDifferentClusters(t *testing.T) {
+	both := serveInMemory(t).HTTPAddr + "," + serveInMemory(t).HTTPAddr
+	for _, line := range []string{"put k v", "get k", "watch k", "members", "settings", "export", "lease grant 5", "secure -yes", "whoami"} {
+		got := invoke(map[string]string{cmdline.EndpointsVariable: both}, strings.Fields(line)...)
+		if got.code != cmdline.ExitUsage || !strings.HasPrefix(got.stderr, "keyval: the endpoints belong to different clusters") {
+			t.Errorf("keyval %s: got %+v, want a usage error", line, got)
+		}
+	}
+}

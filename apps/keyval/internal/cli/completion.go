@@ -1,0 +1,317 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const completionHelp = `keyval completion prints a shell script that completes commands, flags, and the keys of the
+cluster that the command would act on.
+
+Usage:
+  keyval completion SHELL    SHELL is bash, zsh or fish
+
+To load it in every new shell:
+  bash   echo 'eval "$(keyval completion bash)"' >> ~/.bashrc    on macOS, ~/.bash_profile
+  zsh    echo 'source <(keyval completion zsh)' >> ~/.zshrc    after the line with compinit
+  fish   keyval completion fish > ~/.config/fish/completions/keyval.fish
+`
+
+// completeName is the hidden command that the scripts call.
+const completeName = "__complete"
+
+// The scripts pass all words up to the cursor, the last of which may be empty. If there are no
+// candidates, they let the shell complete file names.
+var completionScripts = map[string]string{
+	// Bash splits words at : and =, and expects only the part after them.
+	"bash": `_keyval() {
+  local line=${COMP_LINE:0:COMP_POINT} words current= ended word
+  read -ra words <<< "$line"
+  if [[ $line != *[[:space:]] ]]; then
+    current=${words[${#words[@]}-1]}
+    unset "words[${#words[@]}-1]"
+  fi
+  ended=${current%"${current##*[:=]}"}
+  COMPREPLY=()
+  while IFS= read -r word; do
+    COMPREPLY+=("${word#"$ended"}")
+  done < <("${words[0]}" __complete "${words[@]:1}" "$current" 2>/dev/null)
+}
+complete -o default -F _keyval keyval
+`,
+	"zsh": `#compdef keyval
+_keyval() {
+  local -a found
+  found=(${(f)"$("${words[1]}" __complete "${(@Q)words[2,CURRENT]}" 2>/dev/null)"})
+  if (( $#found )); then
+    compadd -a found
+  else
+    _files
+  fi
+}
+if [[ $funcstack[1] == _keyval ]]; then
+  _keyval
+else
+  compdef _keyval keyval
+fi
+`,
+	"fish": `function __keyval_complete
+  set -l before (commandline -opc)
+  set -l current (commandline -ct)
+  set -l found ($before[1] __complete $before[2..-1] "$current" 2>/dev/null)
+  if count $found >/dev/null
+    printf '%s\n' $found
+  else
+    __fish_complete_path "$current"
+  end
+end
+complete -c keyval -f -a '(__keyval_complete)'
+`,
+}
+
+// completionCommand is keyval completion.
+func (p program) completionCommand() *cli.Command {
+	return &cli.Command{
+		Name: "completion", Usage: "print a shell completion script", HideHelp: true,
+		OnUsageError: p.ExplainUsage("keyval completion -h", completionHelp),
+		Action: func(c *cli.Context) error {
+			args, err := cmdline.Args(c, cmdline.Syntax{Max: 1})
+			if err != nil {
+				return err
+			}
+			shells := slices.Sorted(maps.Keys(completionScripts))
+			script, ok := completionScripts[c.Args().First()]
+			if !ok || len(args) > 1 {
+				return cmdline.Usagef("expected one shell: use keyval completion SHELL with one of %s", strings.Join(shells, ", "))
+			}
+			_, err = io.WriteString(p.Stdout, script)
+			return err
+		},
+	}
+}
+
+// completeCommand prints the candidates for the scripts.
+func (p program) completeCommand() *cli.Command {
+	return &cli.Command{
+		Name: completeName, Hidden: true, HideHelp: true, SkipFlagParsing: true,
+		Action: func(c *cli.Context) error {
+			for _, word := range p.complete(c.Context, c.App, c.Args().Slice()) {
+				if _, err := fmt.Fprintln(p.Stdout, word); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+// completion is the parse state of a command line whose last word is incomplete.
+type completion struct {
+	commands  []*cli.Command   // commands that can come next
+	flags     []cli.Flag       // flags that can come next
+	command   string           // the name of the last command, or ""
+	synopsis  string           // that command's argument synopsis
+	arguments int              // number of arguments after it
+	literal   bool             // "--" has ended the flags
+	value     *cmdline.Setting // the flag whose value is being completed, or nil
+	connFlags []string         // the connection flags seen so far
+}
+
+// complete returns the candidates for the last word. If there are none, the shell completes file
+// names.
+func (p program) complete(ctx context.Context, app *cli.App, words []string) []string {
+	if len(words) == 0 {
+		return nil
+	}
+	at := &completion{commands: app.Commands, flags: app.Flags}
+	for _, w := range words[:len(words)-1] {
+		at.consume(w)
+	}
+	word := words[len(words)-1]
+	switch {
+	case at.value != nil:
+		return p.valuesOf(ctx, at.value, at.connFlags, word)
+	case at.isFlag(word):
+		return p.completeFlag(ctx, at, word)
+	case at.arguments > 0:
+		return nil
+	case at.command == "completion":
+		return startingWith(word, slices.Sorted(maps.Keys(completionScripts)))
+	case p.completerFor(at.next()) != nil:
+		return p.completerFor(at.next())(ctx, at.connFlags, word)
+	}
+	var names []string
+	for _, c := range at.commands {
+		if !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return startingWith(word, names)
+}
+
+// completeFlag completes a flag's name, or its value after "=".
+func (p program) completeFlag(ctx context.Context, at *completion, word string) (all []string) {
+	name, value, valued := strings.Cut(word, "=")
+	if !valued {
+		for _, f := range at.flags {
+			all = append(all, "-"+f.Names()[0])
+		}
+		return startingWith("-"+strings.TrimLeft(word, "-"), all)
+	}
+	if f := at.flag(name); f != nil {
+		for _, v := range p.valuesOf(ctx, f, at.connFlags, value) {
+			all = append(all, name+"="+v)
+		}
+	}
+	return all
+}
+
+// consume advances the state past a complete word.
+func (cp *completion) consume(word string) {
+	if cp.value != nil {
+		cp.note(cp.value, word)
+		cp.value = nil
+		return
+	}
+	if cp.isFlag(word) {
+		cp.literal = word == "--"
+		name, value, valued := strings.Cut(word, "=")
+		f := cp.flag(name)
+		switch {
+		case f == nil || f.Arg == "":
+		case !valued:
+			cp.value = f
+		default:
+			cp.note(f, value)
+		}
+		return
+	}
+	i := slices.IndexFunc(cp.commands, func(c *cli.Command) bool { return c.HasName(word) })
+	if i < 0 || cp.arguments > 0 {
+		cp.arguments++
+		return
+	}
+	if c := cp.commands[i]; c.Name != "help" { // help is followed by a command
+		cp.commands, cp.flags, cp.command, cp.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
+	}
+}
+
+// isFlag reports whether word is a flag of keyval's. The flags after the COMMAND of keyval lock are
+// another program's.
+func (cp *completion) isFlag(word string) bool {
+	program := slices.Index(strings.Fields(cp.synopsis), "COMMAND")
+	return strings.HasPrefix(word, "-") && !cp.literal && (program < 0 || cp.arguments <= program)
+}
+
+// note records f if it is a connection flag.
+func (cp *completion) note(f *cmdline.Setting, value string) {
+	switch f.Name {
+	case "endpoints", "ca", "cert", "key", "login":
+		cp.connFlags = append(cp.connFlags, "-"+f.Name+"="+value)
+	}
+}
+
+// flag returns the flag that word names, or nil. For a flag that is not backed by a Setting, only
+// Name and Arg are set.
+func (cp *completion) flag(word string) *cmdline.Setting {
+	name := strings.TrimLeft(word, "-")
+	f := findFlag(cp.flags, name)
+	if f == nil { // it may belong to a command that follows
+		f = commandFlag(cp.commands, name)
+	}
+	if f == nil {
+		return nil
+	}
+	if g, ok := f.(*cli.GenericFlag); ok {
+		if s, ok := g.Value.(*cmdline.Setting); ok {
+			return s
+		}
+	}
+	s := &cmdline.Setting{Name: name}
+	if takesValue(f) {
+		s.Arg = "VALUE"
+	}
+	return s
+}
+
+// next returns the placeholder of the next argument, such as KEY.
+func (cp *completion) next() string {
+	first, _, _ := strings.Cut(cp.synopsis, " ")
+	return strings.Trim(first, "[]")
+}
+
+// completerFor returns the function that completes arg by querying the cluster, or nil if there is none.
+func (p program) completerFor(arg string) func(ctx context.Context, connFlags []string, prefix string) []string {
+	switch arg {
+	case "KEY", "PREFIX":
+		return p.completeKeys
+	case "NODE":
+		return p.completeMembers
+	}
+	return nil
+}
+
+func (p program) valuesOf(ctx context.Context, s *cmdline.Setting, connFlags []string, word string) []string {
+	if ask := p.completerFor(s.Arg); ask != nil {
+		return ask(ctx, connFlags, word)
+	}
+	return startingWith(word, s.Words)
+}
+
+// completeMembers returns the member IDs that start with prefix. It includes members that are down,
+// since those are the ones that get removed.
+func (p program) completeMembers(ctx context.Context, connFlags []string, prefix string) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // keyval members also queries each member
+	defer cancel()
+	var c api.Cluster
+	if text := p.captureOutput(ctx, []string{"members", "-o=json", "-timeout=500ms"}, connFlags); json.Unmarshal([]byte(text), &c) != nil {
+		return nil
+	}
+	for _, m := range c.Members {
+		ids = append(ids, m.ID)
+	}
+	return startingWith(prefix, ids)
+}
+
+// captureOutput returns the standard output of a command, or "" if it fails.
+func (p program) captureOutput(ctx context.Context, command, connFlags []string) string {
+	var text, ignored bytes.Buffer
+	p.Stdout, p.Stderr = &text, &ignored
+	if p.run(ctx, slices.Concat([]string{"keyval"}, command, connFlags)) != 0 {
+		return ""
+	}
+	return text.String()
+}
+
+// completeKeys queries the cluster, with a short timeout, for keys that start with prefix and need no
+// shell quoting.
+func (p program) completeKeys(ctx context.Context, connFlags []string, prefix string) []string {
+	keys := p.captureOutput(ctx, []string{"list", "-o=raw", "-limit=100", "-timeout=500ms", "-consistency=stale", "-prefix=" + prefix}, connFlags)
+	return slices.DeleteFunc(strings.Split(strings.TrimSpace(keys), "\n"), func(key string) bool {
+		return key == "" || strings.ContainsFunc(key, func(r rune) bool {
+			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-:=,+@%", r)
+		})
+	})
+}
+
+func startingWith(prefix string, words []string) (all []string) {
+	for _, w := range words {
+		if strings.HasPrefix(w, prefix) {
+			all = append(all, w)
+		}
+	}
+	return all
+}

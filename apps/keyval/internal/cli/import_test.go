@@ -1,0 +1,241 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const forbidden = `{"status":403,"code":"forbidden","detail":"no permission"}`
+
+// intercept returns the URL of a proxy that forwards the requests that handle has not answered.
+func intercept(t *testing.T, node server.Config, handle func(http.ResponseWriter, *http.Request) (answered bool)) string {
+	t.Helper()
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.HTTPAddr})
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/stream" { // it would hide the transactions
+			http.NotFound(w, r)
+		} else if !handle(w, r) {
+			forward.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(proxy.Close)
+	return proxy.URL
+}
+
+// Another client writes just before a transaction of an import, which changes a to d and leaves e alone.
+func TestImportWithConcurrentWriter(t *testing.T) {
+	node := serveInMemory(t)
+	for name, tt := range map[string]struct {
+		operations       int     // per transaction
+		before           []int32 // the transactions that the other client precedes
+		other            string
+		says             string
+		conflict         bool
+		imported, undone string // the values, in the order of their keys
+	}{
+		"a written key":           {8, []int32{1}, "put p/a 1", "3 changed, 2 unchanged", false, "11110", "10000"},
+		"an unchanged key":        {8, []int32{1}, "put p/e 7", "5 changed", false, "11110", "00007"},
+		"a deletion":              {8, []int32{1}, "del p/e", "1 added", false, "11110", "0000"},
+		"another key":             {8, []int32{1}, "put p/x 7", "4 changed", false, "111107", "000007"},
+		"every attempt":           {8, []int32{1, 2, 3, 4, 5}, "put p/a 7", "nothing was stored", true, "70000", ""},
+		"no room for a condition": {4, []int32{1}, "put p/e 7", `changed "p/e" during`, true, "11117", "00007"},
+		"midway, a pending key":   {2, []int32{2}, "put p/c 7", "2 keys stored so far", true, "11700", "00000"},
+		"midway, a written key":   {2, []int32{2}, "put p/a 0", `changed "p/a" during`, true, "01110", "00000"},
+		"midway, a leased key":    {2, []int32{2}, "put -ttl 1h p/x 7", "before this import\nchanged", false, "11110", "00000"},
+		"midway, changed back":    {2, []int32{2}, `import -batch 1 <<< '{"key":"p/e","value":"7"} {"key":"p/e","value":"0"}'`, "4 changed", false, "11110", "00000"},
+		"midway, another key":     {2, []int32{2}, "put p/x 7", `also reverts "p/x", which`, false, "111107", "00000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			replay(t, node, "del -prefix p/")
+			replay(t, node, "import <<< 'p: {a: 0, b: 0, c: 0, d: 0, e: 0}'")
+			replay(t, node, fmt.Sprint("settings max_operations=", tt.operations))
+			var transactions atomic.Int32
+			proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == "/txn" && slices.Contains(tt.before, transactions.Add(1)) {
+					replay(t, node, tt.other)
+				}
+				return false
+			})
+			check := func(when, want string) {
+				t.Helper()
+				if got := regexp.MustCompile(`keyval: .*|\D`).ReplaceAllString(replay(t, node, "export p/ -format env"), ""); got != want {
+					t.Errorf("after the %s: got the values %s, want %s", when, got, want)
+				}
+			}
+
+			got := replay(t, node, "import -prefix p/ -endpoints "+proxy+` <<< '{"a":1,"b":1,"c":1,"d":1,"e":0}'`)
+			if !strings.Contains(got, tt.says) || strings.Contains(got, "exit code 3") != tt.conflict {
+				t.Errorf("got %q, want %q and a conflict: %t", got, tt.says, tt.conflict)
+			}
+			check("import", tt.imported)
+			if tt.undone != "" {
+				printed := regexp.MustCompile(`revert -prefix .*`).FindString
+				if strings.Contains(printed(got), "-dry-run") {
+					got = replay(t, node, printed(got))
+				}
+				replay(t, node, printed(got))
+				check("undo", tt.undone)
+			}
+		})
+	}
+}
+
+// Each case imports a=1 and b=1 under p/, where a is 0 and has a lease.
+func TestImportWithUnusualResponses(t *testing.T) {
+	node := serveInMemory(t)
+	for name, tt := range map[string]struct{ flags, path, response, want string }{
+		"may not read":       {"", "/keys", forbidden, `needs to read it; nothing was stored`},
+		"may not write":      {"", "/txn", forbidden, `no permission`},
+		"refused midway":     {"-batch 1", "/key/p/b", forbidden, `removes the lease from "p/a".*1 key stored so far.*keyval revert`},
+		"incomplete history": {"", "/history", `{"complete":{"revision":1000}}`, `had a lease\nadded.*-endpoints \S+\n$`},
+		"history refused":    {"", "/history", forbidden, `cannot tell whether another client`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			replay(t, node, "del -prefix p/")
+			replay(t, node, "put -ttl 1h p/a 0")
+			proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+				if level := r.URL.Query().Get("consistency"); r.URL.Path == "/keys" && level != "linearizable" {
+					t.Errorf("got a listing at the level %q, want linearizable", level)
+				}
+				if r.URL.Path == "/txn" {
+					replay(t, node, "put other 1") // so that the import has to read the history
+				}
+				if r.URL.Path != tt.path {
+					return false
+				}
+				w.Header().Set(api.HeaderNode, node.ID)
+				if tt.response == forbidden {
+					w.Header().Set("Content-Type", "application/problem+json")
+					w.WriteHeader(http.StatusForbidden)
+				}
+				_, _ = fmt.Fprint(w, tt.response)
+				return true
+			})
+			got := replay(t, node, "import -prefix p/ "+tt.flags+" -endpoints "+proxy+` <<< '{"a":1,"b":1}'`)
+			if !regexp.MustCompile("(?s)" + tt.want).MatchString(got) {
+				t.Errorf("got %q, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
+// A single write, too, depends on the keys that it leaves alone.
+func TestImportOfOneChangeChecksOtherKeys(t *testing.T) {
+	node := serveInMemory(t)
+	replay(t, node, "put p/b 1")
+	var written atomic.Bool
+	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+		if (r.URL.Path == "/txn" || r.Method == http.MethodPut) && !written.Swap(true) {
+			replay(t, node, "put p/b 7")
+		}
+		return false
+	})
+	if got := replay(t, node, "import -prefix p/ -endpoints "+proxy+` <<< '{"a":1,"b":1}'`); !strings.Contains(got, "1 added, 1 changed") {
+		t.Errorf("got %q, want both keys to be written", got)
+	}
+}
+
+func TestImportNoticesARestore(t *testing.T) {
+	const (
+		restore   = "restore -yes -no-save FILE"
+		discarded = `(?s)backup was restored during the import.*run the command again.*exit code 3`
+	)
+	for name, tt := range map[string]struct {
+		before              []string
+		flags, midway, want string
+	}{
+		"with a prefix":    {[]string{"put other 1", "backup FILE"}, "-prefix p/", restore, `(?s)a restore changed "p/a".*"p/b" during.*exit code 3`},
+		"without a prefix": {[]string{"put other 1", "backup FILE"}, "", restore, discarded},
+		"in a new cluster": {[]string{"backup FILE"}, "", restore, discarded},
+		"an earlier one":   {[]string{"put other 1", "backup FILE", restore}, "", "put other 2", `stored 4 keys\n$`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := serveInMemory(t)
+			withFile := strings.NewReplacer("FILE", "'"+filepath.Join(t.TempDir(), "backup")+"'").Replace
+			for _, line := range append([]string{"history"}, tt.before...) {
+				playAll(t, node, withFile(line))
+			}
+			var transactions atomic.Int32
+			proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
+					replay(t, node, withFile(tt.midway))
+				}
+				return false
+			})
+			play(t, node, step{"import -batch 2 -endpoints " + proxy + " " + tt.flags + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, tt.want})
+		})
+	}
+}
+
+func TestImportWarnsIfItCannotCheckForARestore(t *testing.T) {
+	node := serveInMemory(t)
+	proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+		switch r.URL.Path {
+		case "/txn":
+			replay(t, node, "put other 1")
+		case "/history":
+			http.Error(w, forbidden, http.StatusForbidden)
+			return true
+		}
+		return false
+	})
+	play(t, node, step{"import -batch 2 -endpoints " + proxy + ` <<< '{"a":1,"b":1,"c":1,"d":1}'`, `(?s)cannot tell whether a backup was restored.*stored 4 keys`})
+}
+
+// Requests count against the user's rate limit.
+func TestImportComparesKeysTogether(t *testing.T) {
+	node := serveInMemory(t)
+	replay(t, node, `import <<< '{"a":0,"b":0,"d":1}'`)
+	for mayReadRange, want := range map[bool]int32{true: 1, false: 4} {
+		var reads atomic.Int32
+		proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != "/keys" || reads.Add(1) > 1 || mayReadRange {
+				return false
+			}
+			http.Error(w, forbidden, http.StatusForbidden)
+			return true
+		})
+		got := replay(t, node, "import -dry-run -endpoints "+proxy+` <<< '{"a":1,"c":1,"d":1}'`)
+		if !strings.Contains(got, `"a" (1 added, 1 changed, 1 unchanged)`) || reads.Load() != want {
+			t.Errorf("got %q after %d reads, want a to be overwritten after %d", got, reads.Load(), want)
+		}
+	}
+}
+
+func TestImportDryRunNeedsNoCluster(t *testing.T) {
+	got := replay(t, serveInMemory(t), "import -dry-run -endpoints "+freeAddr(t)+" <<< 'a=1'")
+	if !strings.HasSuffix(got, "would store 1 key\n") || !strings.Contains(got, "cannot tell") {
+		t.Errorf("got %q, want the preview, and a note that nothing was compared", got)
+	}
+}
+
+func TestExportWarnsOfExtension(t *testing.T) {
+	node, dir := serveInMemory(t), t.TempDir()
+	for _, tt := range []struct{ file, flags, want string }{
+		{"a.CSV", "", "use -format csv"},
+		{".env.local", "", "use -format env"},
+		{"a.json", "-format csv", "use -format json"},
+		{"a.toml", "", "cannot write"},
+		{"a.jsonl", "", ""},
+		{"b.json", "-format consul", ""},
+		{".env.jsonl", "", ""},
+		{"a.out", "", ""},
+	} {
+		got := replay(t, node, "export -file '"+filepath.Join(dir, tt.file)+"' "+tt.flags)
+		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || strings.Contains(got, "exit code") {
+			t.Errorf("%s %s: got %q, want %q", tt.file, tt.flags, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+)
+
+// serveCommand is keyval DIR, and keyval serve DIR.
+func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
+	args, err := nodeArgs(c)
+	if c.Bool("version") {
+		_, err := fmt.Fprintln(p.Stdout, p.versionLine())
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	cfg, err := flags.Config(p.Getenv)
+	if err != nil {
+		return err
+	}
+	if cfg.Dir, err = p.DataDir(args); err != nil {
+		return err
+	}
+	if cfg.Dir == "" && !cfg.InMemory() {
+		if c.Command.Name != "serve" && c.NumFlags() == 0 { // plain "keyval": the user probably wants help
+			_, _ = io.WriteString(p.Stderr, shortHelp+"\n")
+		}
+		return cmdline.Usagef("no data directory: use keyval [flags] DIR, or -inmem for an in-memory node; see keyval serve -h")
+	}
+	if err := cfg.CheckDir(); err != nil {
+		return err
+	}
+	_, stderr := p.outputs.standard(cfg)
+	return p.runNode(c.Context, cfg, stderr)
+}
+
+// runNode runs a node that logs to logs.
+func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer) error {
+	cfg.Version = p.Version
+	p.warn(cfg, logs)
+	stdout, stderr := p.outputs.standard(cfg)
+	if p.Restartable {
+		ownOutputs(stderr)
+		crashBySignal()
+		cmdline.IgnoreHangupWithoutTerminal()
+		if cfg.AuditFile() != "" {
+			cfg.ReopenAudit = cmdline.Hangups()
+		}
+	}
+	return p.serve(ctx, cfg, p.plugs, stdout, logs)
+}
+
+// warn logs a warning for each setting that has no effect.
+func (p program) warn(cfg server.Config, logs io.Writer) {
+	log := cfg.Logger(logs)
+	for name, meant := range p.MisspelledVariables() {
+		log.Warn("ignoring unknown environment variable", "name", name, "did_you_mean", meant)
+	}
+	if cfg.InMemory() && cfg.Dir != "" {
+		log.Warn("an in-memory node writes nothing: the data directory is not used", "dir", cfg.Dir)
+	}
+	if cfg.InMemory() && cfg.LogGuard != "" {
+		log.Warn("an in-memory node has no log on disk: -log-guard has no effect", "log_guard", cfg.LogGuard)
+	}
+}
+
+// nodeArgs applies the flags after the data directory, and returns the directory, if there is one.
+// It reports a misspelled command before any other mistake.
+func nodeArgs(c *cli.Context) ([]string, error) {
+	args, err := cmdline.OneArg(c, "data directory")
+	switch dir := c.Args().First(); {
+	case c.NArg() == 0:
+	case dir == "":
+		return nil, cmdline.Usagef("the data directory is an empty string: specify a directory")
+	case c.Command.Name == "serve": // its argument can only be a directory
+	case isDir(dir, cmdline.IsAlias(dir), c.NArg() > 1):
+	case !hasNodeFlag(c) || len(args) > 1 || resemblesCommand(c.App, dir):
+		return nil, unknownCommand(c.App, dir, err == nil && (hasNodeFlag(c) || c.NumFlags() == 0 && suggestCommand(c.App, dir) == ""))
+	}
+	return args, err
+}
+
+// hasNodeFlag reports whether a flag was given that shows the intent to run a node. Client commands
+// share the others.
+func hasNodeFlag(c *cli.Context) bool {
+	return slices.ContainsFunc(c.LocalFlagNames(), func(name string) bool { return name != "consistency" && name != "metrics-addr" })
+}
+
+// resemblesCommand reports whether word is more likely a mistyped command than a new data directory.
+func resemblesCommand(app *cli.App, word string) bool {
+	isSubcommand := func(group *cli.Command) bool { return findCommand(group.Subcommands, word) != nil }
+	return suggestCommand(app, word) != "" || cmdline.IsAlias(word) || slices.ContainsFunc(app.Commands, isSubcommand)
+}
+
+// suggestCommand returns " (did you mean X?)" for the command that word is or misspells, or "".
+func suggestCommand(app *cli.App, word string) string {
+	var commands []string
+	for _, cmd := range app.Commands {
+		if !cmd.Hidden || cmd.Name == word {
+			commands = append(commands, cmd.Name)
+		}
+	}
+	return cmdline.SuggestCommand(word, commands)
+}
+
+// synonyms are words that users try for a command. Unlike those of [cmdline.IsAlias], they remain
+// valid names of a new data directory.
+var synonyms = map[string]string{"undo": "revert", "rollback": "revert", "snapshot": "backup"}
+
+// unknownCommand returns the error for a word that is neither a command nor a data directory.
+// mayBeDir reports whether the rest of the command line would suit a node.
+func unknownCommand(app *cli.App, word string, mayBeDir bool) error {
+	meant := suggestCommand(app, word)
+	if name := synonyms[word]; name != "" {
+		meant = " (did you mean " + name + "?)"
+	}
+	if info, err := os.Stat(word); err == nil && info.IsDir() {
+		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
+	}
+	if slices.Contains([]string{"stop", "shutdown", "quit", "kill", "restart"}, word) {
+		return cmdline.Usagef("unknown command %q; to stop a node, press Ctrl-C in its terminal, send it SIGTERM, or stop its service", word)
+	}
+	if mayBeDir {
+		return cmdline.Usagef("unknown command %q%s; see keyval -h, or use ./%s to start a node in a new data directory", word, meant, word)
+	}
+	return cmdline.Usagef("unknown command %q%s; see keyval -h", word, meant)
+}
+
+// isDir reports whether a bare argument means a directory rather than a command. A name that other
+// programs use for a command counts only if it is a data directory, or an empty directory with no
+// arguments after it.
+func isDir(arg string, isCommandElsewhere, more bool) bool {
+	if strings.ContainsAny(arg, `/\`) || arg[0] == '.' || arg[0] == '~' {
+		return true
+	}
+	entries, err := os.ReadDir(arg)
+	if !isCommandElsewhere || datadir.IsDataDir(arg) {
+		return err == nil || errors.Is(err, fs.ErrPermission)
+	}
+	return err == nil && len(entries) == 0 && !more
+}
+
+// crashBySignal makes a panic on any goroutine end the process with SIGABRT. Go's default exit code
+// for a panic is 2, the same as for a usage error, so systemd would not restart the node
+// (RestartPreventExitStatus in deploy/package/keyval.service). Log stores and hashicorp/raft panic on disk
+// failures.
+func crashBySignal() {
+	if os.Getenv("GOTRACEBACK") != "crash" { // a user who sets this wants the core dump
+		disableCoreDumps()
+	}
+	debug.SetTraceback("crash")
+}
