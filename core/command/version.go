@@ -9,6 +9,10 @@ import (
 // Package fsm documents what each version changes.
 const Version = 11
 
+// OldestWritten is the oldest version that this build writes. A cluster with older data switches to it
+// with the first entry of a leader.
+const OldestWritten = 11
+
 // firstVersion is what every release reads.
 const firstVersion = 1
 

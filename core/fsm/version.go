@@ -56,6 +56,14 @@ const (
 // not yet applied the version change; they do not undo the switch.
 func (s *State) since(version uint32) bool { return s.version >= version }
 
+// Version returns the highest version of the entries that were applied. It can exceed [State.MinVersion],
+// which rises only once all members have reported their versions.
+func (s *State) Version() uint32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.version
+}
+
 // upgradeTo enables the behavior of all versions up to the given one.
 func (s *State) upgradeTo(version uint32) {
 	if s.since(version) {

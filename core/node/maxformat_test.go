@@ -1,8 +1,11 @@
 package node
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
 )
@@ -23,6 +26,11 @@ func TestMaxFormat(t *testing.T) {
 				}
 			}
 		}
+		config := func(id string) Config {
+			cfg := net.config(id)
+			cfg.oldestFormat = held
+			return cfg
+		}
 		restart := func(maxFormat uint32) {
 			t.Helper()
 			cfg := nodes[0].cfg
@@ -32,10 +40,10 @@ func TestMaxFormat(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cfg := net.config("n0")
+		cfg := config("n0")
 		cfg.Bootstrap, cfg.MaxFormat = true, held
 		nodes[0] = net.start(cfg)
-		nodes[1], nodes[2] = net.join(net.config("n1")), net.join(net.config("n2"))
+		nodes[1], nodes[2] = net.join(config("n1")), net.join(config("n2"))
 		expect("the leader holds it", held)
 		net.kill(nodes[0])
 		expect("the member that holds it is down", held)
@@ -48,9 +56,43 @@ func TestMaxFormat(t *testing.T) {
 
 		net.kill(nodes[0])
 		restart(held)
-		cfg = net.config("n3")
+		cfg = config("n3")
 		cfg.MaxFormat = held
 		nodes = append(nodes, net.join(cfg))
 		expect("it is held too late", command.Version)
+	})
+}
+
+func TestMaxFormatBelowOldestWritten(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.MaxFormat = true, command.OldestWritten-1
+		if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), "MaxFormat") {
+			t.Errorf("got %v, want an error about MaxFormat", err)
+		}
+		if last, _ := cfg.Store.LastIndex(); last != 0 {
+			t.Errorf("got %d entries, want none", last)
+		}
+		cfg.MaxFormat = command.OldestWritten
+		net.start(cfg)
+	})
+}
+
+// A new cluster does not wait for the versions of its members.
+func TestNoEntryBelowOldestWritten(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.cluster(3)
+		leader := net.leader()
+		net.put(leader, "k", "v")
+		last, _ := leader.cfg.Store.LastIndex()
+		for i := uint64(1); i <= last; i++ {
+			var l raft.Log
+			if err := leader.cfg.Store.GetLog(i, &l); err != nil {
+				t.Fatal(err)
+			}
+			if l.Type == raft.LogCommand && command.VersionOf(l.Data) < command.OldestWritten {
+				t.Errorf("entry %d has format %d, want at least %d", i, command.VersionOf(l.Data), command.OldestWritten)
+			}
+		}
 	})
 }

@@ -247,8 +247,8 @@ func (s *server) convert(ctx context.Context) error {
 		return c.close()
 	}
 	c.origin.ClusterID = s.id.clusterID
-	if s.cfg.holdsBelow(command.Version) {
-		c.origin.Version = max(s.cfg.MaxFormat, etcdFormat)
+	if limit := s.cfg.MaxFormat; limit != 0 && limit < command.Version {
+		c.origin.Version = limit
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.id.nodeID), Address: raft.ServerAddress(s.cfg.peerRaftAddr())}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft

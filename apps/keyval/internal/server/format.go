@@ -10,28 +10,21 @@ import (
 	"github.com/forkbikash/keyval/core/tick"
 )
 
-// oldestHeldFormat is the lowest value of -max-format. Releases before it cannot read the marker and the
-// snapshot files of this one, whatever the format of the entries.
-const oldestHeldFormat = 9
-
-// etcdFormat is the first format with etcd's rules for users and compactions.
-const etcdFormat = 10
-
 // parseMaxFormat accepts formats that this release lacks, because the setting outlives a return from a
 // later release.
 func parseMaxFormat(to *uint32) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseUint(s, 10, 8)
-		if err != nil || n < oldestHeldFormat {
-			return fmt.Errorf("must be the format of the release to return to, at least %d; this release has %d", oldestHeldFormat, command.Version)
+		switch {
+		case err != nil:
+			return fmt.Errorf("must be the format of the release to return to; this release has %d", command.Version)
+		case n < command.OldestWritten:
+			return fmt.Errorf("this release writes no format below %d: remove the setting, and see docs/reference/upgrading.md", command.OldestWritten)
 		}
 		*to = uint32(n)
 		return nil
 	}
 }
-
-// holdsBelow reports whether the node keeps its cluster from using format.
-func (c Config) holdsBelow(format uint32) bool { return c.MaxFormat != 0 && c.MaxFormat < format }
 
 // logFormatHold logs what -max-format achieves, once the node knows and whenever the format changes.
 func (s *server) logFormatHold(ctx context.Context) {

@@ -33,9 +33,6 @@ func (c Config) foundingDefaults(memory uint64) *commandpb.Settings {
 // as explicit.
 func (c Config) foundingCommands() []*commandpb.Command {
 	defaults := c.foundingDefaults(sizing.Limit())
-	if c.holdsBelow(etcdFormat) {
-		defaults.HideCompacted = nil
-	}
 	if c.Settings == nil {
 		return []*commandpb.Command{command.ConfigureDefaults(defaults)}
 	}

@@ -89,13 +89,12 @@ func TestFoundingSettings(t *testing.T) {
 	const configured, unchanged = `"quota_bytes":1073741824`, `"quota_bytes":4294967296`
 	// The last release founds a cluster without settings, like a founder that is killed before it sets them.
 	for _, test := range []struct {
-		name, release, format string
-		interrupted, used     bool
-		quota                 string
-		hides                 bool
+		name, release     string
+		interrupted, used bool
+		quota             string
+		hides             bool
 	}{
 		{name: "new", quota: configured, hides: true},
-		{name: "held at format 9", format: "9", quota: configured},
 		{name: "existing and empty", release: lastRelease, quota: unchanged},
 		{name: "interrupted", release: lastRelease, interrupted: true, quota: configured, hides: true},
 		{name: "in use", release: lastRelease, interrupted: true, used: true, quota: unchanged},
@@ -123,7 +122,6 @@ func TestFoundingSettings(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			n.env = []string{"KEYVAL_MAX_FORMAT=" + test.format}
 			for _, quota := range []string{"1GiB", "2GiB"} {
 				n.start("-initial-quota", quota)
 				n.awaitReady()

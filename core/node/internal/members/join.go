@@ -42,7 +42,7 @@ func (mg *Manager) Join(ctx context.Context, r Request) (caughtUp bool, err erro
 		r.CommandVersion = max(r.CommandVersion, mg.raft.Version())
 	}
 	if r.CommandVersion == 0 {
-		r.CommandVersion = max(mg.record(r.ID).GetCommandVersion(), mg.raft.State().MinVersion())
+		r.CommandVersion = max(mg.record(r.ID).GetCommandVersion(), mg.raft.Version())
 	}
 	if err := mg.checkJoin(r); err != nil {
 		return false, err
@@ -88,8 +88,8 @@ func (mg *Manager) checkJoin(r Request) error {
 		return refuse(refusedRemoved, "node %s was removed from the cluster: to join again, run keyval rejoin DIR on it", r.ID)
 	case r.ClusterID != "" && r.ClusterID != mg.cfg.ClusterID:
 		return refuse(refusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: to join here, stop it and run keyval rejoin -join ADDR DIR", r.ID, r.ClusterID, mg.cfg.ClusterID)
-	case r.CommandVersion < mg.raft.State().MinVersion():
-		return refuse(refusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", mg.raft.State().MinVersion(), r.ID, r.CommandVersion)
+	case r.CommandVersion < mg.raft.Version():
+		return refuse(refusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", mg.raft.Version(), r.ID, r.CommandVersion)
 	}
 	if own := mg.cfg.Self().Transport; incompatible(own, r.Transport) {
 		return refuse(refusedInvalid, "%s", describeTransports(r.ID, r.Transport, own))

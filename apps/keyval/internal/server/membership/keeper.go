@@ -77,7 +77,11 @@ func (k *Keeper) Run(ctx context.Context) {
 			pause, lost = timeout, false
 		} else if (led || silent) && time.Now().After(nextAsk) && leader.ID != k.Node.ID() {
 			if silent {
-				if len(slices.Collect(k.locate(ctx))) == 0 && !lost && len(k.memberAddrs()) > 0 {
+				answers := slices.Collect(k.locate(ctx))
+				if k.Node.Halted() != nil {
+					continue
+				}
+				if len(answers) == 0 && !lost && len(k.memberAddrs()) > 0 {
 					lost = true
 					k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: start the other members; if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
 						"asked", slices.Compact(slices.Sorted(slices.Values(k.addresses()))))
@@ -98,6 +102,9 @@ func (k *Keeper) locate(ctx context.Context) iter.Seq[Report] {
 		for r := range k.reports(ctx) {
 			if r.ClusterID != self.ClusterID || r.Node.ID == self.ID || r.Node.State == "shutdown" { // as a halted copy is
 				continue
+			}
+			if k.haltIfOldLeader(r.Status) { // the transport may have refused it
+				return
 			}
 			if k.Node.Locate(r.Node.ID, r.Node.RaftAddr); !yield(r) {
 				return
@@ -225,10 +232,19 @@ func (k *Keeper) measure(ctx context.Context, leader node.Peer) bool {
 	if s.ClusterID != k.Node.Record().ClusterID {
 		return false // another cluster's node now has that address
 	}
+	if k.haltIfOldLeader(s) {
+		return true
+	}
 	if !s.CaughtUp || s.Leader == nil || s.Leader.ID != s.Node.ID {
 		return false
 	}
 	k.Node.MarkCatchUp(s.AppliedIndex)
+	if isOld(s.MinVersion) {
+		if !k.Node.CaughtUp() {
+			return false
+		}
+		k.haltIfOldMember()
+	}
 	if why := k.Client.otherHeartbeat(s); why != "" {
 		k.Client.Log.Warn("different heartbeat timeouts can cause needless elections", "reason", why)
 	}
