@@ -113,7 +113,7 @@ func (s *State) UploadLimit() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	c := s.cluster
-	if c.limits.quota == 0 || c.minVersion < version10 || c.explicit&settingBit(settingField("quota_bytes")) != 0 {
+	if c.limits.quota == 0 || c.explicit&settingBit(settingField("quota_bytes")) != 0 {
 		return c.limits.quota
 	}
 	return max(c.limits.quota, defaultQuota)

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -38,8 +37,7 @@ func (s *State) revert(r *pb.Revert, result *Result) error {
 }
 
 // DryRun returns the result that a revert would have now. Its Revision is the one that it examined.
-// Writes proceed meanwhile. If the revert would change keys that it must not, because the cluster
-// still uses version 8, the error is [command.ErrTooNew].
+// Writes proceed meanwhile.
 func (s *State) DryRun(c *pb.Command) Result {
 	if c.GetRevert() == nil {
 		return Result{Err: ErrUnknownCommand}
@@ -47,30 +45,12 @@ func (s *State) DryRun(c *pb.Command) Result {
 	if err := s.Authorize(c); err != nil {
 		return Result{Revision: s.Revision(), Err: err}
 	}
-	s.mu.RLock()
-	current := s.since(version9)
-	s.mu.RUnlock()
-	r := s.dryRun(c.GetRevert(), false)
-	if current {
-		return r
-	}
-	switch old := s.dryRun(c.GetRevert(), true); {
-	case c.GetRevert().GetLastRevision() != 0, old.Err == nil && (r.Err != nil || r.Deleted != old.Deleted):
-		return Result{Revision: r.Revision, Err: command.ErrTooNew}
-	case errors.As(old.Err, new(*CompactedError)): // the revert may be such a one
-		return Result{Revision: r.Revision, Err: command.ErrTooNew}
-	case old.Err != nil:
-		return old
-	}
-	return r
-}
-
-func (s *State) dryRun(r *pb.Revert, version8 bool) Result {
+	r := c.GetRevert()
 	s.mu.RLock()
 	d := &demand{quotas: s.quotas, grouped: true}
 	s.mu.RUnlock()
 	var longestKey, longestValue int
-	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker(), version8: version8}}
+	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker()}}
 	err := plan.run(func(p pair) {
 		if d.add(p.key, p.now.quotaBytes(), p.then.rec.quotaBytes(), nil); !p.then.absent() {
 			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, len(p.then.rec.fields().value))

@@ -20,8 +20,6 @@ const (
 
 	pathArchives = "/archives"
 
-	// archiveVersion is the first command version with reports about archives.
-	archiveVersion = 10
 	// maxArchiveText limits the name and the errors in a report, in bytes.
 	maxArchiveText = 512
 
@@ -33,11 +31,7 @@ const (
 	maxUnverified = 7 * 24 * time.Hour
 )
 
-// parseArchiveName also checks the members' version, because an older leader does not know the path.
-func (h *Handler) parseArchiveName(r *http.Request, _ string) (string, error) {
-	if h.node.MinVersion() < archiveVersion {
-		return "", h.tooNew()
-	}
+func parseArchiveName(r *http.Request, _ string) (string, error) {
 	p := parseParameters(r.URL.RawQuery)
 	name := p.text("name")
 	if r.Method == http.MethodPost && p.has("name") {

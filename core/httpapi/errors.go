@@ -469,7 +469,7 @@ func accessFailure(err error) *failure {
 	case errors.Is(err, command.ErrTooNew):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeUpgradeFirst, retry: true,
-			detail: err.Error() + "; nothing was changed. A new cluster first has to learn its members' versions: try again soon",
+			detail: err.Error() + "; nothing was changed",
 		}
 	}
 	for _, p := range accessProblems {

@@ -177,7 +177,6 @@ func (f *fakeNode) MoveLeadership(_ context.Context, id string) (string, error) 
 
 func (f *fakeNode) Snapshot() *fsm.Snapshot { return f.state.Snapshot() }
 
-func (f *fakeNode) MinVersion() uint32                         { return command.Version }
 func (f *fakeNode) Time() time.Time                            { return f.state.Time() }
 func (f *fakeNode) SpanAt(t time.Time) (fsm.Span, error)       { return f.state.SpanAt(t) }
 func (f *fakeNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return f.state.Changes(q) }

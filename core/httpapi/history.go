@@ -18,7 +18,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
@@ -31,24 +30,6 @@ var (
 	historyParams    = slices.Concat(readParams, keyOrRangeParams,
 		[]string{"since", "since_revision", "until", "until_revision", "limit", "cursor", "keys_only"})
 )
-
-// checkHistory returns an error unless all members record times, authors and messages. A follower
-// checks this itself, because an older leader would ignore a message.
-func (h *Handler) checkHistory() error {
-	if h.node.MinVersion() < api.HistoryVersion {
-		return h.tooNew()
-	}
-	return nil
-}
-
-// tooNew returns the error for a request that needs a newer format than this node's state has. Without a
-// leader, that says nothing of the members: a restarted node may not have applied its log yet.
-func (h *Handler) tooNew() error {
-	if _, known := h.node.Leader(); !known {
-		return node.ErrNoLeader
-	}
-	return command.ErrTooNew
-}
 
 func errRestoredMeanwhile(oldest uint64) error {
 	return &failure{
@@ -273,10 +254,7 @@ func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
 			return err
 		}
 	}
-	if err := w.caller.Allow(r.Context(), service.ToRead(q.Range)); err != nil {
-		return err
-	}
-	return h.checkHistory()
+	return w.caller.Allow(r.Context(), service.ToRead(q.Range))
 }
 
 // checkHidden refuses a revision that a compaction hides from the sender.
@@ -307,9 +285,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	if q.readAt != 0 && q.readAt < page.Restored {
 		return errRestoredMeanwhile(page.Complete.Revision)
 	}
-	if h.node.MinVersion() > api.HistoryVersion {
-		q.readAt = page.Revision
-	}
+	q.readAt = page.Revision
 	if err := h.memory.reserve(w, r, size); err != nil {
 		return err
 	}

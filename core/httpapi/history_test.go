@@ -228,26 +228,6 @@ func TestChangeJSON(t *testing.T) {
 	}
 }
 
-// mixedNode is a member of a cluster with a member of an older release.
-type mixedNode struct{ stateNode }
-
-func (mixedNode) MinVersion() uint32 { return api.HistoryVersion - 1 }
-
-func TestHistoryWithAnOlderMember(t *testing.T) {
-	h := New(mixedNode{newStateNode()}, Options{})
-	run(t, h, []step{
-		{"PUT", "/key/a", "Keyval-Message: why", "1", 503, codeUpgradeFirst, ""},
-		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
-		{"GET", "/history", "", "", 503, codeUpgradeFirst, ""},
-		{"GET", "/key/a?at_revision=1", "", "", 503, codeUpgradeFirst, ""},
-		{"POST", "/revert?key=a", "", `{"to_revision":0}`, 503, codeUpgradeFirst, ""},
-		{"DELETE", "/history?key=a", "", "", 503, codeUpgradeFirst, ""},
-	})
-	if w := call(h, "GET", "/settings", ""); strings.Contains(w.Body.String(), "journal_bytes") {
-		t.Errorf("got %s, want no setting that cannot be written back", w.Body)
-	}
-}
-
 // Without a journal, a time within a minute of changes means any of them.
 func TestTimeThatMeansSeveralRevisions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -43,7 +43,6 @@ type Node interface {
 
 	// Settings and quotas.
 	Settings() *commandpb.Settings
-	MinVersion() uint32
 	Usage(q fsm.UsageQuery) fsm.UsageReport
 	Quotas() ([]fsm.Quota, []fsm.Usage)
 	Reserve() fsm.Reserve

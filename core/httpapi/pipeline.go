@@ -180,7 +180,7 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 		if err := setIdempotency(r, body, p.command); err != nil {
 			return err
 		}
-		if err := h.setMessage(r, p.command); err != nil {
+		if err := setMessage(r, p.command); err != nil {
 			return err
 		}
 		if txn := p.command.GetTxn(); txn != nil && command.ReadsOnly(txn) {

@@ -39,15 +39,6 @@ func VisiblePrefixes(ctx context.Context) func(prefix string) bool {
 	return func(string) bool { return false }
 }
 
-// checkQuotas returns an error unless all members have quotas. A follower checks this itself, because an
-// older leader does not know the path.
-func (h *Handler) checkQuotas() error {
-	if h.node.MinVersion() < api.QuotaVersion {
-		return h.tooNew()
-	}
-	return nil
-}
-
 type usageArgs struct {
 	prefix string
 	limit  int
@@ -97,9 +88,6 @@ func wireUsage(p fsm.PrefixUsage) api.PrefixUsage {
 }
 
 func (h *Handler) getQuotas(w *response, r *http.Request, _ string, info readInfo) error {
-	if err := h.checkQuotas(); err != nil {
-		return err
-	}
 	h.setStateHeaders(w, info)
 	all, err := h.visibleQuotas(w, r, "")
 	if err != nil {
@@ -125,13 +113,13 @@ func (h *Handler) visibleQuotas(w *response, r *http.Request, prefix string) ([]
 	return all, nil
 }
 
-func (h *Handler) parseQuotaPrefix(r *http.Request, _ string) (string, error) {
+func parseQuotaPrefix(r *http.Request, _ string) (string, error) {
 	p := parseParameters(r.URL.RawQuery)
 	prefix := p.text("prefix")
 	if prefix == "" {
 		p.fail("a quota needs a prefix, such as team/; the setting quota_bytes limits all keys")
 	}
-	return prefix, cmp.Or(p.err, h.checkQuotas())
+	return prefix, p.err
 }
 
 func (h *Handler) putQuota(_ *response, r *http.Request, prefix string, body []byte) (proposal, error) {

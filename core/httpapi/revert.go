@@ -68,10 +68,9 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 }
 
 // checkRevert refuses a revert of too many keys, because every member would block its requests while
-// it counts them, and one that a member of an older release would get wrong. Other errors are left to
-// the state machine, which recognizes a retry first.
+// it counts them. Other errors are left to the state machine, which recognizes a retry first.
 func (h *Handler) checkRevert(c *commandpb.Command) error {
-	if err := h.node.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) || errors.Is(err, command.ErrTooNew) {
+	if err := h.node.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) {
 		return refusedCommand(err)
 	}
 	return nil
@@ -83,7 +82,7 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 	case byTime == (revision != nil):
 		return span, badRequest(codeMissingField, `give exactly one of "to" and "to_revision": send a JSON object such as %s`, revertExample)
 	case !byTime:
-		return fsm.Span{First: *revision, Last: *revision}, h.checkHistory()
+		return fsm.Span{First: *revision, Last: *revision}, nil
 	}
 	text := string(to)
 	_ = json.Unmarshal(to, &text) // a number stays text
@@ -92,9 +91,6 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 		return span, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
 	}
 	if err := h.catchUp(w, r); err != nil {
-		return span, err
-	}
-	if err := h.checkHistory(); err != nil {
 		return span, err
 	}
 	if now := h.opts.Now(); t.After(now) && t.After(h.node.Time()) {
@@ -109,11 +105,11 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 func (h *Handler) deleteHistory(_ *response, _ *http.Request, keys fsm.Range, _ []byte) (proposal, error) {
 	return proposal{command: command.Purge([]byte(keys.From), []byte(keys.To)), reply: func(w *response, result fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.Purged{Revision: result.Revision, Versions: result.Deleted})
-	}}, h.checkHistory()
+	}}, nil
 }
 
 // setMessage copies the request's message, if any, to c.
-func (h *Handler) setMessage(r *http.Request, c *commandpb.Command) error {
+func setMessage(r *http.Request, c *commandpb.Command) error {
 	given := r.Header[api.HeaderMessage]
 	if given == nil {
 		return nil
@@ -129,7 +125,7 @@ func (h *Handler) setMessage(r *http.Request, c *commandpb.Command) error {
 		return nil
 	}
 	command.WithMessage(c, message)
-	return h.checkHistory()
+	return nil
 }
 
 // pastFailure converts the errors of a revert, and of a time outside the history. It returns nil for
@@ -140,8 +136,8 @@ func pastFailure(err error) *failure {
 	var changed *fsm.ChangedError
 	var incomplete *fsm.IncompleteError
 	switch {
-	case errors.As(err, &early) && early.Time.IsZero():
-		return accessFailure(command.ErrTooNew)
+	case errors.As(err, &early) && early.Time.IsZero(): // the node has applied no entry of a leader yet
+		return &failure{status: http.StatusServiceUnavailable, code: codeNoLeader, retry: true, detail: "this node has not heard from a leader yet, so it cannot tell where the history begins"}
 	case errors.As(err, &early):
 		return &failure{
 			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},

@@ -144,13 +144,13 @@ func (h *Handler) newRoutes() routes {
 			},
 			"/quotas": {
 				get:    read(h, h.parseRead, h.getQuotas),
-				put:    write(h, h.parseQuotaPrefix, h.readJSON, h.putQuota),
-				delete: write(h, h.parseQuotaPrefix, noBody, h.deleteQuota),
+				put:    write(h, parseQuotaPrefix, h.readJSON, h.putQuota),
+				delete: write(h, parseQuotaPrefix, noBody, h.deleteQuota),
 				params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
 			},
 			pathArchives: {
-				post:        write(h, h.parseArchiveName, h.readJSON, h.postArchive),
-				delete:      write(h, h.parseArchiveName, noBody, h.deleteArchive),
+				post:        write(h, parseArchiveName, h.readJSON, h.postArchive),
+				delete:      write(h, parseArchiveName, noBody, h.deleteArchive),
 				writeParams: []string{"name"}, headers: idempotent,
 				routine: []string{http.MethodPost}, // an archiver reports every minute
 			},

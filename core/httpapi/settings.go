@@ -17,7 +17,6 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/format"
 )
 
 func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readInfo) error {
@@ -28,9 +27,6 @@ func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readI
 // patchSettings changes the settings that the body names.
 func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	changed, err := decodeSettings(body)
-	if err == nil {
-		err = h.checkSettings(changed)
-	}
 	if err != nil {
 		return proposal{}, err
 	}
@@ -71,34 +67,10 @@ func copySettings(to, from any) {
 	}
 }
 
-// checkSettings refuses settings that a member lacks. A follower checks this itself, because an older
-// leader would call them unknown. A leader refuses them when it proposes them.
-func (h *Handler) checkSettings(changed *commandpb.Settings) error {
-	if leader, _ := h.node.Leader(); leader.ID == h.node.ID() {
-		return nil
-	}
-	if h.node.CaughtUp() && format.Since(changed) > h.settingsVersion() {
-		return command.ErrTooNew
-	}
-	return nil
-}
-
-// settingsVersion returns the format version whose settings the API offers. Clients can rely on those
-// that are older than the history, even before a new cluster has learned the versions of its members.
-func (h *Handler) settingsVersion() uint32 {
-	const always = api.HistoryVersion - 1
-	return max(always, h.node.MinVersion())
-}
-
-// settings returns the settings that the cluster supports, so that a client can write them all back.
+// settings returns all settings, so that a client can write them all back.
 func (h *Handler) settings() (s api.Settings) {
-	all, version := proto.CloneOf(h.node.Settings()), h.settingsVersion()
+	all := proto.CloneOf(h.node.Settings())
 	all.ReservePercent = new(h.node.Reserve().Percent) // the default depends on the keys
-	for f := range all.ProtoReflect().Range {
-		if format.Of(f).Version > version {
-			all.ProtoReflect().Clear(f)
-		}
-	}
 	copySettings(&s, all)
 	return s
 }

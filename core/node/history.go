@@ -12,14 +12,6 @@ import (
 )
 
 const (
-	// holdVersion is the first entry version in which the history can be held.
-	holdVersion = 7
-
-	// timeVersion is the first entry version with times, and clockVersion the first in which they can
-	// go back.
-	timeVersion  = 8
-	clockVersion = 9
-
 	// holdTimeout is how long the history is held after a client's last compaction. Kubernetes
 	// compacts every five minutes, and within ten after an API server fails.
 	holdTimeout = 30 * time.Minute
@@ -55,11 +47,8 @@ func (n *Node) clockCorrection() time.Duration { return n.raft.ClockCorrection(n
 // of its time. The history begins with the first one: the state before the first write would
 // otherwise have no time to revert to. And one turns back a history that a wrong clock has left ahead.
 func historyNeedsTime(state *fsm.State, now time.Time) bool {
-	at, version := state.Time(), state.MinVersion()
-	if at.IsZero() {
-		return version >= timeVersion
-	}
-	return version >= clockVersion && at.Sub(now) > fsm.ClockTolerance
+	at := state.Time()
+	return at.IsZero() || at.Sub(now) > fsm.ClockTolerance
 }
 
 // dateHistory proposes an entry if the history needs one for its time.
@@ -87,9 +76,6 @@ type holdKeeper struct {
 // check begins, releases or caps the hold if necessary.
 func (k *holdKeeper) check(ctx context.Context) {
 	state := k.raft.State()
-	if state.MinVersion() < holdVersion {
-		return
-	}
 	l := state.HistoryLimits()
 	k.observe(l)
 	switch maxBytes := historyCap(l, k.memory, state.Size()+state.JournalSize()); {

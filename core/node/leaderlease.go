@@ -32,9 +32,7 @@ type leaderLease struct {
 
 // onDemand reports whether this node, as leader, permits early elections. Otherwise every heartbeat
 // renews its lease.
-func (l *leaderLease) onDemand() bool {
-	return l.watcher != nil && l.node.replica.version.Load() >= earlyElectionVersion
-}
+func (l *leaderLease) onDemand() bool { return l.watcher != nil }
 
 // wanted returns the lease that a heartbeat asks for, which may be 0.
 func (l *leaderLease) wanted() time.Duration {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -50,18 +49,8 @@ func TestFirstSettingIsExplicit(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(1)
 		leader := net.leader()
-		// The leader is set back to before it raised the version.
-		term := leader.established.Swap(0)
-		leader.replica.version.Store(1)
-		done := make(chan error)
-		go func() {
-			_, err := leader.Propose(t.Context(), command.Configure(&pb.Settings{MaxValueBytes: new(uint64(1 << 20))}))
-			done <- err
-		}()
-		synctest.Wait()
-		leader.replica.version.Store(command.Version)
-		leader.established.Store(term)
-		if err := <-done; err != nil || leader.HasDefault("max_value_bytes") {
+		_, err := leader.Propose(t.Context(), command.Configure(&pb.Settings{MaxValueBytes: new(uint64(1 << 20))}))
+		if err != nil || leader.HasDefault("max_value_bytes") {
 			t.Errorf("got %v, and the setting is explicit: %v", err, !leader.HasDefault("max_value_bytes"))
 		}
 	})

@@ -23,8 +23,6 @@ const (
 
 // Node is what a [Tracker] needs from its node. Its methods are called concurrently.
 type Node interface {
-	// Version returns the newest entry version that the cluster may use.
-	Version() uint32
 	// TermOf returns the term in which a member leads, or 0 if that is not known.
 	TermOf(leader string) uint64
 	// HeardLeader reports whether the node still follows the leader of term, and has heard from it
@@ -112,7 +110,7 @@ type Attempt struct {
 // Forward begins an attempt, before the write is sent to the leader. The caller must end it. Forward
 // returns nil if the write cannot be tagged, or if t is nil.
 func (t *Tracker) Forward(leader string) *Attempt {
-	if t == nil || t.node.Version() < tagVersion {
+	if t == nil {
 		return nil
 	}
 	term := t.node.TermOf(leader)

@@ -13,11 +13,9 @@ import (
 
 // fakeNode follows "leader" in term 5.
 type fakeNode struct {
-	version                        uint32
 	hears, electing, cutOff, stuck bool
 }
 
-func (n fakeNode) Version() uint32           { return n.version }
 func (n fakeNode) TermOf(id string) uint64   { return map[string]uint64{"leader": 5}[id] }
 func (n fakeNode) SeesElection(uint64) bool  { return n.electing }
 func (n fakeNode) CutOff(time.Duration) bool { return n.cutOff }
@@ -27,7 +25,7 @@ func (n fakeNode) HeardLeader(_ uint64, after time.Time) bool {
 	return n.hears && !time.Now().Before(after)
 }
 
-func newTracker() *Tracker { return New(Config{}, fakeNode{version: command.Version}) }
+func newTracker() *Tracker { return New(Config{}, fakeNode{}) }
 
 // apply applies an entry whose second command has a tag, and the entry's index as its revision.
 func apply(t *Tracker, index, term uint64, tag Tag, rejection error) {
@@ -109,7 +107,6 @@ func TestWaitsOnlyForAnElection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 				defer cancel()
-				c.node.version = command.Version
 				began := time.Now()
 				_, got := New(Config{MinWait: time.Second / 5, FollowerWait: time.Second}, c.node).Forward("leader").Await(ctx)
 				if took := time.Since(began); got != Unknown || took != c.want {
@@ -162,7 +159,7 @@ func (n briefElection) SeesElection(uint64) bool { return time.Now().Before(n.un
 
 func TestWaitOutlastsSignOfElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tracker := New(Config{}, briefElection{fakeNode{version: command.Version}, time.Now().Add(time.Second)})
+		tracker := New(Config{}, briefElection{fakeNode{}, time.Now().Add(time.Second)})
 		time.AfterFunc(2*time.Second, func() { apply(tracker, 9, 6, Tag{}, nil) })
 		if _, got := tracker.Forward("leader").Await(t.Context()); got != Lost {
 			t.Errorf("got outcome %d, want a lost write", got)
@@ -172,9 +169,6 @@ func TestWaitOutlastsSignOfElection(t *testing.T) {
 
 func TestTagsNeedTheirVersion(t *testing.T) {
 	for version, want := range map[uint32]Outcome{10: Unknown, 11: Lost} {
-		if a := New(Config{}, fakeNode{version: version}).Forward("leader"); (a != nil) != (want == Lost) {
-			t.Errorf("a cluster of version %d: got the attempt %v", version, a)
-		}
 		tracker := newTracker()
 		a := tracker.Forward("leader")
 		tracker.Applied(fsm.Entry{Index: 7, Term: 5, Version: version}, nil)

@@ -296,8 +296,7 @@ func (c *quotaCheck) check(quota uint64) {
 // recordSpace adds the warnings about space to the leader's timeline and log, unless they were there at
 // the last call, which returned known. Quota is the message about the cluster's quota, or empty.
 func (s *server) recordSpace(u *api.Usage, quota string, known map[api.PrefixWarning]bool) map[api.PrefixWarning]bool {
-	// An older member would pass the names on to any user.
-	if status := s.node.Status(); status.State != "leader" || status.MinVersion < api.QuotaVersion {
+	if status := s.node.Status(); status.State != "leader" {
 		return nil
 	}
 	now := make(map[api.PrefixWarning]bool)

@@ -78,7 +78,7 @@ func (s *server) configure(ctx context.Context) error {
 // compactedReadable is [api.Diagnostics.CompactedReadable].
 func (s *server) compactedReadable() bool {
 	hide := setting.Named("hide_compacted")
-	return s.node.Access().Enforced() && s.node.MinVersion() >= hide.Version && s.node.HasDefault(hide.Name) &&
+	return s.node.Access().Enforced() && s.node.HasDefault(hide.Name) &&
 		s.node.Settings().GetJournalBytes() > 0 && (s.cfg.EtcdLayout || s.node.Status().HistoryLimits.Held)
 }
 

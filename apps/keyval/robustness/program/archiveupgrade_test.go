@@ -20,8 +20,8 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// One member holds the format of a release's cluster for all. The archive's one timeline reproduces the
-// checksums in that format, and those after the cluster has changed it.
+// The last release holds an old format, and then all nodes restart with the current program. The archive's one
+// timeline reproduces the checksums in that format, and those after the cluster has changed it.
 func TestArchiveAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"4ff60f14", "b694278f"} { // formats 9 and 10
@@ -33,6 +33,9 @@ func TestArchiveAcrossUpgrade(t *testing.T) {
 }
 
 func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
+	for _, n := range c.nodes {
+		n.program = buildRelease(t, lastRelease) // it can still hold that format
+	}
 	holder := c.nodes[2]
 	holder.env = []string{fmt.Sprint("KEYVAL_MAX_FORMAT=", c.Format)}
 	c.startAll(c.nodes...)
@@ -57,23 +60,26 @@ func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
 		return nil
 	})
 
-	w, checksums := startWriting("upgrade", c.nodes...), map[uint64]string{}
+	checksums := map[uint64]string{}
 	sample := func() {
+		w := startWriting(fmt.Sprint("upgrade", len(checksums)), c.nodes...)
 		for range 5 {
 			w.awaitMore(t, 10)
 			s := c.nodes[0].mustStatus()
 			checksums[s.AppliedIndex] = s.Checksum
 		}
+		w.stop()
 	}
 	sample()
 	c.awaitFormat(c.Format)
-	kill9(holder)
-	holder.env = nil
-	holder.start()
+	kill9(c.nodes...)
+	for _, n := range c.nodes {
+		n.program, n.env = binary, nil
+	}
+	c.startAll(c.nodes...)
 	c.awaitFormat(command.Version)
 	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, `"archives"`) // reports need the new format
 	sample()
-	w.stop()
 	if got := c.keyval("events"); !strings.Contains(got, fmt.Sprint("format rose from ", c.Format)) {
 		t.Errorf("the timeline lacks the end of the upgrade:\n%s", got)
 	}

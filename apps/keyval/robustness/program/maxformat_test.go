@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -103,56 +105,87 @@ func testUpgradeIsUndone(t *testing.T, release string) {
 	holder.expectTooNewFor(old)
 }
 
-// A hold that comes too late neither stops a node nor keeps it from joining or moving.
-func TestMaxFormatAfterUpgrade(t *testing.T) {
-	t.Parallel()
-	o := startOwn(t, 2, fast...)
-	o.awaitFormat(command.Version)
-	joined := o.node("-max-format=9")
-	joined.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
-	o.members(o.nodes...)
-	moved := o.nodes[1]
-	kill9(moved)
-	moved.env, moved.raddr = []string{"KEYVAL_MAX_FORMAT=10"}, freeAddr(t)
-	moved.start()
-	o.members(o.nodes...)
-	for _, n := range []*node{joined, moved} {
-		await(t, "the warning", func() error { return hasLogged(n.process, "already newer than -max-format") })
-		o.makeLeader(n)
-		n.put(n.id, "led")
-	}
-	o.awaitFormat(command.Version)
-}
-
+// A cluster that was converted from etcd with its format held can return to a recent release.
 func TestMaxFormatWithEtcdFlags(t *testing.T) {
 	t.Parallel()
-	t.Run("founded", func(t *testing.T) {
-		c := etcdCluster(t, "wal", "http", fastEtcd)
-		n := c.node()
-		n.env = []string{"KEYVAL_MAX_FORMAT=9"}
+	forReleases(t, func(t *testing.T, release string) {
+		c := realEtcd(t, 1)
+		n := c.nodes[0]
+		kill9(n)
+		n.program, n.env = "", []string{holdFormatOf(release)}
 		c.begin(n)
 		c.oneCluster()
-		c.awaitFormat(9)
-		a := n.ask(http.MethodPatch, "/settings", `{"hide_compacted":1}`)
-		if a.problem().Code != "upgrade_first" || !strings.Contains(a.body, "-max-format") {
-			t.Errorf("a newer feature: got %v, want upgrade_first and the flag", a)
-		}
+		n.put("user1", "batman")
+		kill9(n)
+		c.program = buildRelease(t, release)
+		c.begin(n)
+		c.awaitKey("user1", "batman", n)
 	})
-	t.Run("converted", func(t *testing.T) {
-		forReleases(t, func(t *testing.T, release string) {
-			c := realEtcd(t, 1)
-			n := c.nodes[0]
-			kill9(n)
-			n.program, n.env = "", []string{holdFormatOf(release)}
-			c.begin(n)
-			c.oneCluster()
-			n.put("user1", "batman")
-			kill9(n)
-			c.program = buildRelease(t, release)
-			c.begin(n)
-			c.awaitKey("user1", "batman", n)
-		})
-	})
+}
+
+// A setting that is left from an earlier upgrade stops the node before it touches its directory.
+func TestMaxFormatBelowOldestWritten(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, "").node()
+	n.env = []string{fmt.Sprint("KEYVAL_MAX_FORMAT=", command.OldestWritten-1)}
+	if err := n.launch(); err != nil {
+		t.Fatal(err)
+	}
+	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "writes no format below") {
+		t.Errorf("got exit code %d, want 2 and the reason:\n%s", code, n.Tail())
+	}
+	if files, _ := os.ReadDir(n.dir); len(files) > 0 {
+		t.Errorf("got the files %v, want none", files)
+	}
+}
+
+// The last release can hold an older format. A current node neither joins such a cluster nor stays in it,
+// and the last release starts on its directory again. Once all nodes have stopped, two of three upgrade it.
+func TestClusterOfOldFormat(t *testing.T) {
+	t.Parallel()
+	const old = command.OldestWritten - 1
+	c := newCluster(t, "", fast...)
+	c.program = buildRelease(t, lastRelease)
+	first := c.found(fmt.Sprint("-max-format=", old))
+	c.join(first)
+	c.join(first)
+	c.members(c.nodes...)
+	members, upgraded := slices.Clone(c.nodes), c.nodes[2]
+	c.makeLeader(first)
+	first.put("before", "1")
+
+	kill9(upgraded)
+	upgraded.program = binary
+	if err := upgraded.launch(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the halt", func() error { return hasLogged(upgraded.process, "stop all nodes") })
+	first.put("meanwhile", "2")
+	kill9(upgraded)
+	upgraded.program = c.program
+	upgraded.start()
+	c.awaitKeys(map[string]string{"before": "1", "meanwhile": "2"}, members...)
+	c.awaitFormat(old)
+
+	joiner := c.node()
+	joiner.program = binary
+	if err := joiner.launch("-join", first.haddr); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the refusal", func() error { return hasLogged(joiner.process, "first upgrade or remove") })
+	kill9(joiner)
+	c.members(members...)
+
+	// The member that holds the format stays down.
+	kill9(members...)
+	c.nodes = members[1:]
+	for _, n := range c.nodes {
+		n.program = binary
+	}
+	c.startAll(c.nodes...)
+	c.awaitFormat(command.Version)
+	upgraded.put("after", "3")
+	c.awaitKeys(map[string]string{"before": "1", "meanwhile": "2", "after": "3"}, c.nodes...)
 }
 
 func hasLogged(p *process, text string) error {

@@ -33,11 +33,10 @@ func (l *leaseIDs) next(now time.Time) uint64 {
 	return l.last
 }
 
-// AssignIDs assigns an id to each lease that is granted without one. Before version 4, the state
-// machine numbers leases sequentially instead.
+// AssignIDs assigns an id to each lease that is granted without one.
 func (t *Timers) AssignIDs(commands []*pb.Command) []*pb.Command {
 	lacksID := func(c *pb.Command) bool { return c.GetGrantLease() != nil && c.GetGrantLease().GetId() == 0 }
-	if !slices.ContainsFunc(commands, lacksID) || t.raft.State().MinVersion() < 4 {
+	if !slices.ContainsFunc(commands, lacksID) {
 		return commands
 	}
 	commands = slices.Clone(commands)

@@ -19,13 +19,8 @@ import (
 // MaxURLs bounds a member's peer URLs, and its client URLs, in bytes with commas between them.
 const MaxURLs = 4 << 10
 
-const (
-	// listingVersion is the first version with announcements, and with ids and URLs in member records.
-	listingVersion = 9
-
-	// maxAnnouncements bounds the members that were added and have not started.
-	maxAnnouncements = 64
-)
+// maxAnnouncements bounds the members that were added and have not started.
+const maxAnnouncements = 64
 
 // HashID returns the id in etcd's API of a cluster, or of a member that has no stored id. It fits in an
 // int64.
@@ -172,9 +167,6 @@ func (mg *Manager) newRecord(r Request, recorded *pb.Member) *pb.Member {
 	inherited := mg.predecessor(r.ID, recorded)
 	before := cmp.Or(inherited, recorded)
 	m := mg.withListing(initialRecord(r, before), r, before)
-	if mg.raft.Version() < listingVersion {
-		return m
-	}
 	if before != nil {
 		m.EtcdId = EtcdIDOf(r.ID, before)
 	}
@@ -199,9 +191,6 @@ func (mg *Manager) newRecord(r Request, recorded *pb.Member) *pb.Member {
 // withListing gives m, the new record of the node that sends r, its id and URLs for etcd's API. old is
 // its previous record, or nil.
 func (mg *Manager) withListing(m *pb.Member, r Request, old *pb.Member) *pb.Member {
-	if mg.raft.Version() < listingVersion {
-		return m
-	}
 	m.EtcdId, m.PeerUrls, m.ClientUrls = old.GetEtcdId(), old.GetPeerUrls(), splitURLs(r.ClientURLs)
 	if r.Incarnation == 0 && r.ClientURLs == "" { // a third party sent the request
 		m.ClientUrls = old.GetClientUrls()

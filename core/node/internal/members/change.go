@@ -160,9 +160,6 @@ func (mg *Manager) SetVoting(ctx context.Context, id string, votes bool) error {
 	if votes {
 		return mg.promoteToVoter(ctx, id)
 	}
-	if err := mg.checkSupported(command.SetMember(&pb.Member{Id: id, Nonvoting: true})); err != nil {
-		return err // skip the liveness checks
-	}
 	if id == mg.cfg.ID {
 		if _, err := mg.checkDemotion(ctx, id); err != nil {
 			return err

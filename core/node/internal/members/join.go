@@ -149,9 +149,6 @@ func (mg *Manager) admit(ctx context.Context, r Request) (*attempt, error) {
 	if id := EtcdIDOf(r.ID, recorded); record.GetEtcdId() != 0 && record.GetEtcdId() != id && !recorded.GetJoining() {
 		return nil, refuse(refusedIDClash, "this node was added as a new member, but member %x is already named %s: remove that one first, or choose another name", id, r.ID)
 	}
-	if err := mg.checkSupported(command.SetMember(record)); err != nil {
-		return nil, err
-	}
 	if err := mg.saveRole(ctx, recorded, record); err != nil {
 		return nil, err
 	}
@@ -173,7 +170,7 @@ func (mg *Manager) findServer(ctx context.Context, r Request) (*raft.Server, err
 	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID }); i >= 0 {
 		found = &servers[i]
 	}
-	returns := found != nil && r.Incarnation != 0 && mg.maySwap()
+	returns := found != nil && r.Incarnation != 0
 	for _, s := range servers {
 		clash := ""
 		switch {
@@ -200,9 +197,6 @@ func (mg *Manager) findServer(ctx context.Context, r Request) (*raft.Server, err
 // add makes r a nonvoter with the record m, and starts promoting it.
 func (mg *Manager) add(ctx context.Context, r Request, m *pb.Member) (*attempt, error) {
 	record := command.SetMember(m)
-	if err := mg.checkSupported(record); err != nil {
-		return nil, err
-	}
 	if old := mg.record(r.ID); old != nil && old.GetIncarnation() != r.Incarnation {
 		if err := mg.raft.Propose(ctx, command.RemoveMember(r.ID, old.GetIncarnation(), !old.GetJoining())); err != nil {
 			return nil, err
@@ -319,10 +313,4 @@ func (mg *Manager) alive(ctx context.Context, id raft.ServerID) bool {
 		}
 	}
 	return false
-}
-
-// checkSupported returns an error if a member runs a release that does not support c.
-func (mg *Manager) checkSupported(c *pb.Command) error {
-	_, err := command.Append([]byte{byte(mg.raft.Version())}, c)
-	return err
 }

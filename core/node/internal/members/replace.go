@@ -10,15 +10,10 @@ import (
 
 // A replacement deletes one record before it writes the next, and that one is deleted too if the new
 // node falls silent. Until the node has caught up, an announcement therefore holds what it inherits.
-const (
-	// replacesVersion is the first version whose announcements name the replaced member. Before it, only
-	// peer URLs can identify the new node.
-	replacesVersion = 11
 
-	// unlistedTimeout is how long an announcement without peer URLs waits for the node to return. No API
-	// lists it, so an operator would not know to remove it.
-	unlistedTimeout = time.Hour
-)
+// unlistedTimeout is how long an announcement without peer URLs waits for the node to return. No API
+// lists it, so an operator would not know to remove it.
+const unlistedTimeout = time.Hour
 
 // predecessor returns the member whose role a node with this id inherits, or nil.
 func (mg *Manager) predecessor(id string, recorded *pb.Member) *pb.Member {
@@ -44,11 +39,7 @@ func (mg *Manager) saveRole(ctx context.Context, old, next *pb.Member) error {
 		return nil
 	}
 	a := &pb.Announcement{EtcdId: next.GetEtcdId(), PeerUrls: next.GetPeerUrls(), Learner: next.GetNonvoting()}
-	if mg.raft.Version() >= replacesVersion {
-		a.Replaces, a.Drained = next.GetId(), next.GetDrained()
-	} else if len(a.GetPeerUrls()) == 0 {
-		return nil
-	}
+	a.Replaces, a.Drained = next.GetId(), next.GetDrained()
 	return mg.announce(ctx, a)
 }
 

@@ -32,13 +32,10 @@ func WithoutMarks(servers []raft.Server) []raft.Server {
 	return servers
 }
 
-// maySwap reports whether all members understand shared addresses.
-func (mg *Manager) maySwap() bool { return mg.raft.Version() >= AddressVersion }
-
 // entryFor returns what Raft's configuration can hold for a member at addr.
 func (mg *Manager) entryFor(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
 	taken := func(s raft.Server) bool { return s.ID != id && s.Address == addr }
-	if mg.maySwap() && slices.ContainsFunc(mg.raft.Configuration(), taken) {
+	if slices.ContainsFunc(mg.raft.Configuration(), taken) {
 		return addr + sharedMark + raft.ServerAddress(id)
 	}
 	return addr
@@ -66,7 +63,3 @@ func (mg *Manager) unmarkAddresses() {
 		}
 	}
 }
-
-// AddressVersion is the first version whose nodes send their recorded address in each request, and
-// understand shared addresses.
-const AddressVersion = 10

@@ -13,7 +13,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -152,9 +151,6 @@ func (s *Server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*
 	return &pb.MemberUpdateResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
 }
 
-// announcingVersion is the first command version that stores announcements and URLs.
-const announcingVersion = 9
-
 // checkURLChange returns the peer URLs of a request, if they are valid and this node can store them.
 func (s *Server) checkURLChange(ctx context.Context, given []string) (urls []string, err error) {
 	for _, text := range given {
@@ -167,13 +163,7 @@ func (s *Server) checkURLChange(ctx context.Context, given []string) (urls []str
 	if len(urls) == 0 || len(strings.Join(urls, ",")) > node.MaxURLs {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
-	err = s.requireLeadership()
-	tooOld := func() bool { return s.node.Status().MinVersion < announcingVersion }
-	// A leader of an older release would answer that the call does not exist.
-	if errors.As(err, new(*node.NotLeaderError)) && tooOld() && s.barrier(ctx, false) == nil && tooOld() {
-		return nil, command.ErrTooNew
-	}
-	return urls, err
+	return urls, s.requireLeadership()
 }
 
 // isPeerURL reports whether text is http://HOST:PORT or https://HOST:PORT.

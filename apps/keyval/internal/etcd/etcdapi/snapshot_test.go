@@ -241,7 +241,6 @@ func TestStalledSnapshot(t *testing.T) {
 
 func TestPasswordsGetHashForEtcd(t *testing.T) {
 	n, ctx := startNodes(t, 1, withPasswords)[0], t.Context()
-	await(t, "the cluster uses version 9", func() bool { return n.MinVersion() >= 9 })
 	etcdAccepts := func(password string) bool {
 		t.Helper()
 		source := must[etcdsource.Source](t)(saveSnapshot(ctx, t, n.conn))

@@ -120,9 +120,6 @@ func (x *Examination) judgeQuota(r *Report) {
 			r.last().Remedy = "see keyval lease list; stop the program that leaks leases and revoke them, or raise the quota with keyval settings quota_bytes=SIZE"
 		}
 	}
-	if len(r.Findings) > before && newest.MinVersion > 0 && newest.MinVersion < api.QuotaVersion {
-		r.last().Remedy += "; quotas for prefixes and the reserve wait until all members are upgraded"
-	}
 	for _, w := range u.Prefixes {
 		if w.Kind == api.PrefixFull {
 			r.add("prefix-full", "", "%s", w)

@@ -20,10 +20,6 @@ import (
 // joinValidity is the lifetime of a certificate that was issued for a join token.
 const joinValidity = 10 * time.Minute
 
-// KeysVersion is the first format version at which members have a recorded key, and all of them
-// record an [Origin] in the certificates that they issue for a join.
-const KeysVersion = 6
-
 // An Origin records why a node that is not a member yet got its certificate. A member's certificate
 // has the zero value. It is stored in the subject's organizational unit, which older releases
 // ignore.
@@ -139,7 +135,7 @@ func (c Credential) standing(r node.Registry, now time.Time) (Standing, error) {
 	switch {
 	case c.Origin.Token != 0:
 		return tokenStanding(r, c.Origin.Token, now)
-	case c.Origin.Key, r.MinVersion() < KeysVersion:
+	case c.Origin.Key:
 		return Invited, nil
 	}
 	return Unknown, nil

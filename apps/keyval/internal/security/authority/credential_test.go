@@ -39,31 +39,29 @@ func TestStanding(t *testing.T) {
 		command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}),
 		token(now.Add(time.Hour)), token(now), token(now.Add(time.Hour)), command.RevokeTokens(revoked),
 	}
-	mixed, upgraded := stateAfter(t, history...), stateAfter(t, append(history, command.SetMinVersion(command.Version))...)
+	state := stateAfter(t, history...)
 	a, b, c, d := nodecert.Node{ID: "a", Incarnation: 1}, nodecert.Node{ID: "b", Incarnation: 2}, nodecert.Node{ID: "c", Incarnation: 3}, nodecert.Node{ID: "d", Incarnation: 4}
 	for name, tt := range map[string]struct {
-		state *fsm.State
 		Credential
 		want    Standing
 		wantErr error
 	}{
-		"a member":                      {upgraded, Credential{a, Origin{}, key("old", "a")}, Member, nil},
-		"a member with another key":     {upgraded, Credential{a, Origin{}, key("old", "x")}, Ended, ErrOtherKey},
-		"a member during a rotation":    {upgraded, Credential{a, Origin{}, key("new", "x")}, Member, nil},
-		"another incarnation":           {upgraded, Credential{nodecert.Node{ID: "a", Incarnation: 9}, Origin{}, key("old", "a")}, Unknown, nil},
-		"admitted, token revoked since": {upgraded, Credential{b, Origin{Token: revoked}, key("old", "b")}, Admitted, nil},
-		"joined, token revoked since":   {upgraded, Credential{a, Origin{Token: revoked}, key("old", "a")}, Member, nil},
-		"removed":                       {upgraded, Credential{c, Origin{}, key("old", "c")}, Ended, ErrRemoved},
-		"removed, with a valid token":   {upgraded, Credential{c, Origin{Token: live}, key("old", "c")}, Ended, ErrRemoved},
-		"a valid token":                 {upgraded, Credential{d, Origin{Token: live}, key("old", "d")}, Invited, nil},
-		"an expired token":              {upgraded, Credential{d, Origin{Token: expired}, key("old", "d")}, Ended, ErrTokenEnded},
-		"a revoked token":               {upgraded, Credential{d, Origin{Token: revoked}, key("old", "d")}, Ended, ErrTokenEnded},
-		"a token newer than the state":  {upgraded, Credential{d, Origin{Token: future}, key("old", "d")}, Unknown, nil},
-		"the authority's key":           {upgraded, Credential{d, Origin{Key: true}, key("old", "d")}, Invited, nil},
-		"no origin":                     {upgraded, Credential{d, Origin{}, key("old", "d")}, Unknown, nil},
-		"no origin, during an upgrade":  {mixed, Credential{d, Origin{}, key("old", "d")}, Invited, nil},
+		"a member":                      {Credential{a, Origin{}, key("old", "a")}, Member, nil},
+		"a member with another key":     {Credential{a, Origin{}, key("old", "x")}, Ended, ErrOtherKey},
+		"a member during a rotation":    {Credential{a, Origin{}, key("new", "x")}, Member, nil},
+		"another incarnation":           {Credential{nodecert.Node{ID: "a", Incarnation: 9}, Origin{}, key("old", "a")}, Unknown, nil},
+		"admitted, token revoked since": {Credential{b, Origin{Token: revoked}, key("old", "b")}, Admitted, nil},
+		"joined, token revoked since":   {Credential{a, Origin{Token: revoked}, key("old", "a")}, Member, nil},
+		"removed":                       {Credential{c, Origin{}, key("old", "c")}, Ended, ErrRemoved},
+		"removed, with a valid token":   {Credential{c, Origin{Token: live}, key("old", "c")}, Ended, ErrRemoved},
+		"a valid token":                 {Credential{d, Origin{Token: live}, key("old", "d")}, Invited, nil},
+		"an expired token":              {Credential{d, Origin{Token: expired}, key("old", "d")}, Ended, ErrTokenEnded},
+		"a revoked token":               {Credential{d, Origin{Token: revoked}, key("old", "d")}, Ended, ErrTokenEnded},
+		"a token newer than the state":  {Credential{d, Origin{Token: future}, key("old", "d")}, Unknown, nil},
+		"the authority's key":           {Credential{d, Origin{Key: true}, key("old", "d")}, Invited, nil},
+		"no origin":                     {Credential{d, Origin{}, key("old", "d")}, Unknown, nil},
 	} {
-		if got, err := tt.Standing(tt.state, now); got != tt.want || !errors.Is(err, tt.wantErr) {
+		if got, err := tt.Standing(state, now); got != tt.want || !errors.Is(err, tt.wantErr) {
 			t.Errorf("%s: got standing %d and %v, want %d and %v", name, got, err, tt.want, tt.wantErr)
 		}
 	}

@@ -2,7 +2,6 @@ package authority
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -82,7 +81,3 @@ func (f Folder) Secure(ctx context.Context, n Leader) error {
 	}
 	return f.Finish()
 }
-
-// TooEarly reports whether [Folder.Secure] failed because the cluster does not know yet that all
-// members support users. In that case nothing was changed.
-func TooEarly(err error) bool { return errors.Is(err, command.ErrTooNew) }

@@ -185,13 +185,10 @@ func (c *clusterCA) enableAuth(ctx context.Context) error {
 			if err := c.recordNewCA(ctx); err != nil {
 				return fmt.Errorf("record the cluster's new CA: %w", err)
 			}
-			err := c.folder.Secure(ctx, c.node)
-			if err == nil {
-				break
-			}
-			if !authority.TooEarly(err) {
+			if err := c.folder.Secure(ctx, c.node); err != nil {
 				return fmt.Errorf("create the cluster's first user: %w", err)
 			}
+			break
 		}
 		select {
 		case <-time.After(5 * time.Millisecond):

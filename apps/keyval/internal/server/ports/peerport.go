@@ -120,15 +120,10 @@ func (p *peerPort) Node(r *http.Request) (id string, ok bool) {
 // ClientTLS reports whether the operator has given the HTTP port a certificate.
 func (p *peerPort) ClientTLS() bool { return p.s.cfg.Files.forHTTP() }
 
-const (
-	// tunnelVersion is the first command version whose releases have tunnels.
-	tunnelVersion = 9
+// checkTimeout is how long a member has to show that it serves tunnels.
+const checkTimeout = 2 * time.Second
 
-	// checkTimeout is how long a member has to show that it serves tunnels.
-	checkTimeout = 2 * time.Second
-)
-
-// CheckMembers asks each other member for a tunnel. One that does not answer is judged by its release.
+// CheckMembers asks each other member for a tunnel. One that does not answer passes.
 func (p *peerPort) CheckMembers() error {
 	if e := p.s.node.Encryption(); e.Step != plain || e.Goal != plain {
 		return errors.New("the cluster is changing its encryption: wait until keyval secure has finished")
@@ -158,10 +153,7 @@ func (p *peerPort) checkMember(ctx context.Context, m node.Peer) error {
 		_ = conn.Close() // nothing was sent
 		return nil
 	}
-	switch record, found := p.s.node.Registry().Member(m.ID); {
-	case found && record.GetCommandVersion() < tunnelVersion:
-		return fmt.Errorf("%s runs an older release, and could not forward the requests of users: upgrade it", m.ID)
-	case err == nil:
+	if err == nil {
 		return fmt.Errorf("%s was not started with etcd's flags, and could not forward the requests of users: restart it with them, or run keyval secure", m.ID)
 	}
 	return nil

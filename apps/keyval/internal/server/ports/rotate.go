@@ -59,9 +59,7 @@ func (c *clusterCA) bindKeys(ctx context.Context) {
 	}
 }
 
-func (c *clusterCA) bindsKeys() bool {
-	return c.leads() && c.Required() && c.node.Registry().MinVersion() >= authority.KeysVersion
-}
+func (c *clusterCA) bindsKeys() bool { return c.leads() && c.Required() }
 
 // bindOwnKey records the key of a leader that is alone, before another node joins. If the leader has
 // replaced its key, that node would find the old one in the log, and refuse the leader for good.
@@ -169,9 +167,6 @@ type rotation struct {
 func (c *clusterCA) newRotation() (*rotation, error) {
 	if !c.Required() {
 		return nil, errors.New("the cluster is switching between plaintext and TLS: wait until it has finished")
-	}
-	if c.node.Registry().MinVersion() < authority.KeysVersion {
-		return nil, errors.New("a member runs an older release, which would keep its key: upgrade all nodes first")
 	}
 	old, err := c.folder.Authority()
 	if err != nil {

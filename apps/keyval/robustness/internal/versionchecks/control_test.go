@@ -1,10 +1,5 @@
 //go:build keyval_unsafe
 
-// Package versionchecks shows that tests notice a wrong check of the format version.
-//
-// It finds the checks in the source, and compiles each package's tests once, with an overlay in which
-// the environment can move any one check to the previous or the next version. The package's quick tests
-// with Version, Upgrade or Release in their names must then fail.
 package versionchecks
 
 import (
@@ -20,33 +15,18 @@ import (
 	"testing"
 )
 
+// firstControlled is the first version whose checks need tests on both sides.
+const firstControlled = 9
+
 // redundant lists the moves that change no behavior, and why.
 var redundant = map[string]string{
 	"fsm.upgradeTo@10#4 earlier": "a state has no quotas before version 9",
 }
 
-// exempt lists the checks that decide nothing about entries or snapshots, and what they decide.
-var exempt = map[string]string{
-	"clientcmd.quotaCommands@9": "only repeats the server's refusal",
-	"doctor.judgeQuota@9":       "the wording of a remedy",
-	"etcdapi.checkURLChange@9":  "which error a follower returns",
-	"ports.checkMember@9":       "the error about a member that opens no tunnel",
-	"server.recordSpace@9":      "whether the timeline has warnings about space",
-}
-
 func TestVersionChecksAreTested(t *testing.T) {
 	root, err := filepath.Abs("../../../../..")
 	must(t, err)
-	checks, stale := findChecks(t, os.DirFS(root), "client/api", "core", "apps/keyval"), maps.Clone(exempt)
-	maps.Copy(stale, redundant)
-	checks = slices.DeleteFunc(checks, func(c check) bool {
-		if why := exempt[c.name]; why != "" {
-			t.Logf("exempt: %s: %s", c.name, why)
-			delete(stale, c.name)
-			return true
-		}
-		return false
-	})
+	checks, stale := findChecks(t, os.DirFS(root), firstControlled, "client", "core", "apps/keyval"), maps.Clone(redundant)
 	overlay, byDir := writeOverlay(t, root, checks), map[string][]check{}
 	for _, c := range checks {
 		byDir[path.Dir(c.file)] = append(byDir[path.Dir(c.file)], c)
@@ -140,11 +120,4 @@ func writeOverlay(t *testing.T, root string, checks []check) string {
 	name := filepath.Join(dir, "overlay.json")
 	must(t, os.WriteFile(name, text, 0o600))
 	return name
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

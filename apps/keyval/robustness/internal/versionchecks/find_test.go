@@ -1,5 +1,3 @@
-//go:build keyval_unsafe
-
 package versionchecks
 
 import (
@@ -18,13 +16,11 @@ import (
 	"testing/fstest"
 )
 
-// firstControlled is the first version whose checks need tests on both sides.
-const firstControlled = 9
-
-// A check is a constant version in a comparison, or in a call of since or requireVersion.
+// A check is a constant version in a comparison, or in a call of since.
 type check struct {
 	*source
 	name           string // package, function and version, and a number if they are not unique
+	version        int    // the first on its newer side
 	line, from, to int    // of the constant
 }
 
@@ -37,8 +33,8 @@ type source struct {
 // versionName matches version9 and QuotaVersion. It leaves out Version, which is that of the build.
 var versionName = regexp.MustCompile(`^version\d*$|.Version$`)
 
-// findChecks returns the checks below some directories, in the order of their files.
-func findChecks(t *testing.T, files fs.FS, dirs ...string) (checks []check) {
+// findChecks returns the checks of versions from first on below some directories, in the order of their files.
+func findChecks(t *testing.T, files fs.FS, first int, dirs ...string) (checks []check) {
 	positions, versions := token.NewFileSet(), constants{}
 	var sources []*source
 	for _, dir := range dirs {
@@ -63,7 +59,7 @@ func findChecks(t *testing.T, files fs.FS, dirs ...string) (checks []check) {
 				function = f.Name.Name
 			}
 			operand, version := versions.checked(pkg, n)
-			if version < firstControlled {
+			if version < first {
 				continue
 			}
 			name := fmt.Sprintf("%s.%s@%d", pkg, function, version)
@@ -71,7 +67,7 @@ func findChecks(t *testing.T, files fs.FS, dirs ...string) (checks []check) {
 				name += fmt.Sprint("#", seen[name])
 			}
 			from, to := positions.Position(operand.Pos()), positions.Position(operand.End())
-			checks = append(checks, check{s, name, from.Line, from.Offset, to.Offset})
+			checks = append(checks, check{s, name, version, from.Line, from.Offset, to.Offset})
 		}
 	}
 	slices.SortFunc(checks, func(a, b check) int { return cmp.Or(cmp.Compare(a.file, b.file), a.from-b.from) })
@@ -107,7 +103,7 @@ func (c constants) value(pkg string, e ast.Expr) int {
 func (c constants) checked(pkg string, n ast.Node) (ast.Expr, int) {
 	switch n := n.(type) {
 	case *ast.CallExpr:
-		if f, ok := n.Fun.(*ast.SelectorExpr); ok && (f.Sel.Name == "since" || f.Sel.Name == "requireVersion") {
+		if f, ok := n.Fun.(*ast.SelectorExpr); ok && f.Sel.Name == "since" {
 			for _, arg := range n.Args {
 				if version := c.value(pkg, arg); version > 0 {
 					return arg, version
@@ -136,15 +132,22 @@ func TestFindChecks(t *testing.T) {
 		"p/p.go": {Data: []byte(`package p
 			const (version8 = 8; version12 = 12; ownVersion = api.QuotaVersion)
 			func f() {
-				use(s.since(version12), s.requireVersion(ctx, api.QuotaVersion), v > version8, ownVersion <= v, n.MinVersion() < 11)
+				use(s.since(version12), s.since(api.QuotaVersion), v > version8, ownVersion <= v, n.MinVersion() < 11)
 				use(s.since(version8), v >= version8, size < 11, max(v, version12))
 			}`)},
 	}
 	var got []string
-	for _, c := range findChecks(t, files, ".") {
+	for _, c := range findChecks(t, files, 9, ".") {
 		got = append(got, fmt.Sprintf("%s %s", c.name, c.text[c.from:c.to]))
 	}
 	if want := []string{"p.f@12 version12", "p.f@9 api.QuotaVersion", "p.f@9#2 version8", "p.f@9#3 ownVersion", "p.f@11 11"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
