@@ -81,7 +81,7 @@ func (s *seenClusters) rank(id string) int {
 // the one that served the last call, whose purges wait for this reader. A response that keeps arriving may
 // outlast asking, because it can have megabytes.
 func (c *Client) tryLog(ctx, asking context.Context, r *call, within time.Duration) ([]byte, error) {
-	var gone, failed, tooOld error
+	var gone, failed error
 	first, count := c.logTurn.Load(), uint64(len(c.endpoints))
 	for turn := first; turn < first+count; turn++ {
 		e := c.endpoints[turn%count]
@@ -91,12 +91,9 @@ func (c *Client) tryLog(ctx, asking context.Context, r *call, within time.Durati
 			c.logTurn.Store(turn)
 			return body, nil
 		}
-		switch refused, _ := errors.AsType[*Error](err); {
+		switch {
 		case errors.Is(err, ErrLogGone):
 			gone = err
-		case refused != nil && refused.Code == "not_found":
-			refused.Detail = e.url + " runs a release that cannot serve its log: upgrade it"
-			tooOld = err
 		case errors.Is(err, ErrTooManyRequests), asking.Err() != nil:
 			c.logTurn.Store(turn + 1)
 			return nil, err
@@ -107,7 +104,7 @@ func (c *Client) tryLog(ctx, asking context.Context, r *call, within time.Durati
 			}
 		}
 	}
-	return nil, cmp.Or(gone, failed, tooOld)
+	return nil, cmp.Or(gone, failed)
 }
 
 // receive returns the body of a response. It fails only if nothing arrives for the given time.

@@ -17,16 +17,15 @@ import (
 func TestLogAsksEveryMember(t *testing.T) {
 	serves := says("", api.Log{ClusterID: "c"})
 	gone := refuses(api.Problem{Status: http.StatusGone, Code: "log_gone"})
-	old := refuses(api.Problem{Status: http.StatusNotFound, Code: "not_found"})
 	for name, test := range map[string]struct {
 		a, b, c http.HandlerFunc
 		want    error
 	}{
-		"one has the entry":     {gone, old, serves, nil},
-		"one answers":           {hangs, nil, serves, nil},
-		"none has the entry":    {gone, nil, old, client.ErrLogGone},
-		"the new ones are down": {old, nil, nil, client.ErrUnavailable},
-		"no permission":         {nil, refuses(api.Problem{Status: http.StatusForbidden, Code: "forbidden"}), nil, client.ErrForbidden},
+		"one has the entry":  {gone, gone, serves, nil},
+		"one answers":        {hangs, nil, serves, nil},
+		"none has the entry": {gone, nil, gone, client.ErrLogGone},
+		"all are down":       {nil, nil, nil, client.ErrUnavailable},
+		"no permission":      {nil, refuses(api.Problem{Status: http.StatusForbidden, Code: "forbidden"}), nil, client.ErrForbidden},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{nodes: map[string]http.HandlerFunc{"a": test.a, "b": test.b, "c": test.c}}

@@ -149,18 +149,13 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions
 }
 
 // CheckRestore returns an error if a backup does not fit in the cluster's quota or in a member's memory,
-// without uploading it. It takes the two sizes that keyval backup verify prints. The response has
-// only a warning if a member is too old for the check.
+// without uploading it. It takes the two sizes that keyval backup verify prints.
 func (c *Client) CheckRestore(ctx context.Context, size, expandedSize uint64, o RestoreOptions) (checked api.RestoreResponse, err error) {
 	body, err := json.Marshal(api.RestoreRequest{Size: size, ExpandedSize: expandedSize, Exact: o.Exact || o.ExceedQuota, DryRun: true})
 	if err != nil {
 		return checked, err
 	}
 	a, err := c.do(ctx, &call{method: http.MethodPost, path: newRestorePath(), body: body, idempotent: true, dryRun: true})
-	if refused, ok := errors.AsType[*Error](err); ok && refused.Code == "unknown_field" {
-		checked.Warnings = []string{"the restore may not fit in the members' memory: a member runs an older release, which cannot check that"}
-		return checked, nil
-	}
 	if err == nil {
 		err = json.Unmarshal(a.body, &checked)
 	}

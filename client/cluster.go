@@ -76,15 +76,13 @@ func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 }
 
 // Timeline returns the events and figures of a period, which any one node collects from all
-// members. It needs no leader. The zero query asks for the last hour. If the node runs a release
-// without a timeline, or reaches no member that knows a leader, Timeline tries the other
-// endpoints.
+// members. It needs no leader. The zero query asks for the last hour. If the node reaches no
+// member that knows a leader, Timeline tries the other endpoints.
 func (c *Client) Timeline(ctx context.Context, q api.TimelineQuery) (t api.Timeline, err error) {
 	const collecting = 2 * time.Second // the node's wait for a member that does not answer
 	r := &call{method: http.MethodGet, path: "/timeline?" + q.Encode(), extraTime: collecting}
 	err = c.doJSON(ctx, r, &t)
-	refused, is := errors.AsType[*Error](err)
-	if older := is && refused.Status == http.StatusNotFound; !older && (err != nil || !mayBeCutOff(t) || len(c.endpoints) == 1) {
+	if err != nil || !mayBeCutOff(t) || len(c.endpoints) == 1 {
 		return t, err
 	}
 	var asking sync.WaitGroup
@@ -103,11 +101,11 @@ func (c *Client) Timeline(ctx context.Context, q api.TimelineQuery) (t api.Timel
 		if unmarshal(<-bodies, &other) != nil {
 			continue
 		}
-		if t, err = other, nil; !mayBeCutOff(t) {
+		if t = other; !mayBeCutOff(t) {
 			break
 		}
 	}
-	return t, err
+	return t, nil
 }
 
 // mayBeCutOff reports whether t may come from the minority side of a partition.

@@ -17,7 +17,7 @@ var (
 	// ErrConflict means that a [Condition], or the expected revision of a revert, did not hold.
 	// Nothing was changed, unless the error also matches [ErrUnknownOutcome]: then an earlier
 	// attempt of the same write got no response and may still be applied. That happens only to
-	// a revert, and in a cluster with a member of the first release.
+	// a revert.
 	ErrConflict = errors.New("keyval: the condition on the key does not hold")
 	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
 	// the oldest revision that remains.

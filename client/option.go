@@ -67,8 +67,7 @@ func KeysOnly() ReadOption {
 }
 
 // NewestBefore lists the most recent keys created before a revision, newest first, instead of
-// in key order. It returns one key, or up to 10 with [PageSize]. Use it with [KeysOnly]. Nodes
-// of older releases reject it.
+// in key order. It returns one key, or up to 10 with [PageSize]. Use it with [KeysOnly].
 func NewestBefore(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set("newest_before", strconv.FormatUint(revision, 10)) }
 }

@@ -26,7 +26,7 @@ const (
 	// a program that starts with thousands of calls would open as many connections.
 	joinTimeout = 500 * time.Millisecond
 	// noStreamCooldown is the delay before asking an endpoint for a stream again after it
-	// offered none, because it runs an older release or is behind a proxy that blocks streams.
+	// offered none, because it is behind a proxy that blocks streams.
 	noStreamCooldown = time.Minute
 )
 

@@ -86,7 +86,7 @@ func Unchanged(key string, modRevision uint64) api.Compare {
 // OpGet reads a key within a transaction.
 func OpGet(key string) api.Operation { return api.Operation{Op: api.OpGet, Key: key} }
 
-// OpGetRange reads and counts the keys in a range. Members of older releases reject it.
+// OpGetRange reads and counts the keys in a range.
 func OpGetRange(r Range) api.Operation { return r.operation(api.OpGetRange) }
 
 // OpPut stores a value. To attach the key to a lease, set the operation's Lease.

@@ -132,7 +132,7 @@ type Usage struct {
 	// Warnings name resources that are running out and members that the leader has not heard
 	// from for a long time, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
-	// WarningDetails has the code and the arguments of each of Warnings. An older node omits it.
+	// WarningDetails has the code and the arguments of each of Warnings.
 	WarningDetails []Warning `json:"warning_details,omitempty"`
 	// QuotaFullSeconds is when the quota will be full at the rate of the last minute. It is absent if
 	// the state does not grow, or uses less than a quarter of the quota.
@@ -228,7 +228,7 @@ type Cluster struct {
 	// Warnings name the members that are behind, that the leader has not heard from for a long
 	// time, or that were announced long ago and have not joined, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
-	// WarningDetails has the code and the arguments of each of Warnings. An older node omits it.
+	// WarningDetails has the code and the arguments of each of Warnings.
 	WarningDetails []Warning `json:"warning_details,omitempty"`
 }
 

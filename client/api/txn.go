@@ -97,8 +97,7 @@ type Compare struct {
 
 	// With Prefix, the comparison must hold for all keys with that prefix; with All, for all
 	// keys in [Key, To), where an empty To means no upper bound. If there are no such keys, it
-	// must hold for a missing key. Members of older releases reject these fields and
-	// TargetLease.
+	// must hold for a missing key.
 	Prefix string
 	All    bool
 	To     string
@@ -227,8 +226,7 @@ const (
 //	{"op":"delete_range","key","to"}
 //	{"op":"txn","txn"}
 //
-// with "encoding" as described at [Base64]. Members of older releases do not support
-// get_range, txn, or the fields from KeepValue on.
+// with "encoding" as described at [Base64].
 type Operation struct {
 	Op  string
 	Key string

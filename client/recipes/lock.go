@@ -193,18 +193,8 @@ func (l *Lock) await(ctx context.Context, prefix string, wait bool) (first uint6
 
 // predecessor returns the key before l in the queue, if any.
 func (l *Lock) predecessor(ctx context.Context, prefix string) (key string, revision uint64, err error) {
-	key, revision, err = l.predecessorIn(ctx, prefix, client.NewestBefore(l.token+1), client.PageSize(2))
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Code == "unsupported_parameter" { // by a node of an older release
-		return l.predecessorIn(ctx, prefix)
-	}
-	return key, revision, err
-}
-
-// predecessorIn finds the key before l in a listing with the given options.
-func (l *Lock) predecessorIn(ctx context.Context, prefix string, options ...client.ReadOption) (key string, revision uint64, err error) {
 	newest, present := uint64(0), false
-	for page, err := range l.client.List(ctx, client.Prefix(prefix), append(options, client.KeysOnly())...) {
+	for page, err := range l.client.List(ctx, client.Prefix(prefix), client.NewestBefore(l.token+1), client.PageSize(2), client.KeysOnly()) {
 		if err != nil {
 			return "", 0, err
 		}

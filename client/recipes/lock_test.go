@@ -24,7 +24,7 @@ func acquire(t *testing.T, c *client.Client) *recipes.Lock {
 }
 
 // Waiters acquire the lock one at a time, in order of arrival. None is woken by unrelated waiters, or
-// lists the whole queue. Some use a node of an older release.
+// lists the whole queue.
 func TestLockIsPassedOnInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()
@@ -36,13 +36,11 @@ func TestLockIsPassedOnInOrder(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			all.Go(func() {
 				c, line := connect(t, s)
-				older := i%3 == 0
-				line.older.Store(older)
 				l := acquire(t, c)
-				if sent := line.sent.Load(); sent > 6 && !older {
+				if sent := line.sent.Load(); sent > 6 {
 					t.Errorf("client %d sent %d requests for the lock, want 6: to grant, enter, look, watch, look, and watch its own key", i, sent)
 				}
-				if lists := line.lists.Load(); lists > 0 && !older {
+				if lists := line.lists.Load(); lists > 0 {
 					t.Errorf("client %d listed the whole queue %d times", i, lists)
 				}
 				holders, tokens = append(holders, i), append(tokens, l.Token()) // the lock prevents a data race here

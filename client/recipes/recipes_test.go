@@ -17,7 +17,6 @@ import (
 type line struct {
 	*fake.Store
 	cut       atomic.Bool
-	older     atomic.Bool  // the node's release cannot list the newest keys
 	compacted atomic.Bool  // the history that watches ask for is gone
 	sent      atomic.Int32 // requests
 	lists     atomic.Int32 // listings of a whole queue
@@ -33,15 +32,8 @@ func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {
 		refusal := `{"status":410,"code":"compacted"}`
 		return &http.Response{StatusCode: http.StatusGone, Body: io.NopCloser(strings.NewReader(refusal)), Request: r}, nil
 	}
-	if r.URL.Path == "/keys" {
-		newest := r.URL.Query().Has("newest_before")
-		if newest && l.older.Load() {
-			refusal := `{"status":400,"code":"unsupported_parameter"}`
-			return &http.Response{StatusCode: http.StatusBadRequest, Body: io.NopCloser(strings.NewReader(refusal)), Request: r}, nil
-		}
-		if !newest {
-			l.lists.Add(1)
-		}
+	if r.URL.Path == "/keys" && !r.URL.Query().Has("newest_before") {
+		l.lists.Add(1)
 	}
 	return l.Store.RoundTrip(r)
 }

@@ -330,20 +330,18 @@ func TestUploadStaysOutOfBackups(t *testing.T) {
 	}
 }
 
-func TestUploadLimitAtEachVersion(t *testing.T) {
+func TestUploadLimit(t *testing.T) {
 	small := &pb.Settings{QuotaBytes: new(uint64(1 << 20))}
 	for _, test := range []struct {
-		name    string
-		version uint32
-		c       *pb.Command
-		want    uint64
+		name string
+		c    *pb.Command
+		want uint64
 	}{
-		{"derived quota", version10, command.ConfigureDefaults(small), defaultQuota},
-		{"no exact parts yet", version9, command.ConfigureDefaults(small), 1 << 20},
-		{"explicit quota", version10, command.Configure(small), 1 << 20},
-		{"no quota", version10, command.ConfigureDefaults(&pb.Settings{QuotaBytes: new(uint64(0))}), 0},
+		{"derived quota", command.ConfigureDefaults(small), defaultQuota},
+		{"explicit quota", command.Configure(small), 1 << 20},
+		{"no quota", command.ConfigureDefaults(&pb.Settings{QuotaBytes: new(uint64(0))}), 0},
 	} {
-		s := follow(t, New(), command.SetMember(member("node0", 1, test.version)), command.SetMinVersion(test.version), test.c)
+		s := follow(t, New(), test.c)
 		if got := s.UploadLimit(); got != test.want {
 			t.Errorf("%s: got %d, want %d", test.name, got, test.want)
 		}

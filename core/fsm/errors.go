@@ -173,7 +173,7 @@ type BeforeHistoryError struct {
 
 func (e *BeforeHistoryError) Error() string {
 	if e.Time.IsZero() {
-		return "changes have no times while a member runs an older release: upgrade all nodes first"
+		return "the history has not begun: this node has applied no entry with a time"
 	}
 	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision) //nolint:forbidigo // only printed
 }

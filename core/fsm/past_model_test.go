@@ -489,6 +489,13 @@ func (m *pastModel) revertTo(at question) *pb.Revert {
 	return r
 }
 
+// version8GetsWrong reports whether that version would change other keys than the dry run, or is unable to tell.
+func (m *pastModel) version8GetsWrong(r *pb.Revert, dry Result) bool {
+	old := revertPlan{Revert: r, comparison: comparison{state: m.busy, lock: m.busy.mu.RLocker(), version8: true}}
+	err := old.run(func(pair) {})
+	return r.GetLastRevision() != 0 || errors.As(err, new(*CompactedError)) || err == nil && (dry.Err != nil || dry.Deleted != old.result.Deleted)
+}
+
 func (m *pastModel) revert() {
 	at, ok := m.question()
 	if !ok {
@@ -496,11 +503,11 @@ func (m *pastModel) revert() {
 	}
 	revert := m.revertTo(at)
 	was, dry := m.states[m.quiet.Revision()], m.busy.DryRun(command.Revert(revert))
-	if errors.Is(dry.Err, command.ErrTooNew) && m.version < version9 { // a node does not propose it
+	if m.version < version9 && m.version8GetsWrong(revert, dry) { // no release has proposed it
 		return
 	}
 	r, in := m.apply(command.Revert(revert)), Range{string(revert.GetFrom()), string(revert.GetTo())}
-	if dry.Revision = r.Revision; (dry.Err == nil) != (r.Err == nil) || r.Err == nil && m.version >= version9 && !reflect.DeepEqual(dry, r) {
+	if dry.Revision = r.Revision; m.version >= version9 && ((dry.Err == nil) != (r.Err == nil) || r.Err == nil && !reflect.DeepEqual(dry, r)) {
 		m.failf("the dry run of %v is %+v, the revert %+v", revert, dry, r)
 	}
 	_, incomplete := errors.AsType[*IncompleteError](r.Err)

@@ -299,37 +299,6 @@ func TestExpectedRevisionCoversSkippedKeys(t *testing.T) {
 	}
 }
 
-// A member of the previous release would delete a key that had a lease at the target.
-func TestDryRunRefusesWhatVersion8GetsWrong(t *testing.T) {
-	s, k := New(), []byte("k")
-	for i, c := range []*pb.Command{
-		command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))}), command.GrantLease(time.Minute),
-		command.Write(command.PutLeased(k, nil, 1)), command.RevokeLease(1, 0), put("k", "1"), put("k", "2"), put("k", "3"),
-	} {
-		s.ApplyEntry(Entry{Index: uint64(i + 1), Version: version8, Time: epoch, Commands: []*pb.Command{c}}, nil)
-	}
-	if err := s.DryRun(revertOf(Range{}, 1, 0)).Err; !errors.Is(err, command.ErrTooNew) {
-		t.Errorf("got %v, want %v", err, command.ErrTooNew)
-	}
-	if r := s.DryRun(revertOf(Range{}, 3, 0)); r.Err != nil || r.Written != 1 {
-		t.Errorf("a revert that it gets right: got %+v, want 1 key written", r)
-	}
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	const writes = 20_000
-	writer.Go(func() { // compacts what the dry run examines
-		for i := range uint64(writes) {
-			c := put("other", "")
-			s.ApplyEntry(Entry{Index: 8 + i, Version: version8, Time: epoch, Commands: []*pb.Command{c, c}}, nil)
-		}
-	})
-	for s.Revision() < 2*writes {
-		if err := s.DryRun(revertOf(Single("k"), 1, 0)).Err; !errors.Is(err, command.ErrTooNew) {
-			t.Fatalf("during writes: got %v, want %v", err, command.ErrTooNew)
-		}
-	}
-}
-
 // churn writes and deletes random keys, n in all.
 func (s *timed) churn(r *rand.Rand, keys, n int) {
 	for range n / 100 {

@@ -85,9 +85,6 @@ var versionChanges = []struct {
 		v.ApplyEntry(Entry{Index: 1, Version: v.in, Time: epoch.Add(time.Hour)}, nil)
 		return v.must(put("a", "1")).Time().Equal(epoch)
 	}},
-	{version9, "a revert can target a span", func(v *versioned) bool {
-		return v.must(put("a", "1"), put("b", "1")).DryRun(command.Revert(&pb.Revert{Revision: 1, LastRevision: 2, Partial: true})).Err == nil
-	}},
 	{version9, "a dry run knows that a key was absent at the expected revision", func(v *versioned) bool {
 		v.must(keepOneRevision(), put("a", "1"), command.Write(command.Delete([]byte("a"))))
 		return v.must(put("b", "1"), put("b", "2"), put("b", "3")).DryRun(revertOf(Single("a"), 1, 2)).Err == nil

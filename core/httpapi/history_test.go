@@ -303,16 +303,3 @@ func TestCursorEndsAtRestore(t *testing.T) {
 		}
 	}
 }
-
-// During an upgrade, the next page may come from a member of the previous release.
-func TestHistoryCursorOfVersion8(t *testing.T) {
-	const old = "AwABAQAA"
-	for version, want := range map[uint32]bool{8: true, 9: false} {
-		h := New(versionNode{newStateNode(), version}, Options{})
-		call(h, "POST", "/key", `{"a":"1","b":"1"}`)
-		if pages := allPages[api.History](t, h, "/history?prefix=", 1); len(pages) != 2 || (pages[0].Cursor == old) != want {
-			t.Errorf("version %d: got %+v, want 2 pages, and the cursor %s: %t", version, pages, old, want)
-		}
-		h.Close()
-	}
-}

@@ -219,7 +219,7 @@ func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored ui
 		}
 		switch {
 		case m.limit == 0:
-			warnings = append(warnings, fmt.Sprintf("%s did not report its memory limit, so the restore may not fit there: it is unreachable, or runs an older release", m.id))
+			warnings = append(warnings, fmt.Sprintf("%s did not report its memory limit, so the restore may not fit there: it is unreachable", m.id))
 		case needed > m.limit && !rule.Off(rule.RestoreSize):
 			remedy := "give the members more memory (a node may use nine tenths of its machine's or container's)"
 			if alone <= m.limit {

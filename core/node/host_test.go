@@ -14,7 +14,7 @@ import (
 // A type that holds a *Node can reach all of it, and its tests need a cluster. This list only shrinks.
 func TestTypesThatHoldANode(t *testing.T) {
 	want := []string{
-		"Status", "commitBroadcaster", "diskWatch", "host", "leaderLease", "linkTester",
+		"commitBroadcaster", "diskWatch", "host", "leaderLease", "linkTester",
 		"memberTransport", "neededSnapshot", "pipeline", "twinCheck", "witness",
 	}
 	names, err := filepath.Glob("*.go")

@@ -67,13 +67,14 @@ func TestMaxFormatBelowOldestWritten(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
 		cfg.Bootstrap, cfg.MaxFormat = true, command.OldestWritten-1
+		_, cfg.Transport = raft.NewInmemTransport("")
 		if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), "MaxFormat") {
 			t.Errorf("got %v, want an error about MaxFormat", err)
 		}
 		if last, _ := cfg.Store.LastIndex(); last != 0 {
 			t.Errorf("got %d entries, want none", last)
 		}
-		cfg.MaxFormat = command.OldestWritten
+		cfg.MaxFormat, cfg.Transport = command.OldestWritten, nil
 		net.start(cfg)
 	})
 }

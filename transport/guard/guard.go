@@ -17,8 +17,7 @@ type Guard struct {
 	terms    termGate
 	closed   chan struct{}
 
-	replacesLog atomic.Bool               // whether LogStore was called
-	raft        atomic.Pointer[raft.Raft] // nil until Attach
+	raft atomic.Pointer[raft.Raft] // nil until Attach
 
 	mu       sync.Mutex
 	replica  replica // nil until Attach

@@ -28,10 +28,6 @@ func (g *Guard) pass(r replica) {
 func (g *Guard) filter(r replica, rpc *raft.RPC) bool {
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		if g.replacesLog.Load() && hasPlaceholders(request) {
-			refuse(*rpc, errPlaceholders)
-			return false
-		}
 		rpc.Command = withoutApplied(r, withinProof(request))
 	case *raft.InstallSnapshotRequest:
 		if g.isStale(r, request) {

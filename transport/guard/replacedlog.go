@@ -2,7 +2,6 @@ package guard
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -25,7 +24,6 @@ import (
 // for some missing entries, and relies on the transport to keep them from being replicated. Other
 // code must read s itself.
 func (g *Guard) LogStore(s raft.LogStore) raft.LogStore {
-	g.replacesLog.Store(true)
 	return replacedLog{s, g}
 }
 
@@ -39,14 +37,6 @@ func (replacedLog) IsMonotonic() bool { return true }
 
 // noEntry is the type of a placeholder. It is invalid, so that Raft cannot apply one.
 const noEntry = raft.LogType(0xff)
-
-// errPlaceholders answers a leader of an older release of keyval, which sends placeholders between its
-// election and its first entry if its log is empty. After that it sends its snapshot.
-var errPlaceholders = errors.New("the request has placeholders instead of entries")
-
-func hasPlaceholders(request *raft.AppendEntriesRequest) bool {
-	return slices.ContainsFunc(request.Entries, func(l *raft.Log) bool { return l.Type == noEntry })
-}
 
 // GetLog returns a placeholder for an entry that Raft assumes to follow the snapshot. Entries up to
 // the snapshot are missing as usual, so that a leader with an empty log sends its snapshot. A follower

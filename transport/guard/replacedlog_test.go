@@ -37,14 +37,3 @@ func TestEntriesAfterSnapshotThatReplacedLog(t *testing.T) {
 		return !a.append(raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 3, PrevLogTerm: 3, Entries: entries(3, 4, "new")})
 	})
 }
-
-func TestPlaceholdersAreRefusedOnlyWithLogStore(t *testing.T) {
-	each(t, ways{"transport": {guarded: true}, "log": {guarded: true, logs: true}}, func(l *lab) {
-		n, a := l.start(setup{}, "a"), l.peer("a", nil)
-		request := &raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: append(entries(2, 2, "real"), &raft.Log{Index: 3, Type: noEntry})}
-		err := a.AppendEntries("node", "node", request, new(raft.AppendEntriesResponse))
-		if refused := err != nil && n.LastIndex() == 1; refused != l.logs {
-			l.Errorf("got error %v and last index %d, want a refusal: %t", err, n.LastIndex(), l.logs)
-		}
-	})
-}

@@ -34,9 +34,8 @@ func HashID(name string) uint64 {
 func EtcdIDOf(name string, m *pb.Member) uint64 { return cmp.Or(m.GetEtcdId(), HashID(name)) }
 
 // AnnounceMember records a member that has yet to start, and returns its id: wanted, or a random one if
-// that is 0. A node that joins at one of the URLs gets that id and role. The error wraps
-// [command.ErrTooNew] while a member runs an older release. A refusal is a *[Refusal]; other errors are
-// those of [Log.Propose].
+// that is 0. A node that joins at one of the URLs gets that id and role. A refusal is a *[Refusal];
+// other errors are those of [Log.Propose].
 func (mg *Manager) AnnounceMember(ctx context.Context, wanted uint64, urls []string, learner bool) (id uint64, err error) {
 	if err := mg.lockEstablished(ctx); err != nil {
 		return 0, err

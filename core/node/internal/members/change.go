@@ -298,9 +298,8 @@ func (mg *Manager) SetDrained(ctx context.Context, id string, drained bool) erro
 	return mg.setRole(ctx, id, func(m *pb.Member) { m.Drained = drained })
 }
 
-// BindKey records the key pair of a member. The error wraps [command.ErrTooNew] while a member runs an
-// older release. It is a *[Refusal] if the incarnation is not a member, or else an error of
-// [Log.Propose].
+// BindKey records the key pair of a member. The error is a *[Refusal] if the incarnation is not a
+// member, or else an error of [Log.Propose].
 func (mg *Manager) BindKey(ctx context.Context, id string, incarnation uint64, key *pb.MemberKey) error {
 	if err := mg.lockAsLeader(ctx); err != nil {
 		return err

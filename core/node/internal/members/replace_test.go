@@ -63,20 +63,18 @@ func TestSecondReplacementInheritsChangedRole(t *testing.T) {
 	}.failEachStep(t, command.Version)
 }
 
-// An older release cannot read whom an announcement replaces. Peer URLs suffice to keep a nonvoter's role.
-func TestReplacementAtEachVersion(t *testing.T) {
-	for version, want := range map[uint32]int{10: 0, 11: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, version)
-			c.must(abandon())
-			if got := c.state.Announcements(); len(got) != want {
-				t.Errorf("version %d: got the announcements %v, want %d", version, got, want)
-			}
-		})
-	}
+// The role of a member is announced while it is being replaced, with or without peer URLs.
+func TestReplacementIsAnnounced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, command.Version)
+		c.must(abandon())
+		if got := c.state.Announcements(); len(got) != 1 {
+			t.Errorf("got the announcements %v, want one", got)
+		}
+	})
 	change{
 		given:   []action{kill("d")},
 		request: join("d", "x", 9, withURLs),
 		id:      "d", want: "Nonvoter at x, #9 at x, nonvoting, http://x",
-	}.failEachStep(t, 10)
+	}.failEachStep(t, command.Version)
 }

@@ -18,8 +18,8 @@ import (
 // request that can change a term, a vote or a log carries a tag of its cluster, where older releases
 // ignore it:
 //
-//   - A stamp (see sendtime.go) must keep its length, so the tag is the upper half of its run. The runs of
-//     older releases are odd, and those with a tag are even.
+//   - A stamp (see sendtime.go) must keep its length, so the tag is the upper half of its run. Runs are even,
+//     because the last release takes an odd one to have no tag.
 //   - In a heartbeat, a request for a vote and a snapshot, it ends the deprecated field with the sender's
 //     address.
 //
@@ -50,16 +50,8 @@ func tagOf(clusterID string) clusterTag {
 // newRun returns the run of a node that is starting.
 func (t clusterTag) newRun() uint64 { return t.inRun(2 + 2*rand.Uint64N(1<<31-1)) }
 
-// inRun returns run with the tag, unless it is that of an older release. The result for an unknown run
-// matches no node's.
-func (t clusterTag) inRun(run uint64) uint64 {
-	if predatesTags(run) {
-		return run
-	}
-	return uint64(t)<<32 | run&(1<<32-1)
-}
-
-func predatesTags(run uint64) bool { return run%2 == 1 }
+// inRun returns run with the tag. The result for an unknown run matches no node's.
+func (t clusterTag) inRun(run uint64) uint64 { return uint64(t)<<32 | run&(1<<32-1) }
 
 // after returns a copy of field that ends with the tag.
 func (t clusterTag) after(field []byte) []byte {
@@ -88,7 +80,7 @@ func (r *Raft) TagHeartbeat(id raft.ServerID, request *raft.AppendEntriesRequest
 	if !IsHeartbeat(request) {
 		return request
 	}
-	if f := r.followers.of(id); f.older || predatesTags(f.clock.run) {
+	if f := r.followers.of(id); f.older {
 		return request
 	}
 	c := *request
@@ -142,7 +134,7 @@ func (r *Raft) checkCluster(request any) error {
 
 // tagIn returns the tag of a request, and warns if the transport drops it.
 func (r *Raft) tagIn(request *raft.AppendEntriesRequest) clusterTag {
-	if sent, ok := attachedTime(request); ok && !predatesTags(sent.run) {
+	if sent, ok := attachedTime(request); ok {
 		return clusterTag(sent.run >> 32)
 	}
 	field, tag := cutTag(request.Leader) //nolint:staticcheck // deprecated, and still sent

@@ -19,7 +19,6 @@ func TestTagsWithOlderReleases(t *testing.T) {
 	}{
 		{"unknown", 0, tag},
 		{"current", tag.newRun(), tag},
-		{"older", 0xfedcba9876543211, 0},
 	} {
 		r := &Raft{cluster: tag}
 		r.followers.m = map[raft.ServerID]follower{"n1": {clock: reading{run: tt.run}}}

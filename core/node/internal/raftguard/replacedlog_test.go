@@ -160,13 +160,3 @@ func TestOnlyRaftSeesPlaceholders(t *testing.T) {
 		}
 	})
 }
-
-func TestRejectsPlaceholdersOfOlderLeader(t *testing.T) {
-	mended(t, func(l *lab) {
-		n, a := l.start("node", setup{}, "node", "a"), l.peer("a")
-		request := &raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Type: noEntry}}}
-		if err := a.AppendEntries("node", "node", request, new(raft.AppendEntriesResponse)); err == nil || n.LastIndex() != 1 {
-			l.Errorf("got error %v and last index %d, want an error and 1", err, n.LastIndex())
-		}
-	})
-}

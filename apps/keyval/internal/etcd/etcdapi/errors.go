@@ -145,8 +145,6 @@ func answeredStatus(e *service.AnswerError) error {
 		return rpctypes.ErrGRPCTimeoutDueToLeaderFail
 	case http.StatusUnauthorized:
 		return rpctypes.ErrGRPCInvalidAuthToken
-	case http.StatusNotFound:
-		return status.Errorf(codes.Unavailable, "the leader, %s, is an older release without etcd's API: update it, or ask it over HTTP", e.Leader)
 	case http.StatusRequestEntityTooLarge:
 		return rpctypes.ErrGRPCRequestTooLarge
 	}

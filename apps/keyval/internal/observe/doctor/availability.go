@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/oldtext"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
@@ -55,7 +54,7 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 			f.Remedy = "check the machine and the log of " + m.ID + ": the process may be frozen, or the machine down or disconnected" +
 				ifLost + m.ID
 		}
-		if w, _ := findWarning(x.leaderWarnings(), api.WarningSilent, m.ID); w.RemovedAfterMS > 0 {
+		if w, _ := findWarning(x.Cluster.WarningDetails, api.WarningSilent, m.ID); w.RemovedAfterMS > 0 {
 			f.Remedy += fmt.Sprintf("; it is removed automatically after %v", time.Duration(w.RemovedAfterMS)*time.Millisecond)
 		}
 	}
@@ -228,7 +227,7 @@ func (x *Examination) links(p port) (working, broken []link) {
 			if to == nil || !x.running(to) || to.vanished() != "" || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && (to.justStarted() || x.receivesSnapshot(to)) {
 				continue
 			}
-			l := link{from: from.ID, to: to.ID, raftTimedOut: peer.RaftTimedOut || oldtext.TimedOut(peer)}
+			l := link{from: from.ID, to: to.ID, raftTimedOut: peer.RaftTimedOut}
 			if l.addr, l.failure = p.probe(peer); l.failure == "" {
 				working = append(working, l)
 			} else {

@@ -126,8 +126,6 @@ func FailureReason(err error) string {
 		return "the rate limit refuses requests from this client"
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
 		return "requires a user with the metrics permission"
-	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:
-		return "not reported by this version"
 	case errors.As(err, &refused):
 		reason, _, _ := strings.Cut(refused.Detail, "; log in with ")
 		return reason

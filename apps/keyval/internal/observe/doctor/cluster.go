@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/moment"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/oldtext"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -110,7 +109,7 @@ func (x *Examination) judgeQuota(r *Report) {
 	u, before := newest.Usage, len(r.Findings)
 	if u.QuotaBytes > 0 && float64(u.StateBytes) >= 0.999*float64(u.QuotaBytes) {
 		r.add("quota-full", "", "the quota of %s is used up", size(u.QuotaBytes))
-	} else if w, ok := findWarning(oldtext.Warnings(u.WarningDetails, u.Warnings), api.WarningQuota, ""); ok {
+	} else if w, ok := findWarning(u.WarningDetails, api.WarningQuota, ""); ok {
 		r.warn("shortage", "", w)
 	}
 	if i := slices.IndexFunc(u.Prefixes, func(w api.PrefixWarning) bool { return w.Kind == api.PrefixCause }); i >= 0 && len(r.Findings) > before {
@@ -135,7 +134,7 @@ func shareRemedy(w api.PrefixWarning) string {
 	switch {
 	case w.Other == space.LeaseShare:
 		return "see keyval lease list; stop the program that leaks leases and revoke them" + raise
-	case w.Share || oldtext.FillsShare(w):
+	case w.Share:
 		return "see keyval usage; delete what has piled up and stop its source" + raise
 	}
 	return ""
@@ -196,11 +195,6 @@ func findWarning(all []api.Warning, code, member string) (w api.Warning, found b
 	return w, false
 }
 
-// leaderWarnings returns the leader's warnings about the members.
-func (x *Examination) leaderWarnings() []api.Warning {
-	return oldtext.Warnings(x.Cluster.WarningDetails, x.Cluster.Warnings)
-}
-
 // judgeFailures reports members that fail many requests. A missing leader or a full quota makes
 // healthy members fail requests too, and is reported instead.
 func (x *Examination) judgeFailures(r *Report) {
@@ -248,7 +242,7 @@ func judgeJoining(r *Report, m *Member) {
 
 // judgeAnnouncements reports the members that an installer has added and never started.
 func (x *Examination) judgeAnnouncements(r *Report) {
-	for _, w := range x.leaderWarnings() {
+	for _, w := range x.Cluster.WarningDetails {
 		if w.Code == api.WarningAnnounced {
 			r.warn("announced", "", w)
 		}
@@ -335,7 +329,7 @@ func (x *Examination) judgeDifferences(r *Report) {
 
 // lagOf returns the leader's warning that m is behind, and whether there is one.
 func (x *Examination) lagOf(m *Member) (api.Warning, bool) {
-	return findWarning(x.leaderWarnings(), api.WarningBehind, m.ID)
+	return findWarning(x.Cluster.WarningDetails, api.WarningBehind, m.ID)
 }
 
 // receivesSnapshot reports whether the leader is sending m a snapshot, behind which a probe of its Raft

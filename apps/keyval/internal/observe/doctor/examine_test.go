@@ -163,7 +163,7 @@ func TestUnknown(t *testing.T) {
 		if got := codes(r); !slices.Equal(got, []string{"not-ready", "clock"}) { // from the Date header of another response
 			t.Errorf("got %+v", r.Findings)
 		}
-		if len(r.Unknown) != 6 || r.Unknown[0].Why != "not reported by this version" || r.Unknown[1].Why != "requires a user with the metrics permission" {
+		if len(r.Unknown) != 6 || r.Unknown[0].Why != "not_found" || r.Unknown[1].Why != "requires a user with the metrics permission" {
 			t.Errorf("got %+v", r.Unknown)
 		}
 

@@ -41,12 +41,12 @@ func healthy(n int) *Examination {
 	return x
 }
 
-func TestAdviceOfAnOlderReleaseIsReplaced(t *testing.T) {
+func TestDivergedMemberIsToRejoin(t *testing.T) {
 	x := healthy(3)
 	x.Members[1].Status.DivergedFrom = []string{"node0", "node2"}
-	x.Members[1].Readiness.Checks = []api.Check{{Name: "state", Reason: "this node's state differs from that of the majority (node0, node2): stop it, empty its data directory"}}
+	x.Members[1].Readiness.Checks = []api.Check{{Name: "state", Reason: "this node's state differs from that of the majority (node0, node2)"}}
 	r := NewReport()
-	if x.Diagnose(r); len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Remedy, "keyval rejoin DIR") || strings.Contains(fmt.Sprint(r.Findings), "empty") {
+	if x.Diagnose(r); len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Remedy, "keyval rejoin DIR") {
 		t.Errorf("got %v, want the advice to rejoin", r.Findings)
 	}
 }
@@ -176,7 +176,7 @@ func faults() []fault {
 		{"no-answer no-majority-to-spare", 3, func(x *Examination) { silent(x.Members[2]) }, "2 of 3 voters are up (missing: node2)"},
 		{"no-answer", 5, func(x *Examination) { silent(x.Members[2]) }, "not responding at http://node2:1: refused"},
 		{"quota-full", 3, func(x *Examination) {
-			x.Members[0].Status.Usage = &api.Usage{StateBytes: 250, QuotaBytes: 250, Warnings: []string{"the quota of 250B is used up: delete keys"}}
+			x.Members[0].Status.Usage = &api.Usage{StateBytes: 250, QuotaBytes: 250, WarningDetails: []api.Warning{{Code: api.WarningQuota, Message: "the quota of 250B is used up", Remedy: "delete keys"}}}
 		}, "the quota of 250B is used up"},
 		{"prefix-full", 3, func(x *Examination) {
 			x.Members[0].Status.Usage = &api.Usage{Prefixes: []api.PrefixWarning{{Kind: api.PrefixFull, Prefix: "a/", Message: "is full"}}}
@@ -196,7 +196,7 @@ func faults() []fault {
 			x.Members[0].Diagnostics.Certificates[0].AuthorityNotAfter = &soon
 		}, "the CA of the http certificate expires on"},
 		{"shortage", 3, func(x *Examination) {
-			x.Members[0].Status.Usage.Warnings = []string{"the disk has 3MiB left: make room"}
+			x.Members[0].Status.Usage.WarningDetails = []api.Warning{{Message: "the disk has 3MiB left", Remedy: "make room"}}
 		}, "the disk has 3MiB left"},
 		{"not-ready", 3, func(x *Examination) { x.Members[0].Readiness = check("applied index 3 of 5", "caught_up") }, "applied index 3 of 5"},
 		{"not-ready", 5, func(x *Examination) {
@@ -222,12 +222,12 @@ func faults() []fault {
 			m.Role, m.Joining, m.Status.UptimeSeconds, m.Readiness = "nonvoter", true, 3600, check("it joins", "member")
 		}, "after 1h0m0s"},
 		{"announced", 3, func(x *Examination) {
-			x.Cluster.Warnings = []string{"member 2a at http://a:1 was announced 1h0m0s ago and has not joined: start it, or remove it with etcdctl member remove 2a"}
+			x.Cluster.WarningDetails = []api.Warning{{Code: api.WarningAnnounced, Message: "member 2a at http://a:1 was announced 1h0m0s ago and has not joined", Remedy: "start it, or remove it with etcdctl member remove 2a"}}
 		}, "member 2a at http://a:1 was announced 1h0m0s ago"},
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
 		{"behind", 3, func(x *Examination) {
-			x.Cluster.Warnings = []string{"node1 is behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}
-			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "no response within 1.5s"}}
+			x.Cluster.WarningDetails = []api.Warning{{Code: api.WarningBehind, Member: "node1", Snapshot: true, Message: "behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}}
+			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "no response within 1.5s", RaftTimedOut: true}}
 		}, "in about 9s"},
 		{"behind", 3, func(x *Examination) {
 			x.Cluster.WarningDetails = []api.Warning{{Code: api.WarningBehind, Member: "node1", Snapshot: true, Message: "in other words"}}
@@ -289,7 +289,7 @@ func TestWritesWaitForMemberThatIsBehind(t *testing.T) {
 	x := healthy(3)
 	down := x.Members[1]
 	down.Err, down.LastContactMS, down.Status, down.Diagnostics, down.Readiness = errors.New("connection refused"), nil, nil, nil, nil
-	x.Cluster.Warnings = []string{"node2 is behind by 8MiB, receives the log at 1MiB/s, and will catch up in about 9s"}
+	x.Cluster.WarningDetails = []api.Warning{{Code: api.WarningBehind, Member: "node2", Message: "behind by 8MiB, receives the log at 1MiB/s, and will catch up in about 9s"}}
 	r := NewReport()
 	const want = "writes wait until node2 has caught up"
 	if x.Diagnose(r); !strings.Contains(fmt.Sprint(r.Findings), want) {
@@ -323,7 +323,7 @@ func TestProbeOfSlowDisk(t *testing.T) {
 		{"refused", "connection refused", 0, appends{count: 1, seconds: 4}, "raft-unreachable slow-log", "firewalls"},
 	} {
 		x, r := healthy(3), NewReport()
-		x.Members[c.from].Diagnostics.Peers = []api.PeerReach{{ID: "node2", RaftAddr: "b", RaftError: c.failure}}
+		x.Members[c.from].Diagnostics.Peers = []api.PeerReach{{ID: "node2", RaftAddr: "b", RaftError: c.failure, RaftTimedOut: c.failure == timedOut}}
 		x.Members[2].log = c.log
 		x.Diagnose(r)
 		r.Finish(nil)

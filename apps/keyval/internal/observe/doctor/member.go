@@ -12,7 +12,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/oldtext"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
@@ -84,7 +83,7 @@ func (m *Member) judgeReadiness(r *Report) {
 			case c.OK || c.Name == "leader": // reported for the cluster as a whole
 			case c.Name == "member" && m.Joining:
 			case c.Name == "state" && len(m.Status.DivergedFrom) > 0:
-				r.advise("state", m.ID, oldtext.WithoutUnsafeAdvice(c.Reason))
+				r.advise("state", m.ID, c.Reason)
 			case c.Name == "state":
 				r.add("state", m.ID, "%s", c.Reason)
 			case c.Name == "log_store":
@@ -114,7 +113,7 @@ func (m *Member) judgeUsage(r *Report) {
 	if u == nil {
 		return
 	}
-	for _, w := range oldtext.Warnings(u.WarningDetails, u.Warnings) {
+	for _, w := range u.WarningDetails {
 		switch {
 		case w.Code == api.WarningQuota, w.Member != "": // these concern the cluster, or a silent member
 		case w.Code == api.WarningClaimed:

@@ -10,9 +10,9 @@ import (
 func TestRemedyForFullPrefix(t *testing.T) {
 	const share = "has filled its share of the cluster's quota of 1GiB, and cannot grow"
 	for w, want := range map[api.PrefixWarning]string{
-		{Kind: api.PrefixFull, Prefix: "jobs/", Message: "uses 95 % of its quota of 1MiB"}: "quota set",
-		{Kind: api.PrefixFull, Prefix: "jobs/", Message: share}:                            "quota_bytes",
-		{Kind: api.PrefixFull, Other: "the group of all leases", Message: share}:           "lease list, quota_bytes",
+		{Kind: api.PrefixFull, Prefix: "jobs/", Message: "uses 95 % of its quota of 1MiB"}:    "quota set",
+		{Kind: api.PrefixFull, Prefix: "jobs/", Message: share, Share: true}:                  "quota_bytes",
+		{Kind: api.PrefixFull, Other: "the group of all leases", Message: share, Share: true}: "lease list, quota_bytes",
 	} {
 		x := &Examination{Members: []*Member{{Status: &api.Status{Usage: &api.Usage{Prefixes: []api.PrefixWarning{w}}}}}}
 		var r Report
@@ -28,8 +28,8 @@ func TestRemedyForFullPrefix(t *testing.T) {
 // The findings name prefixes, and an archive, which is for strangers, does not.
 func TestPrefixesInFindingsButNotInArchive(t *testing.T) {
 	x := &Examination{Members: []*Member{{Member: api.Member{ID: "n0"}, Metrics: []byte("keyval_keys 1\nkeyval_prefix_keys{prefix=\"secret/\"} 1\n"), Status: &api.Status{Usage: &api.Usage{
-		Warnings: []string{"50 % of the quota of 1GiB is used, and at this rate it is full in 5m0s: delete keys"},
-		Prefixes: []api.PrefixWarning{{Kind: api.PrefixCause, Prefix: "secret/a: b", Message: "grows"}, {Kind: api.PrefixFull, Prefix: "secret/c", Message: "is full"}},
+		WarningDetails: []api.Warning{{Code: api.WarningQuota, Message: "50 % of the quota of 1GiB is used, and at this rate it is full in 5m0s", Remedy: "delete keys"}},
+		Prefixes:       []api.PrefixWarning{{Kind: api.PrefixCause, Prefix: "secret/a: b", Message: "grows"}, {Kind: api.PrefixFull, Prefix: "secret/c", Message: "is full"}},
 	}}}}}
 	var r Report
 	x.judgeQuota(&r)

@@ -128,17 +128,12 @@ func (c *Client) join(ctx context.Context, addr string, r node.JoinRequest) erro
 	if r.Incarnation != 0 {
 		body.Incarnation = strconv.FormatUint(r.Incarnation, 16)
 	}
-	listed := body
-	listed.PeerURLs, listed.ClientURLs = r.PeerURLs, r.ClientURLs
+	body.PeerURLs, body.ClientURLs = r.PeerURLs, r.ClientURLs
 	if r.EtcdID != 0 {
-		listed.EtcdID = strconv.FormatUint(r.EtcdID, 16)
+		body.EtcdID = strconv.FormatUint(r.EtcdID, 16)
 	}
 	var answer api.JoinResponse
-	err := c.Call(ctx, timeout, http.MethodPost, addr, "/join", listed, &answer)
-	if refused := (*Refusal)(nil); listed != body && errors.As(err, &refused) && refused.code == "unknown_field" {
-		// A cluster with an older member stores no URLs. The Keeper sends them after the upgrade.
-		err = c.Call(ctx, timeout, http.MethodPost, addr, "/join", body, &answer)
-	}
+	err := c.Call(ctx, timeout, http.MethodPost, addr, "/join", body, &answer)
 	if err == nil && answer.ClusterID == "" {
 		err = &NotKeyvalError{addr, "its answer names no cluster"}
 	}

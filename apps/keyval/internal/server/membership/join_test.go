@@ -116,26 +116,21 @@ func TestJoinOverABadNetwork(t *testing.T) {
 	}
 }
 
-// The leader lease assumes that no node starts an election sooner than the leader would.
-// Older releases refuse a join with fields that they do not know.
-func TestJoinOmitsURLsForOlderReleases(t *testing.T) {
-	bodies := make(chan string, 3)
+func TestJoinSendsURLs(t *testing.T) {
+	var body []byte
 	addr := peer(t, func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // checked below
-		if bodies <- string(body); strings.Contains(string(body), "_urls") {
-			says(400, api.ProblemType, "node0", `{"code":"unknown_field"}`)(w, r)
-			return
-		}
+		body, _ = io.ReadAll(r.Body) // checked below
 		says(200, "application/json", "node0", `{"cluster_id":"c1"}`)(w, r)
 	})
 	if err := quietClient().Join(t.Context(), addr, node.JoinRequest{EtcdID: 42, PeerURLs: "p", ClientURLs: "c"}); err != nil {
 		t.Fatal(err)
 	}
-	if first, want := <-bodies, `"etcd_id":"2a","peer_urls":"p","client_urls":"c"`; !strings.Contains(first, want) || len(bodies) != 1 {
-		t.Errorf("got %s and %d more requests, want %s and one more", first, len(bodies), want)
+	if want := `"etcd_id":"2a","peer_urls":"p","client_urls":"c"`; !strings.Contains(string(body), want) {
+		t.Errorf("got %s, want %s", body, want)
 	}
 }
 
+// The leader lease assumes that no node starts an election sooner than the leader would.
 func TestOtherHeartbeatTimeout(t *testing.T) {
 	addr := peer(t, says(200, "application/json", "node0", `{"cluster_id":"c1","heartbeat_timeout_ms":1000,"node":{"id":"node0"}}`))
 	for heartbeat, want := range map[time.Duration]string{

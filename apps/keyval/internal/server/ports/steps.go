@@ -380,7 +380,7 @@ func (s *steps) join(ctx context.Context) error {
 		err := s.cfg.Peers.Call(ctx, membership.RequestTimeout, http.MethodGet, addr, "/encryption", nil, &at)
 		switch {
 		case errors.As(err, new(*membership.Refusal)):
-			return nil // older releases have no encryption steps
+			return nil // the join itself reports a refusal
 		case err != nil:
 			return err
 		case at.Step != api.EncryptionAccept && at.Step != api.EncryptionSend:

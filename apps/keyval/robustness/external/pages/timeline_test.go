@@ -4,11 +4,7 @@ package pages
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -508,35 +504,4 @@ func TestSelection(t *testing.T) {
 	p.until("the next event is selected", "document.querySelector('.events')?.innerText.includes('node0 started') && "+firstChange+".startsWith('motd')")
 	p.press("Escape", 27)
 	p.sees("the whole period")
-}
-
-// Versions stay available while a member or the node itself runs a release without the history.
-func TestOlderRelease(t *testing.T) {
-	c := start(t, 1)
-	node := c.Endpoints()[0]
-	ask(t, "PUT", node+"/key/port", "80")
-	ask(t, "PUT", node+"/key/port", "8080")
-	target, err := url.Parse(node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	older := http.NewServeMux()
-	rest := httputil.NewSingleHostReverseProxy(target)
-	rest.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // closing the tab cancels its requests
-	older.Handle("/", rest)
-	older.HandleFunc("/timeline", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, `{"code":"not_found"}`, http.StatusNotFound)
-	})
-	older.HandleFunc("/history", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, `{"code":"upgrade_first"}`, http.StatusServiceUnavailable)
-	})
-	proxy := httptest.NewServer(older)
-	t.Cleanup(proxy.Close)
-
-	p := open(t, proxy.URL+"/ui/")
-	p.sees("The only member is healthy")
-	p.sees("This node runs an older release")
-	p.sees("once all members are upgraded")
-	p.eval("location.hash = '#/keys/?key=port'")
-	p.sees("Revert to revision 1")
 }

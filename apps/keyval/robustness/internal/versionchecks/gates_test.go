@@ -20,8 +20,9 @@ var readers = []string{"core/command", "core/fsm", "core/internal/inflight"}
 
 // A node writes no old format, so no other code has a reason to ask for one.
 func TestNoGatesForOldFormats(t *testing.T) {
+	const first = 3 // a key's Version is compared with 0 and 1
 	inReaders := 0
-	for _, c := range findChecks(t, os.DirFS("../../../../.."), 2, "client", "core", "apps/keyval") {
+	for _, c := range findChecks(t, os.DirFS("../../../../.."), first, "client", "core", "apps/keyval") {
 		switch {
 		case slices.Contains(readers, path.Dir(c.file)):
 			inReaders++

@@ -5,7 +5,7 @@ import { keyAddress } from './browse.js'
 import { escape, fromText, name, oneLine, shortName, toText } from './bytes.js'
 import { valueDiff } from './diff.js'
 import { el, show } from './dom.js'
-import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, unrecorded, withValues } from './history.js'
+import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, withValues } from './history.js'
 import { stamp } from './period.js'
 import { canReadAll, canWrite, canWriteAll, permissionList, readableIn } from './permissions.js'
 import { revertChange, revertPrefix } from './revert.js'
@@ -81,7 +81,7 @@ export const actionBadge = (change) => el('span', { class: `badge ${actionGrades
  * @param {{begin?: Moment, complete?: Moment}} history
  */
 export function beginning({ begin, complete }) {
-  if (!begin?.time) return unrecorded
+  if (!begin?.time) return 'The history begins once this node has heard from a leader.'
   const thinned = complete && complete.revision > begin.revision
   const since = complete?.time ? time(complete.time) : `revision ${complete?.revision ?? 0}`
   return `The history begins at ${time(begin.time)}.${thinned ? ` Before ${since}, it may lack changes: those of busy keys, or any that a restore or recovery lost.` : ''}`

@@ -14,7 +14,7 @@ import { itemOf } from './store.js'
  *   before?: Item, after?: Item}} Change at is absent for a change that precedes the history
  * @typedef {{revision: number, time?: string}} Moment
  * @typedef {Moment & {author?: string, backup: Moment, foreign?: boolean}} Restore
- * @typedef {{changes: Change[], restores?: Restore[], revision?: number, cursor?: string, begin?: Moment, complete?: Moment}} Page begin is absent if times are not recorded
+ * @typedef {{changes: Change[], restores?: Restore[], revision?: number, cursor?: string, begin?: Moment, complete?: Moment}} Page
  */
 
 /**
@@ -42,52 +42,6 @@ async function readPage(params, signal) {
  * @returns {Promise<KeyHistory>}
  */
 export async function keyHistory(key, limit, signal, known) {
-  try {
-    return await recordedChanges(key, limit, signal, known?.begin && known)
-  } catch (err) {
-    if (!tooOld(err)) throw err
-    return watchedChanges(key, limit, signal)
-  }
-}
-
-/**
- * Reports whether a request failed because this node or another member runs a release without the history.
- * @param {unknown} err
- */
-const tooOld = (err) => err instanceof Problem && (err.code === 'not_found' || err.code === 'upgrade_first')
-
-/**
- * Reads the recent changes of a key from a watch, which has no times or authors but works with every release.
- * @param {Bytes} key
- * @param {number} limit
- * @param {AbortSignal} signal
- * @returns {Promise<KeyHistory>}
- */
-async function watchedChanges(key, limit, signal) {
-  /** @type {Change[]} */
-  const changes = []
-  for (let next = '0', upTo; ;) {
-    let page
-    try {
-      page = await call(`/watch?key=${escape(key)}&since=${next}&wait=1ms`, { signal })
-    } catch (err) {
-      if (!(err instanceof Problem) || !err.oldest || next === String(err.oldest)) throw err
-      next = String(err.oldest)
-      continue
-    }
-    for (const event of page.events) {
-      const item = itemOf(event)
-      changes.unshift({ key, revision: item.revision, author: '', message: '', approximate: false, before: changes[0]?.after, after: event.type === 'delete' ? undefined : item })
-    }
-    changes.splice(limit + 1)
-    next = page.next // a response holds about 1 MiB, so there may be more
-    upTo ??= page.revision
-    if (page.events.length === 0 || Number(next) > upTo) return { changes: changes.slice(0, limit), more: changes.length > limit }
-  }
-}
-
-/** @type {typeof keyHistory} */
-async function recordedChanges(key, limit, signal, known) {
   const params = `key=${escape(key)}&limit=${limit}${known?.changes.length ? `&since_revision=${known.changes[0].revision}` : ''}`
   let page = await readPage(params, signal)
   const changes = page.changes
@@ -123,10 +77,8 @@ export const changesUntil = async (range, revision, limit, signal) => (await rea
 export function historyFailure(failure) {
   const outdated = failure instanceof Problem && failure.code === 'too_stale'
   if (outdated) return 'This node is far behind or has no leader, so it cannot check permissions, and hides the history. Ask another node, or see docs/recovery.md.'
-  return tooOld(failure) ? unrecorded : `Cannot read the history: ${messageOf(failure)}.`
+  return `Cannot read the history: ${messageOf(failure)}.`
 }
-
-export const unrecorded = 'A member runs an older release. Times, authors and messages are recorded once all members are upgraded.'
 
 /** @param {Change} change */
 export const actionOf = ({ before, after }) => (!after ? 'deleted' : !before && after.version === 1 ? 'created' : 'changed')

@@ -236,9 +236,7 @@ function controlsView({ place, now, failure }, visit) {
  */
 function captionView(state, period) {
   const { timeline, failure, draft, now, place } = state
-  const old = failure instanceof Problem && failure.code === 'not_found'
-  const problem = !!failure && el('p.notice.warn', null, old ? 'This node runs an older release, which keeps no timeline. The other views work.'
-    : `${timeline ? `The charts end at ${time(now)}` : 'Cannot read the timeline'}: ${messageOf(failure)}.`)
+  const problem = !!failure && el('p.notice.warn', null, `${timeline ? `The charts end at ${time(now)}` : 'Cannot read the timeline'}: ${messageOf(failure)}.`)
   if (!timeline) return [problem || el('p.empty', null, 'Loading…')]
   const metrics = timeline.hidden?.includes('figures') ? 'Charts of writes, latency, lag, disk and memory require the metrics permission.'
     : timeline.members.some((m) => m.id === place.member) ? `The metrics are only those of ${place.member}. A leader records the lag of the slowest member.`
