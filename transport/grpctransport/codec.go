@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
-	"sync/atomic"
 
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/transport/checksum"
@@ -15,14 +13,12 @@ import (
 )
 
 // codec is Protocol Buffers with a checksum as the first field of each message; see raftpb/raft.proto.
-// Checksums of the connection would not pass a proxy. Older releases skip the field, and send none.
+// Checksums of the connection would not pass a proxy.
 //
 // The field comes first so that a message whose length was damaged still has it.
 type codec struct {
 	warnings *throttle.Warnings
 	peer     string // empty in the server, whose codec serves all peers
-
-	sawChecksum atomic.Bool
 }
 
 const (
@@ -64,24 +60,18 @@ func (*codec) Marshal(v any) (mem.BufferSlice, error) {
 func (c *codec) Unmarshal(data mem.BufferSlice, v any) error {
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
-	if !c.decode(buf.ReadOnlyData(), v.(proto.Message)) {
+	if !decode(buf.ReadOnlyData(), v.(proto.Message)) {
 		c.warnings.Damaged(c.peer)
 		return checksum.ErrDamaged
 	}
 	return nil
 }
 
-// decode reports whether b is intact. Damage that hides the checksum leaves a message that is empty, or
-// that begins with an unknown field. No release sends such a message.
-func (c *codec) decode(b []byte, m proto.Message) bool {
-	switch {
-	case len(b) == 0: // it could be the response of another implementation
-		return c.peer != "" && !c.sawChecksum.Load()
-	case len(b) >= checksumLen && bytes.HasPrefix(b, []byte(checksumTag)):
-		c.sawChecksum.Store(true)
-		sum, rest := binary.LittleEndian.Uint32(b[len(checksumTag):]), b[checksumLen:]
-		return sum == sumOf(m, rest) && proto.Unmarshal(rest, m) == nil
+// decode reports whether b has a checksum, and is intact.
+func decode(b []byte, m proto.Message) bool {
+	if len(b) < checksumLen || !bytes.HasPrefix(b, []byte(checksumTag)) {
+		return false
 	}
-	first, _, _ := protowire.ConsumeTag(b)
-	return m.ProtoReflect().Descriptor().Fields().ByNumber(first) != nil && proto.Unmarshal(b, m) == nil
+	sum, rest := binary.LittleEndian.Uint32(b[len(checksumTag):]), b[checksumLen:]
+	return sum == sumOf(m, rest) && proto.Unmarshal(rest, m) == nil
 }

@@ -7,7 +7,7 @@
 // With [rafttransport.Config.TLS], all traffic uses TLS 1.3.
 //
 // Every message has a checksum. Damage in transit is logged and fails the call, so Raft sends its
-// request again. An older release neither sends nor verifies checksums.
+// request again. So does a message without one.
 //
 // Nodes are identified with every call because a proxy opens its own connections. Each
 // peer gets two connections: on one, heartbeats would queue behind a snapshot in the
@@ -19,7 +19,7 @@
 //
 // A peer reports how much of a snapshot or a large request has arrived. The sender keeps only
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind
-// it. An older release reports nothing, and gets one timeout for a whole request.
+// it.
 //
 // [rafttransport.Config.Arg] accepts these optional, comma-separated settings:
 //

@@ -22,7 +22,7 @@ import (
 
 // Snapshots and large requests travel in parts. A sender cannot tell from gRPC whether they arrive,
 // because its buffers hold megabytes. So a peer reports each part, and the reports pace the transfer
-// and extend its deadline. Older releases take only snapshots in parts, and report nothing.
+// and extend its deadline. Until a peer has reported, it gets only snapshots in parts.
 
 // sendParts sends size bytes of data. next returns the size of each part, or 0 if the call has
 // ended. Like gRPC, sendParts then returns io.EOF, and leaves the reason to the receiving side.

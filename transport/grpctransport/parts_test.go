@@ -56,12 +56,12 @@ func TestRulesWithReports(t *testing.T) {
 	}
 }
 
-// olderRelease does not support parts and reports. It responds with the bytes that it has received.
-type olderRelease struct {
+// wholeOnly does not support parts and reports. It responds with the bytes that it has received.
+type wholeOnly struct {
 	raftpb.UnimplementedRaftServiceServer
 }
 
-func (olderRelease) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) error {
+func (wholeOnly) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) error {
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -77,7 +77,7 @@ func (olderRelease) AppendEntries(stream raftpb.RaftService_AppendEntriesServer)
 	}
 }
 
-func (olderRelease) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServer) error {
+func (wholeOnly) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServer) error {
 	resp := new(raftpb.InstallSnapshotResponse)
 	for {
 		m, err := stream.Recv()
@@ -88,15 +88,15 @@ func (olderRelease) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotSer
 	}
 }
 
-// After a peer is downgraded, one large request and one snapshot fail, and the next ones arrive.
-func TestDowngradedPeer(t *testing.T) {
+// If parts stop reaching a peer, as behind a proxy, one large request and one snapshot fail, and the next ones arrive.
+func TestPeerWithoutParts(t *testing.T) {
 	const size = 4 * flow.Large
 	l, err := net.Listen("tcp", testbed.FreeAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer()
-	raftpb.RegisterRaftServiceServer(server, olderRelease{})
+	server := grpc.NewServer(grpc.ForceServerCodecV2(new(codec)))
+	raftpb.RegisterRaftServiceServer(server, wholeOnly{})
 	go server.Serve(l) //nolint:errcheck // returns after Stop
 	defer server.Stop()
 	n, to := testbed.Open(t, Open, rafttransport.Config{ID: "a"}).(*network), raft.ServerAddress(l.Addr().String())

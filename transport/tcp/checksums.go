@@ -1,31 +1,19 @@
 package tcp
 
-// Without TLS, a connection carries the frames of package checksum in both directions, if the acceptor
-// offers that in the handshake. The dialer takes the offer by beginning with a frame, whose first byte is
+// Without TLS, a connection carries the frames of package checksum in both directions. The acceptor
+// offers that in the handshake, and the dialer takes the offer by beginning with a frame, whose first byte is
 // not the kind of a request. Damage ends the connection, and Raft sends its request again.
 
 import (
 	"errors"
 	"io"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/forkbikash/keyval/transport/checksum"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 )
-
-// offersChecksums returns an error if the offer itself was damaged, which would leave the connection
-// unprotected. Every release that offers more than olderOffers offers checksums.
-func offersChecksums(offers string) (bool, error) {
-	offered := slices.Contains(strings.Fields(offers), offerChecksums)
-	if !offered && len(offers) > len(olderOffers) {
-		return false, untrustedf("sent a handshake that was damaged in transit")
-	}
-	return offered, nil
-}
 
 // checkedConn is a connection with checksums.
 type checkedConn struct {

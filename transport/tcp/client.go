@@ -187,14 +187,9 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 	}
 	defer l.Close() //nolint:errcheck // the exchange is complete
 	defer n.watch(n.reserveOf(l.to), l, args)()
-	var refusal error
 	data = &exactReader{data, args.Size}
 	timeout := flow.SnapshotTimeout(n.layer.settings.timeout, args.Size)
-	if l.reports {
-		refusal, err = l.transfer(installSnapshot, args, resp, data, timeout)
-	} else {
-		refusal, err = l.exchange(installSnapshot, args, resp, data, timeout(args.Size))
-	}
+	refusal, err := l.transfer(installSnapshot, args, resp, data, timeout)
 	if err != nil {
 		return l.explain(err)
 	}

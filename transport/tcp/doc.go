@@ -9,11 +9,10 @@
 // 1.3.
 //
 // Without TLS, all data after the handshake has checksums, in tunnels too. Damage in transit is logged
-// and ends the connection, so Raft sends its request again. A connection to an older release has none.
+// and ends the connection, so Raft sends its request again.
 //
 // An extra frame type lets a node ask a peer for its id and HTTP address, with the same
-// encryption and admission. Older nodes close the connection; the caller reports that and
-// retries. The same request can open a tunnel, which hands the connection to the programs at both
+// encryption and admission. The same request can open a tunnel, which hands the connection to the programs at both
 // ends: see [rafttransport.Tunneler].
 //
 // A voter keeps four unused connections to each member: see [rafttransport.Preconnector]. Host names are
@@ -25,7 +24,7 @@
 //
 // A peer reports how much of a snapshot or a large request has arrived. The sender keeps only
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind
-// it. An older release reports nothing, and gets one timeout for a whole request.
+// it.
 //
 // [rafttransport.Config.Arg] accepts these optional, comma-separated settings:
 //

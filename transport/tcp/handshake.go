@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -27,17 +28,16 @@ import (
 //	want     likewise: the node that the dialer means to reach
 //
 // In a reply that accepts, want lists the additions to the protocol that the node offers,
-// separated by spaces. Releases without any leave it empty, and ignore it.
+// separated by spaces. A dialer needs all of today's, and ignores any that follow.
 //
 // A dialer that is refused for its cluster sends one more frame, with its own addresses in want, so that
-// the node can check whether that cluster lists it. Earlier releases discard that frame.
+// the node can check whether that cluster lists it.
 //
 // A dialer may instead ask for the node's HTTP address, which is returned in want. The
-// connection then closes. Releases that predate this request just close the connection.
+// connection then closes.
 //
 // That request may want a tunnel, with or without checksums. A node that serves such tunnels says
-// so, and the connection then belongs to the programs at both ends. Other nodes and earlier releases
-// ignore want.
+// so, and the connection then belongs to the programs at both ends. Other nodes ignore want.
 //
 // The magic and version fields are the same in every version, so that different versions
 // can at least recognize each other.
@@ -45,10 +45,7 @@ const (
 	magic   = "\xc1keyval"
 	version = 2
 
-	offerNotices   = "notices"
-	offerReports   = "reports"
-	offerChecksums = "checksums"
-	olderOffers    = offerNotices + " " + offerReports
+	offers = "notices reports checksums"
 
 	wantTunnel        = "tunnel"
 	wantCheckedTunnel = "tunnel with checksums"
@@ -175,7 +172,7 @@ func describeReadError(err error, got int) error {
 
 // introduce is the dialer's half of the handshake. It wants a node by its id, or
 // any if want is empty.
-func introduce(c io.ReadWriter, self peering.Node, want string) (offers string, err error) {
+func introduce(c io.ReadWriter, self peering.Node, want string) (offered string, err error) {
 	if _, err := c.Write((frame{kindHello, self, want}).encode()); err != nil {
 		return "", err
 	}
@@ -196,6 +193,14 @@ func introduce(c io.ReadWriter, self peering.Node, want string) (offers string, 
 		return "", untrustedf("refuses this node without giving a reason")
 	}
 	return reply.want, nil
+}
+
+// checkOffers returns an error unless a peer offers all that this node uses.
+func checkOffers(offered string) error {
+	if !strings.HasPrefix(offered+" ", offers+" ") {
+		return untrustedf("runs a release that is too old for this node, or its handshake was damaged in transit: upgrade it")
+	}
+	return nil
 }
 
 // receive is the acceptor's half of the handshake. It replies only to a peer that speaks
@@ -243,7 +248,7 @@ func receive(c io.ReadWriter, self peering.Node, http string, tunnels bool) (pee
 	}
 	reply := frame{verdict, self, ""}
 	if verdict == kindAccepted {
-		reply.want = olderOffers + " " + offerChecksums
+		reply.want = offers
 	}
 	if _, werr := c.Write(reply.encode()); werr != nil && err == nil {
 		return hello.from, werr
@@ -323,7 +328,7 @@ func queryHTTPAddr(c io.ReadWriter, self peering.Node, want string) (string, err
 	case errors.As(err, &refused) && refused.silent:
 		return "", untrustedf("did not answer in time: it is not a keyval node and may be an etcd node waiting for HTTP")
 	case errors.As(err, &refused) && refused.hungUp:
-		return "", untrustedf("hung up when asked for its HTTP address: if it is a keyval node, it uses TLS while this node does not, or it runs an older release")
+		return "", untrustedf("hung up when asked for its HTTP address: if it is a keyval node, it uses TLS while this node does not")
 	case err != nil:
 		return "", err
 	case reply.kind == kindTunnel && isTunnel(want):

@@ -353,7 +353,7 @@ func TestLocateFindsNone(t *testing.T) {
 	for _, tt := range []struct{ name, at, want string }{
 		{"a node without HTTP", string(open(t, rafttransport.Config{ID: "b"}).LocalAddr()), "did not report an HTTP address"},
 		{"a node that encrypts", string(open(t, rafttransport.Config{ID: "b", TLS: conf}).LocalAddr()), "it uses TLS while this node does not"},
-		{"an older node", answers(t, ""), "or it runs an older release"},
+		{"a node that hangs up", answers(t, ""), "it uses TLS while this node does not"},
 		{"an HTTP server", strings.TrimPrefix(other.URL, "http://"), "an etcd node waiting for HTTP"},
 		{"another reply", answers(t, string(frame{kindAccepted, peering.Node{}, someHTTP}.encode())), "sent a reply of unknown kind 1"},
 		{"garbage", answers(t, "\xde\xad\xbe\xef\xde\xad\xbe\xef"), "does not speak keyval's protocol"},

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -342,8 +341,6 @@ type conn struct {
 	dropped atomic.Pointer[error] // why this node has given it up
 	reads   atomic.Uint64         // that have returned
 
-	notices    bool // the peer accepts notices
-	reports    bool // the peer reports its progress
 	encrypted  bool
 	introduced bool // guarded by the layer's mu; once set, the fields above are fixed
 }
@@ -413,22 +410,19 @@ func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time)
 	if err := l.call(c, address, deadline); err != nil {
 		return err
 	}
-	offers, err := introduce(c, l.self, want)
+	offered, err := introduce(c, l.self, want)
 	if refused, ok := errors.AsType[*untrustedError](err); ok && refused.otherCluster {
 		_, _ = c.Write((frame{kindHere, l.self, l.contact}).encode()) // the refusal is the error to report
 	}
 	if err != nil {
 		return err
 	}
-	c.notices = slices.Contains(strings.Fields(offers), offerNotices)
-	c.reports = slices.Contains(strings.Fields(offers), offerReports)
-	checked, err := offersChecksums(offers)
-	if err != nil {
+	if err := checkOffers(offered); err != nil {
 		return err
 	}
 	// The peer sends only answers here. The next request dials again, and the handshake decides.
 	c.recheck.Start(l.checker, certificate(c), func(error) { c.retired.Store(true) })
-	if checked && !c.encrypted {
+	if !c.encrypted {
 		c.Conn = l.withChecksums(c.Conn)
 	}
 	c.Conn = &outgoing{Conn: c.Conn}

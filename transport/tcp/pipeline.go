@@ -155,7 +155,7 @@ func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
 	defer p.writing.Unlock()
 	p.mu.Lock()
 	l := p.link
-	ok := l.notices && !l.retired.Load() && p.ended == nil &&
+	ok := !l.retired.Load() && p.ended == nil &&
 		args.PrevLogEntry <= p.through && p.written-p.confirmed <= maxUnconfirmed
 	if ok {
 		p.written += flow.SizeOf(args)

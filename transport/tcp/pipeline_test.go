@@ -22,7 +22,7 @@ func pipelineTo(t *testing.T, s settings) (raft.AppendPipeline, net.Conn) {
 	t.Helper()
 	n := &network{layer: &layer{settings: s}, pipelines: map[*pipeline]struct{}{}}
 	here, there := net.Pipe()
-	p, err := n.pipelineOn(peer{}, newLink(&conn{Conn: here, raw: here, owner: n.layer, notices: true}, new(flow.Uplink).NewPath()))
+	p, err := n.pipelineOn(peer{}, newLink(&conn{Conn: here, raw: here, owner: n.layer}, new(flow.Uplink).NewPath()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,11 +162,5 @@ func TestRefusedNoticeEndsThePipeline(t *testing.T) {
 	}
 	if r.call(firstCommit()) == nil {
 		t.Error("the next request succeeded")
-	}
-}
-
-func TestNoNoticesToOlderReleases(t *testing.T) {
-	if r := newNoticeRig(t, openOlder(t)); r.Notify(firstCommit()) {
-		t.Error("a notice was sent to a peer that does not offer them")
 	}
 }

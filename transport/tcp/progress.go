@@ -15,7 +15,7 @@ import (
 )
 
 // A sender cannot tell from its writes whether data arrives, because the buffers on the way hold
-// megabytes. So it marks a large request or a snapshot, if the peer offers that in the handshake,
+// megabytes. So it marks a large request or a snapshot,
 // and the peer reports how much it has read. The reports pace the transfer and extend its deadline.
 const (
 	// withReports is set in the kind of a marked request.
@@ -116,7 +116,7 @@ func (l link) writeMarked(kind byte, request any, data io.Reader, stop <-chan st
 
 // marks reports whether r should be written with writeMarked.
 func (l link) marks(r *raft.AppendEntriesRequest) bool {
-	return l.reports && l.path.Metered(flow.SizeOf(r))
+	return l.path.Metered(flow.SizeOf(r))
 }
 
 // awaitResponse reads reports until a response begins, and calls progress with the count of each.

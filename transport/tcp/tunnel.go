@@ -29,10 +29,7 @@ func (n *network) Tunnel(ctx context.Context, target raft.ServerAddress) (net.Co
 		return nil, "", raft.ErrTransportShutdown
 	}
 	if e := n.layer.currentEncryption(); e.TLS == nil || e.DialPlain {
-		// An earlier release declines this kind of tunnel.
-		if conn, _, err := n.layer.locate(ctx, string(target), wantCheckedTunnel); conn != nil || err != nil {
-			return conn, "", err
-		}
+		return n.layer.locate(ctx, string(target), wantCheckedTunnel)
 	}
 	return n.layer.locate(ctx, string(target), wantTunnel)
 }

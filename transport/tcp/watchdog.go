@@ -19,7 +19,7 @@ var (
 // watch closes l if it turns out to be dead while a request to a member waits on it; see [standby.Watchdog].
 // Other peers have no reserve, and are not watched.
 func (n *network) watch(r *reserve, l link, request any) (stop func()) {
-	if r == nil || isBulk(request) && !l.reports {
+	if r == nil {
 		return func() {}
 	}
 	kind, question, answer := canary(request)

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After the handshake, the format is that of raft.NetworkTransport, which older releases use. A
+// After the handshake, the format is that of raft.NetworkTransport. A
 // request is one byte for its kind and a MessagePack map; a snapshot's data follows its request. A
 // response is a string, which is the error or empty, and a map. progress.go adds to this format,
 // and checksums.go wraps it.
@@ -24,8 +24,7 @@ const (
 	timeoutNow
 	requestPreVote
 
-	// notice is keyval's addition: an AppendEntries request that gets no response. It is sent only
-	// to peers that offer it in the handshake.
+	// notice is keyval's addition: an AppendEntries request that gets no response.
 	notice byte = 0x40
 )
 

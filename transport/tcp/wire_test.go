@@ -124,43 +124,30 @@ func FuzzParser(f *testing.F) {
 	})
 }
 
-// olderLayer is the stream layer of releases that use raft.NetworkTransport. It offers no notices.
-type olderLayer struct{ net.Listener }
+// raftLayer lets raft.NetworkTransport pass the handshake.
+type raftLayer struct{ net.Listener }
 
-var older = peering.Node{ID: "older"}
-
-func (l olderLayer) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err == nil {
-		_, err = readFrame(c)
-	}
-	if err == nil {
-		_, err = c.Write(frame{kindAccepted, older, ""}.encode())
-	}
-	return c, err
-}
-
-func (olderLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	c, err := net.DialTimeout("tcp", string(address), timeout)
 	if err == nil {
-		_, err = introduce(c, older, "")
+		_, err = introduce(c, peering.Node{ID: "theirs"}, "")
 	}
 	return c, err
 }
 
-func openOlder(t *testing.T) *raft.NetworkTransport {
+func openRaft(t *testing.T) *raft.NetworkTransport {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := raft.NewNetworkTransport(olderLayer{l}, 0, time.Minute, io.Discard)
+	n := raft.NewNetworkTransport(raftLayer{l}, 0, time.Minute, io.Discard)
 	t.Cleanup(func() { _ = n.Close() })
 	return n
 }
 
-// Every kind of request passes between this transport and raft.NetworkTransport, both ways.
-func TestOlderReleases(t *testing.T) {
-	ours, theirs := open(t, rafttransport.Config{ID: "ours"}), openOlder(t)
+// This transport understands every kind of request of raft.NetworkTransport, which understands its responses.
+func TestFormatOfNetworkTransport(t *testing.T) {
+	ours, theirs := open(t, rafttransport.Config{ID: "ours"}), openRaft(t)
 	answer := func(rpc raft.RPC) {
 		switch r := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
@@ -177,28 +164,25 @@ func TestOlderReleases(t *testing.T) {
 		}
 	}
 	testbed.Serve(t, ours, answer)
-	testbed.Serve(t, theirs, answer)
-	for _, pair := range [][2]rafttransport.Transport{{ours, theirs}, {theirs, ours}} {
-		from, to := pair[0], pair[1].LocalAddr()
-		for _, m := range samples()[:14] {
-			if r, ok := m.(*raft.AppendEntriesRequest); ok {
-				var got raft.AppendEntriesResponse
-				if err := from.AppendEntries("", to, r, &got); err != nil || got.LastLog != uint64(len(packed(r))) {
-					t.Errorf("%T: a request of %d bytes arrived as %d, %v", from, len(packed(r)), got.LastLog, err)
-				}
+	to := ours.LocalAddr()
+	for _, m := range samples()[:14] {
+		if r, ok := m.(*raft.AppendEntriesRequest); ok {
+			var got raft.AppendEntriesResponse
+			if err := theirs.AppendEntries("", to, r, &got); err != nil || got.LastLog != uint64(len(packed(r))) {
+				t.Errorf("a request of %d bytes arrived as %d, %v", len(packed(r)), got.LastLog, err)
 			}
 		}
-		var snapshot raft.InstallSnapshotResponse
-		var vote raft.RequestVoteResponse
-		var preVote raft.RequestPreVoteResponse
-		err := errors.Join(
-			from.InstallSnapshot("", to, &raft.InstallSnapshotRequest{Size: 5}, &snapshot, bytes.NewBufferString("state")),
-			from.RequestVote("", to, &raft.RequestVoteRequest{Term: 7}, &vote),
-			from.(raft.WithPreVote).RequestPreVote("", to, &raft.RequestPreVoteRequest{Term: 8}, &preVote),
-			from.TimeoutNow("", to, &raft.TimeoutNowRequest{}, new(raft.TimeoutNowResponse)),
-		)
-		if err == nil || err.Error() != "refused" || !snapshot.Success || vote.Term != 7 || preVote.Term != 8 {
-			t.Errorf("%T: got %v, %+v, %+v, %+v, want only TimeoutNow refused", from, err, snapshot, vote, preVote)
-		}
+	}
+	var snapshot raft.InstallSnapshotResponse
+	var vote raft.RequestVoteResponse
+	var preVote raft.RequestPreVoteResponse
+	err := errors.Join(
+		theirs.InstallSnapshot("", to, &raft.InstallSnapshotRequest{Size: 5}, &snapshot, bytes.NewBufferString("state")),
+		theirs.RequestVote("", to, &raft.RequestVoteRequest{Term: 7}, &vote),
+		theirs.RequestPreVote("", to, &raft.RequestPreVoteRequest{Term: 8}, &preVote),
+		theirs.TimeoutNow("", to, &raft.TimeoutNowRequest{}, new(raft.TimeoutNowResponse)),
+	)
+	if err == nil || err.Error() != "refused" || !snapshot.Success || vote.Term != 7 || preVote.Term != 8 {
+		t.Errorf("got %v, %+v, %+v, %+v, want only TimeoutNow refused", err, snapshot, vote, preVote)
 	}
 }
