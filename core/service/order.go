@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -22,9 +23,14 @@ import (
 // the delayed writes that arrived before it and may change the same keys have ended. Writes to other keys do not
 // wait, and outside an election a write only enters and leaves a list.
 
-// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them are
-// sent together, as usual. Otherwise the queue of a busy key would never end.
-const maxFollowers = 16
+const (
+	// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them
+	// are sent together, as usual. Otherwise the queue of a busy key would never end.
+	maxFollowers = 16
+	// Beyond maxFollowers places, a queue sends the writes that arrived within concurrentWithin together, because
+	// each place costs a commit. No client gives up that soon.
+	concurrentWithin = 50 * time.Millisecond
+)
 
 var errDelayed = fmt.Errorf("%w: an earlier write to the same keys is still waiting for one", node.ErrNoLeader)
 
@@ -45,22 +51,25 @@ type turn struct {
 	changes iter.Seq[fsm.Range]
 
 	// These are guarded by order.mu.
-	place *list.Element // in order.open; nil if the turn is delayed
-	after []*turn
-	depth int // how many turns stand between it and one that an election has delayed, plus one
-	keys  []string
-	done  chan struct{} // of a delayed turn; closed once it and those before it have ended
+	arrived time.Time     // or when the first of the turns that are sent with it did
+	place   *list.Element // in order.open; nil if the turn is delayed
+	behind  []*turn       // the delayed turns before it
+	after   []*turn       // those that must end before it is sent
+	depth   int           // how many turns stand between it and one that an election has delayed, plus one
+	length  int           // of the queue before it
+	keys    []string
+	done    chan struct{} // of a delayed turn; closed once it and those before it have ended
 }
 
 // arrive returns the turn of a write. The caller must end it.
 func (o *writeOrder) arrive(changes iter.Seq[fsm.Range]) *turn {
-	t := &turn{order: o, changes: changes}
+	t := &turn{order: o, changes: changes, arrived: time.Now()}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.keys)+len(o.ranges) > 0 {
-		t.after = o.conflicts(t)
+		t.follow(o.conflicts(t))
 	}
-	for _, earlier := range t.after {
+	for _, earlier := range t.behind {
 		t.depth = max(t.depth, earlier.depth+1)
 	}
 	if 0 < t.depth && t.depth <= maxFollowers {
@@ -93,6 +102,25 @@ func (o *writeOrder) conflicts(t *turn) []*turn {
 	return slices.Collect(maps.Keys(found))
 }
 
+// follow puts t behind delayed turns.
+func (t *turn) follow(behind []*turn) {
+	after, arrived := map[*turn]bool{}, t.arrived
+	for _, earlier := range behind {
+		t.length = max(t.length, earlier.length+1)
+		if earlier.length <= maxFollowers || arrived.Sub(earlier.arrived) >= concurrentWithin {
+			after[earlier] = true
+			continue
+		}
+		for _, before := range earlier.after {
+			after[before] = true
+		}
+		if earlier.arrived.Before(t.arrived) {
+			t.arrived = earlier.arrived
+		}
+	}
+	t.behind, t.after = behind, slices.Collect(maps.Keys(after))
+}
+
 // enqueue makes later writes to the keys of t follow it.
 func (o *writeOrder) enqueue(t *turn) {
 	if o.keys == nil {
@@ -112,7 +140,8 @@ func (o *writeOrder) enqueue(t *turn) {
 func (o *writeOrder) delayAll() {
 	for o.open.Len() > 0 {
 		t := o.open.Remove(o.open.Front()).(*turn)
-		t.place, t.after, t.depth = nil, o.conflicts(t), 0
+		t.place, t.depth = nil, 0
+		t.follow(o.conflicts(t))
 		o.enqueue(t)
 	}
 }
@@ -160,12 +189,12 @@ func (t *turn) end() {
 		o.open.Remove(t.place)
 		return
 	}
-	go t.release(t.after)
+	go t.release(t.behind)
 }
 
 // release lets later writes follow t. It may have ended before its own turn had come.
-func (t *turn) release(after []*turn) {
-	for _, earlier := range after {
+func (t *turn) release(behind []*turn) {
+	for _, earlier := range behind {
 		<-earlier.done
 	}
 	o := t.order
@@ -177,7 +206,7 @@ func (t *turn) release(after []*turn) {
 		}
 	}
 	delete(o.ranges, t)
-	t.after = nil // or a chain would keep all its turns in memory
+	t.behind, t.after = nil, nil // or a chain would keep all its turns in memory
 	close(t.done)
 }
 

@@ -110,6 +110,37 @@ func TestQueueOfBusyKeyEnds(t *testing.T) {
 	})
 }
 
+// An election may delay hundreds of writes to one key, and they must not need a commit each.
+func TestLongQueueSendsConcurrentWritesTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, arrive := settledOrder()
+		var turns []*turn
+		for range 500 {
+			turns = append(turns, arrive(fsm.Single("a")))
+		}
+		time.Sleep(concurrentWithin)
+		later := arrive(fsm.Single("a"))
+		later.delay()
+		for _, turn := range turns[:maxFollowers+1] {
+			turn.end()
+		}
+		rest := turns[maxFollowers+1:]
+		for i, turn := range slices.Backward(rest) {
+			if mustWait(turn, 1, "n1") {
+				t.Errorf("write %d of those that arrived together waits", i)
+			}
+			if !mustWait(later, 1, "n1") {
+				t.Errorf("a later write overtakes write %d", i)
+			}
+			turn.end()
+		}
+		if mustWait(later, 1, "n1") {
+			t.Error("the later write waits after all others have ended")
+		}
+		later.end()
+	})
+}
+
 func TestChangesOf(t *testing.T) {
 	mutation := func(m *commandpb.Mutation) []*commandpb.Operation {
 		return []*commandpb.Operation{{Step: &commandpb.Operation_Mutation{Mutation: m}}}
