@@ -491,3 +491,18 @@ func TestFormerLeaderStopsSending(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckLeaderOnNodeThatIsBehind(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.miss(1 << 10)
+		defer c.write()()
+		time.Sleep(2 * maxLeaderless)
+		if err := c.slow.CheckLeader(); !errors.Is(err, ErrTooStale) {
+			t.Errorf("got %v, want ErrTooStale", err)
+		}
+		if err := c.other.CheckLeader(); err != nil {
+			t.Errorf("a current follower: %v", err)
+		}
+	})
+}

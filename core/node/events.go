@@ -69,10 +69,15 @@ func (n *Node) LeaderChange() LeaderChange {
 const leaderlessAfter = 3 * time.Second
 
 // CheckLeader returns an error that wraps [ErrNoLeader] if this node lost its leader over 3 seconds ago
-// and has found no other. The cluster may be making changes without it. It does not block.
+// and has found no other, or [ErrTooStale] if it has one and is 30 seconds behind it. The cluster may be
+// making changes without it. It does not block.
 func (n *Node) CheckLeader() error {
-	if c := n.LeaderChange(); c.Leader == "" && !c.At.IsZero() && time.Since(c.At) > leaderlessAfter {
+	c := n.LeaderChange()
+	if c.Leader == "" && !c.At.IsZero() && time.Since(c.At) > leaderlessAfter {
 		return fmt.Errorf("%w for %v", ErrNoLeader, time.Since(c.At).Round(time.Second))
+	}
+	if age, known := n.age(); c.Leader != "" && known && age > maxLeaderless {
+		return fmt.Errorf("%w: it is %v behind the leader, and keyval members shows its progress", ErrTooStale, age.Round(time.Second))
 	}
 	return nil
 }
