@@ -63,7 +63,7 @@ func (r *run) maintain(ctx, grace context.Context) {
 		}
 		before := clock
 		clock = r.stored.Load().lastTime
-		rechecks := r.status.verified.Swap(false) || len(r.verdicts) > 0 && r.restored.Load()
+		rechecks := r.status.verified.Swap(false) || len(r.findings.verdicts)+len(r.findings.relations) > 0 && r.restored.Load()
 		if rechecks || surveys.due() || wentBack(before, clock) || r.shortened(ctx) {
 			survey(ctx)
 		}

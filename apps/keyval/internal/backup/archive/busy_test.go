@@ -236,6 +236,26 @@ func TestLossIsFoundWithoutRevisionAtEnd(t *testing.T) {
 	}
 }
 
+func TestVerificationFindsRollbackAmongEntriesWithoutRevision(t *testing.T) {
+	simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+		s = killedUnderLoad(t, lost, s, 4, time.Second)
+		timeline, c := s.open().Ranges()[0].Timeline, lost.copyAt(8)
+		c.write(20, time.Second)
+		c.compact()
+		start(t, c, s, Options{})
+		_, err := openCompared(c, s).Verify(t.Context(), "ONE", false)
+		wantError(t, err, "entries that the cluster lacks, in the timeline "+timeline)
+
+		c.with(func() { c.verification = api.Archive{Verified: time.Now(), VerifyError: err.Error()} })
+		c.write(4, surveyEvery/2)
+		if got := must(c.Archives(t.Context()))[0]; got.VerifyError == "" {
+			t.Error("the archiver has withdrawn the verification's failure")
+		}
+		accept(t, c, s)
+		wantLacking(t, c, s, "")
+	})
+}
+
 // membersDismiss applies the rule by which members end a warning without the archiver.
 func membersDismiss(t *testing.T, c *fakeCluster, e api.EarlierCluster) bool {
 	t.Helper()

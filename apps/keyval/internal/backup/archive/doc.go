@@ -30,11 +30,13 @@
 // backup. A backup also shows whether a restore or a recovery has continued from that end.
 //
 // A segment names no revision if it ends within a response, or while the archiver catches up. The comparison then
-// uses the last named revision with its own time, and the time of the end. What these do not disprove is a gap.
+// uses the last named revision with its own time, and the time of the end. What these do not disprove is a gap,
+// unless a verification, which replays the segments, shows otherwise.
 //
 // An end that the cluster lacks is reported, and stops all automatic pruning until a note settles it. The
 // archiver also notes it as foreign, so that a reader without a cluster does not take a fork for a gap. A cluster
-// that shares no past with the running one, and was archived at the same time, is noted as a neighbor and ignored.
+// that shares no past with the running one, and was archived at the same time, is noted as a neighbor and ignored,
+// until one of them restores the other's backup.
 //
 // # Invariants
 //

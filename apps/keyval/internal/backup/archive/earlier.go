@@ -10,13 +10,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// compareHistory compares a listing with the history of the run's cluster. Verdicts may be nil.
-func (r *run) compareHistory(ctx context.Context, listed *Archive, verdicts map[entryID]verdict) (*comparison, error) {
+// compareHistory compares a listing with the history of the run's cluster.
+func (r *run) compareHistory(ctx context.Context, listed *Archive, known findings) (*comparison, error) {
 	f := r.start.folder
 	if len(filter(listed.timelines, func(t *timeline) bool { return t.id() != f.run() })) == 0 {
 		return &comparison{cluster: f.cluster}, nil
 	}
-	c, err := (&comparer{Archive: listed, source: r.cluster, keep: r.settings.keep, writer: f.run(), verdicts: verdicts}).run(ctx)
+	c, err := (&comparer{Archive: listed, source: r.cluster, keep: r.settings.keep, writer: f.run(), findings: known}).run(ctx)
 	if err == nil && c.cluster != f.cluster {
 		return nil, fmt.Errorf("the cluster %s answers instead of %s", c.cluster, f.cluster)
 	}
@@ -27,9 +27,9 @@ func (r *run) compareHistory(ctx context.Context, listed *Archive, verdicts map[
 // returns false if the archive may have the only copy of some entries, and so must not be pruned.
 func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder) (mayPrune bool, err error) {
 	if r.restored.Swap(false) {
-		clear(r.verdicts)
+		r.findings = newFindings()
 	}
-	c, err := r.compareHistory(ctx, listed, r.verdicts)
+	c, err := r.compareHistory(ctx, listed, r.findings)
 	if err != nil {
 		return false, err
 	}
@@ -51,7 +51,10 @@ func (r *run) surveyHistory(ctx context.Context, listed *Archive, current folder
 		notes = append(notes, foreignNote(s.end()))
 	}
 	for _, cluster := range c.neighbors {
-		notes = append(notes, neighborNote(cluster))
+		notes = append(notes, clusterNote(noteNeighbor, cluster))
+	}
+	for _, cluster := range c.kin {
+		notes = append(notes, clusterNote(noteKin, cluster))
 	}
 	err = cmp.Or(listed.folders[current.key()], &current).addNotes(ctx, r.store, notes...)
 	for _, s := range c.settled {

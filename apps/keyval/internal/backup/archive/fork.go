@@ -77,7 +77,7 @@ func (a *Archive) markLacked() {
 // without a revision, so their notes about one count only if the names agree.
 func (a *Archive) isCredible(n note, t *timeline, s *span) bool {
 	sibling := t.cluster == s.timeline.cluster
-	if !sibling && a.hasNeighbor(t.cluster, s.timeline.cluster) {
+	if !sibling && a.hasNoted(t.cluster, noteNeighbor, s.timeline.cluster) && !a.hasNoted(t.cluster, noteKin, s.timeline.cluster) {
 		return false
 	}
 	hasRevision := func(o *object) bool { return o.last == n.entry().index && o.revision > 0 }

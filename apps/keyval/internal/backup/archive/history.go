@@ -27,24 +27,34 @@ type comparison struct {
 	worst api.EarlierCluster
 	// neighbors are the clusters that share only the archive with this one.
 	neighbors []string
+	// kin are the clusters of lacking spans whose past this one has taken over.
+	kin []string
 	// undecided means that the next minutes will show whether another cluster was lost or is a neighbor.
 	undecided bool
+	// replayed means that only a replay has shown one of the lacking spans, so the archiver does not know of it.
+	replayed bool
 }
 
 // A verdict is what a backup of the cluster shows about the end of a span.
 type verdict struct {
 	lacks   bool
 	reached uint64 // the span has at least this revision
-
-	unrelated bool      // the span is of a cluster that shares no past with this one
-	inherited bool      // that was a neighbor of a cluster from which this one was recovered
-	began     time.Time // see [fsm.Ancestry.Began]
+	open    bool   // only a replay can decide
 }
 
+// findings are what the backups of a cluster have shown. They hold until it restores one.
+type findings struct {
+	verdicts  map[entryID]verdict
+	relations map[string]relation // by cluster
+}
+
+func newFindings() findings { return findings{map[entryID]verdict{}, map[string]relation{}} }
+
 // Compare compares the archive with the history of the running cluster. [Archive.Verify] then checks that
-// cluster's own timeline, and fails if others have entries that it lacks. Compare may download a backup.
+// cluster's own timeline, and fails if others have entries that it lacks. Compare may download a backup, and
+// replay a timeline.
 func (a *Archive) Compare(ctx context.Context, c Cluster) (err error) {
-	a.compared, err = (&comparer{Archive: a, source: c}).run(ctx)
+	a.compared, err = (&comparer{Archive: a, source: c, findings: newFindings(), replays: true}).run(ctx)
 	return err
 }
 
@@ -52,11 +62,12 @@ func (a *Archive) Compare(ctx context.Context, c Cluster) (err error) {
 type comparer struct {
 	*Archive
 	comparison
-	source Cluster
-	keep   time.Duration // 0 for the archive's
-	writer string        // the run that follows the cluster's log, if the caller is one
-	// verdicts may be those of an earlier comparison. They hold until the cluster restores a backup.
-	verdicts map[entryID]verdict
+	findings // may be those of an earlier comparison
+	source   Cluster
+	keep     time.Duration // 0 for the archive's
+	writer   string        // the run that follows the cluster's log, if the caller is one
+	// replays is false in an archiver, which has neither the private key nor the memory for a state.
+	replays  bool
 	ancestry *fsm.Ancestry // nil until it is needed
 }
 
@@ -65,18 +76,14 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.cluster = head.ClusterID; c.verdicts == nil {
-		c.verdicts = map[entryID]verdict{}
-	}
+	c.cluster = head.ClusterID
 	c.keep = cmp.Or(c.keep, c.settingsOf(c.cluster).keep)
 	own, unknown, err := c.checkLog(ctx, head.Previous)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range c.timelines {
-		if c.hasNeighbor(c.cluster, t.cluster) {
-			c.neighbors = append(c.neighbors, t.cluster)
-		}
+	if err := c.findNeighbors(ctx); err != nil {
+		return nil, err
 	}
 	for _, s := range c.spans {
 		if slices.Contains(c.neighbors, s.timeline.cluster) {
@@ -89,17 +96,8 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 		if !foreign && !slices.Contains(unknown, s) || len(s.bases) == 0 || s.isSettled() {
 			continue
 		}
-		switch v, err := c.judge(ctx, s, foreign); {
-		case err != nil:
+		if err := c.classify(ctx, s, foreign); err != nil {
 			return nil, err
-		case !v.lacks:
-			c.settled = append(c.settled, s)
-		case v.unrelated && c.mayBeNeighbor(s, v):
-		case !foreign:
-			c.foreign = append(c.foreign, s)
-			fallthrough
-		default:
-			c.lacking = append(c.lacking, s)
 		}
 	}
 	if len(c.lacking) > 0 {
@@ -111,6 +109,27 @@ func (c *comparer) run(ctx context.Context) (*comparison, error) {
 		c.worst.ClusterID, c.worst.Revision = c.endOf(worst).ClusterID, c.verdicts[worst.end()].reached
 	}
 	return &c.comparison, nil
+}
+
+// classify records whether the cluster lacks a span that its log does not have.
+func (c *comparer) classify(ctx context.Context, s *span, foreign bool) error {
+	switch v, err := c.judge(ctx, s, foreign); {
+	case err != nil || v.open:
+		return err
+	case !v.lacks:
+		c.settled = append(c.settled, s)
+		return nil
+	}
+	if neighbor, err := c.mayBeNeighbor(ctx, s); err != nil || neighbor {
+		return err
+	}
+	if c.lacking = append(c.lacking, s); !foreign {
+		c.foreign = append(c.foreign, s)
+	}
+	if c.relations[s.timeline.cluster].kin {
+		c.kin = append(c.kin, s.timeline.cluster)
+	}
+	return nil
 }
 
 // checkLog looks up the last entry of each of the cluster's spans. It returns those that the log has, and those
@@ -175,22 +194,34 @@ func (c *comparer) judge(ctx context.Context, s *span, foreign bool) (v verdict,
 	if v, known := c.verdicts[s.end()]; known || s.predatesComparisons(c.keep) {
 		return v, nil
 	}
-	if c.ancestry == nil {
-		if c.ancestry, err = readAncestry(ctx, c.source); err != nil {
-			return v, err
-		}
+	if err := c.loadAncestry(ctx); err != nil {
+		return v, err
 	}
 	end := c.endOf(s)
 	chosen := slices.ContainsFunc(s.notesOnEnd(noteChosen), func(n note) bool {
 		return c.ancestry.Continues(c.cluster, uint64(n.values[2]), time.UnixMilli(n.values[3])) // exactly that state
 	})
 	reached, included := c.ancestry.Includes(end)
-	v = verdict{
-		lacks:   !chosen && !included && (foreign || c.ancestry.Contradicts(end.Known.Revision, end.Known.Time)),
-		reached: reached, unrelated: !c.sharesPast(s.timeline.cluster), inherited: c.inheritsNeighbor(s.timeline.cluster), began: c.ancestry.Began(),
+	v = verdict{lacks: !chosen && !included, reached: reached}
+	if v.lacks && !foreign && !c.ancestry.Contradicts(end.Known.Revision, end.Known.Time) {
+		v.lacks, v.open = false, !end.Exact
+	}
+	if v.open && c.replays {
+		// A span that cannot be replayed remains a gap.
+		if r, err := c.replay(ctx, s, s.bases[len(s.bases)-1], Target{}); err == nil {
+			v = verdict{lacks: c.ancestry.Contradicts(r.State.Revision(), end.Time), reached: r.State.Revision()}
+			c.replayed = c.replayed || v.lacks
+		}
 	}
 	c.verdicts[s.end()] = v
 	return v, nil
+}
+
+func (c *comparer) loadAncestry(ctx context.Context) (err error) {
+	if c.ancestry == nil {
+		c.ancestry, err = readAncestry(ctx, c.source)
+	}
+	return err
 }
 
 // endOf describes the end of a span. One that its own cluster lacked counts as a branch of the running
@@ -217,7 +248,7 @@ func (s *span) predatesComparisons(keep time.Duration) bool {
 	return !compared && !s.compared && time.Since(time.UnixMilli(s.until)) > keep
 }
 
-// lackingText begins the error of a verification that has found nothing else.
+// lackingText begins the error of a verification that has found only what the archiver can find.
 const lackingText = "the archive has log entries that the cluster lacks"
 
 // err returns nil if the cluster lacks nothing.
@@ -229,8 +260,12 @@ func (c *comparison) err() error {
 	if len(c.lacking) > 1 {
 		others = fmt.Sprintf(", and %d more", len(c.lacking)-1)
 	}
+	text := lackingText
+	if c.replayed {
+		text = "a replay shows that " + text
+	}
 	return fmt.Errorf("%s, in %s%s: if the cluster has lost them, see keyval restore -dry-run -access -archive URL -timeline %s; if a clone wrote them, stop its archiver; to give them up, run keyval archive verify -accept-loss",
-		lackingText, describeEnd(e), others, e.Timeline)
+		text, describeEnd(e), others, e.Timeline)
 }
 
 func describeEnd(e api.EarlierCluster) string {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"context"
 	"hash/fnv"
 	"maps"
 	"slices"
@@ -10,29 +11,46 @@ import (
 // This file tells a lost cluster from a neighbor: one that shares no past with the running cluster, and was
 // archived to the same store at the same time.
 
-func neighborNote(cluster string) note {
-	h := fnv.New64a()
-	h.Write([]byte(cluster))
-	return note{noteNeighbor, [4]int64{int64(h.Sum64() >> 2)}}
+// A relation is what a backup of the running cluster shows about another cluster.
+type relation struct {
+	kin       bool      // the running cluster has taken over its past
+	inherited bool      // it was the neighbor of such a cluster
+	began     time.Time // see [fsm.Ancestry.Began]
 }
 
-// hasNeighbor reports whether a cluster's archiver has noted another as its neighbor.
-func (a *Archive) hasNeighbor(cluster, other string) bool {
-	n := neighborNote(other)
+func clusterNote(kind noteKind, cluster string) note {
+	h := fnv.New64a()
+	h.Write([]byte(cluster))
+	return note{kind, [4]int64{int64(h.Sum64() >> 2)}}
+}
+
+// hasNoted reports whether a cluster's archiver has made a note about another cluster.
+func (a *Archive) hasNoted(cluster string, kind noteKind, other string) bool {
+	n := clusterNote(kind, other)
 	return slices.ContainsFunc(a.foldersOf(cluster), func(f *folder) bool { return slices.Contains(f.notes, n) })
 }
 
-// inheritsNeighbor reports whether a cluster was the neighbor of one from which the running one was recovered.
-func (c *comparer) inheritsNeighbor(other string) bool {
-	return slices.ContainsFunc(c.timelines, func(t *timeline) bool {
-		return c.ancestry.RecoveredFrom(t.cluster) && c.hasNeighbor(t.cluster, other)
+// relationTo finds out how the running cluster relates to another. Only times show whose backup it has restored,
+// and they may fit a cluster and its neighbor alike. Then neither counts as kin.
+func (c *comparer) relationTo(ctx context.Context, other string) (relation, error) {
+	if r, known := c.relations[other]; known {
+		return r, nil
+	}
+	if err := c.loadAncestry(ctx); err != nil {
+		return relation{}, err
+	}
+	fits := c.fitsPast(other)
+	beside := slices.ContainsFunc(c.timelines, func(t *timeline) bool {
+		return (c.hasNoted(t.cluster, noteNeighbor, other) || c.hasNoted(other, noteNeighbor, t.cluster)) && c.fitsPast(t.cluster)
 	})
+	c.relations[other] = relation{kin: c.ancestry.RecoveredFrom(other) || fits && !beside, inherited: beside && !fits, began: c.ancestry.Began()}
+	return c.relations[other], nil
 }
 
-// sharesPast reports whether the running cluster is another, was recovered from it, or has restored the first
-// writes in one of its spans.
-func (c *comparer) sharesPast(other string) bool {
-	return other == c.cluster || c.ancestry.RecoveredFrom(other) || slices.ContainsFunc(c.spansOf(other), func(s *span) bool {
+// fitsPast reports whether the running cluster was recovered from a cluster, or has restored what look like the
+// first writes in one of its spans.
+func (c *comparer) fitsPast(cluster string) bool {
+	return c.ancestry.RecoveredFrom(cluster) || slices.ContainsFunc(c.spansOf(cluster), func(s *span) bool {
 		i := slices.IndexFunc(s.objects, func(o *object) bool { return o.revision > 0 && (o.base || o.hasEntries()) })
 		if i < 0 {
 			return false
@@ -42,22 +60,52 @@ func (c *comparer) sharesPast(other string) bool {
 		if o.base {
 			at = o.until
 		}
-		return c.ancestry.Continues(other, uint64(o.revision), time.UnixMilli(at))
+		return c.ancestry.Continues("", uint64(o.revision), time.UnixMilli(at))
 	})
 }
 
-// mayBeNeighbor reports whether the span of an unrelated cluster is no loss. It is none for good if both
-// clusters were archived at once, and none for now if the other still is, and was when this one had begun.
-func (c *comparer) mayBeNeighbor(s *span, v verdict) bool {
+// isStranger reports whether another cluster shares no past with the running one. A clone knows that of its
+// original, which learns it from the clone's note.
+func (c *comparer) isStranger(ctx context.Context, other string) (bool, error) {
+	if other == c.cluster || c.hasNoted(other, noteKin, c.cluster) {
+		return false, nil
+	}
+	r, err := c.relationTo(ctx, other)
+	return !r.kin, err
+}
+
+// findNeighbors lists the clusters that were noted as neighbors, unless a restore has made them kin.
+func (c *comparer) findNeighbors(ctx context.Context) error {
+	for _, t := range c.timelines {
+		if !c.hasNoted(c.cluster, noteNeighbor, t.cluster) {
+			continue
+		}
+		switch stranger, err := c.isStranger(ctx, t.cluster); {
+		case err != nil:
+			return err
+		case stranger:
+			c.neighbors = append(c.neighbors, t.cluster)
+		}
+	}
+	return nil
+}
+
+// mayBeNeighbor reports whether a span is a stranger's, and no loss. It is none for good if both clusters were
+// archived at once, and none for now if the other still is, and was when this one had begun.
+func (c *comparer) mayBeNeighbor(ctx context.Context, s *span) (bool, error) {
 	other := s.timeline.cluster
-	if v.inherited || c.archivedTogether(c.cluster, other) {
+	if stranger, err := c.isStranger(ctx, other); err != nil || !stranger {
+		return false, err
+	}
+	r := c.relations[other]
+	if r.inherited || c.archivedTogether(c.cluster, other) {
 		c.neighbors = append(c.neighbors, other)
-		return true
+		return true, nil
 	}
 	until := time.UnixMilli(s.until)
 	active := time.Since(until).Abs() < c.settingsOf(other).interval+2*idleEvery
 	c.undecided = c.undecided || active
-	return active && until.After(v.began)
+	return active && until.After(r.began), nil
 }
 
 // archivedTogether reports whether runs of two clusters overlap. Those of a single archiver never do.

@@ -66,6 +66,33 @@ func TestNewNeighborEndsItsAlarm(t *testing.T) {
 	})
 }
 
+// The times of two clusters that write in step fit the backups of both.
+func TestRestoreKeepsNeighborWithSameTimes(t *testing.T) {
+	for name, rebuild := range map[string]bool{"rebuilt": true, "in place": false} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, shop *fakeCluster, s *memoryStore) {
+				o, billing := Options{Interval: time.Second}, newCluster("BILLING")
+				stop := start(t, shop, s, o)
+				start(t, billing, s, o)
+				for range 4 {
+					shop.write(1, 0)
+					billing.write(1, surveyEvery/2)
+				}
+				if rebuild {
+					must(0, stop())
+					shop = shop.rebuilt(len(shop.log))
+					start(t, shop, s, o)
+				} else {
+					shop.restore(shop.copyAt(3).state)
+				}
+				billing.write(4, surveyEvery/2)
+				wantLacking(t, shop, s, "")
+				wantLacking(t, billing, s, "")
+			})
+		})
+	}
+}
+
 func TestLossesAreFoundBesideNeighbor(t *testing.T) {
 	for name, disaster := range disasters() {
 		t.Run(name, func(t *testing.T) {
@@ -97,9 +124,24 @@ func TestLostClusterIsNoNeighbor(t *testing.T) {
 				start(t, c, s, Options{})
 				old.write(3, surveyEvery/2)
 				wantLacking(t, c, s, s.open().spansOf("ONE")[0].timeline.id())
+				old.write(2, surveyEvery/2)
+				wantLacking(t, old, s, s.open().spansOf("TWO")[0].timeline.id())
 			})
 		})
 	}
+	t.Run("once its standby has restored a backup", func(t *testing.T) {
+		simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
+			o, standby := Options{Interval: time.Second}, newCluster("STANDBY")
+			stop := start(t, lost, s, o)
+			start(t, standby, s, o)
+			lost.write(5, time.Minute)
+			must(0, stop())
+			wantLacking(t, standby, s, "")
+			standby.restore(lost.copyAt(4).state)
+			standby.write(2, 5*time.Second)
+			wantLacking(t, standby, s, s.open().spansOf("ONE")[0].timeline.id())
+		})
+	})
 	t.Run("with a clock that was ahead", func(t *testing.T) {
 		simulate(t, func(t *testing.T, lost *fakeCluster, s *memoryStore) {
 			lost.skew = day

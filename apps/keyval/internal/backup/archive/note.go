@@ -28,6 +28,7 @@ const (
 	noteCompared noteKind = "compared" // the archiver compares histories, which earlier releases did not
 	noteForeign  noteKind = "foreign"  // this entry ended another timeline, and is not in this folder's history
 	noteNeighbor noteKind = "neighbor" // the cluster with this hash of its id shares only the archive with this one
+	noteKin      noteKind = "kin"      // this cluster has taken over the past of the one with this hash, but not its end
 	noteSettled  noteKind = "settled"  // a cluster had this timeline up to this entry, or its loss was accepted
 	noteChosen   noteKind = "chosen"   // instead of this last entry, a user has chosen this revision and time
 )

@@ -44,10 +44,10 @@ type run struct {
 	lookedAt     time.Time // for that base
 	restorableTo int64     // the end of the run at the last survey, or 0 if it lacked a base
 	large        bool      // it found more than manyFolders
-	verdicts     map[entryID]verdict
+	findings     findings
 	undecided    bool // see [comparison]
 
-	restored atomic.Bool // the log has had a restore since the last survey, which outdates the verdicts
+	restored atomic.Bool // the log has had a restore since the last survey, which outdates the findings
 
 	batches chan api.Log
 	queue   chan segment
@@ -74,7 +74,7 @@ func (s segment) weight() int64 { return min(int64(len(s.data)), queueBytes) }
 
 func (a *archiver) newRun(start object, baseDue time.Time) *run {
 	return &run{
-		archiver: a, start: start, baseDue: baseDue, verdicts: map[entryID]verdict{},
+		archiver: a, start: start, baseDue: baseDue, findings: newFindings(),
 		batches: make(chan api.Log), queue: make(chan segment, queueSegments), room: semaphore.NewWeighted(queueBytes),
 		cutSoon: make(chan struct{}, 1), rotate: make(chan struct{}, 1), progress: make(chan struct{}, 1),
 	}

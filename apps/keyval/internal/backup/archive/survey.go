@@ -217,7 +217,7 @@ func (r *run) makeRoom(ctx context.Context, full bool) bool {
 	if plan.Objects == 0 {
 		return false
 	}
-	if c, err := r.compareHistory(ctx, listed, nil); err != nil || len(c.lacking) > 0 {
+	if c, err := r.compareHistory(ctx, listed, newFindings()); err != nil || len(c.lacking) > 0 {
 		return false
 	}
 	r.status.pruned(plan.Ranges)
