@@ -2,17 +2,17 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
@@ -22,38 +22,23 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 )
 
-const certHelp = `keyval cert creates certificates: for nodes, to encrypt Raft and HTTP, and for clients, to
+const certIntro = `keyval cert creates certificates: for nodes, to encrypt Raft and HTTP, and for clients, to
 authenticate them. Use it if you have no certificate authority (CA) of your own.
+`
 
-Usage:
-  keyval cert init [flags] DIR                create a CA in DIR: ca.crt
-                                              and its key ca.key
-  keyval cert issue [flags] -host HOST DIR    issue a node certificate from the CA
-                                              in DIR: HOST.crt and its key HOST.key
-  keyval cert issue [flags] -client NAME DIR  issue a client certificate: NAME.crt and NAME.key
-  keyval cert rotate [flags] DIR              replace the CA of a secured cluster without
-                                              downtime; DIR is a member's data directory
-  keyval cert ca [flags] DIR                  print the CA certificate of a secured cluster,
-                                              for its clients; DIR is a member's data directory
+var certUsage = cmdline.Section("Usage", cmdline.List(46,
+	cmdline.Item{Tag: "keyval cert init [flags] DIR", Text: "create a CA in DIR: ca.crt\n" +
+		"and its key ca.key"},
+	cmdline.Item{Tag: "keyval cert issue [flags] -host HOST DIR", Text: "issue a node certificate from the CA\n" +
+		"in DIR: HOST.crt and its key HOST.key"},
+	cmdline.Item{Tag: "keyval cert issue [flags] -client NAME DIR", Text: "issue a client certificate: NAME.crt and NAME.key"},
+	cmdline.Item{Tag: "keyval cert rotate [flags] DIR", Text: "replace the CA of a secured cluster without\n" +
+		"downtime; DIR is a member's data directory"},
+	cmdline.Item{Tag: "keyval cert ca [flags] DIR", Text: "print the CA certificate of a secured cluster,\n" +
+		"for its clients; DIR is a member's data directory"},
+))
 
-Flags for issue:
-  -host HOST[,NAME...]     the host of the node's Raft address, followed by its other names,
-                           such as the host of its HTTP address. Repeat for each node
-  -client NAME             the client's name. Repeat for each client
-  -out DIR                 where to write the files (default: the CA's directory)
-
-Flags for rotate:
-  -endpoints ADDR,...      HTTP addresses of the cluster's nodes (default: localhost:11000)
-
-Flags for init and issue:
-  -days N                  how long the certificate is valid (default: 3650 for a CA,
-                           otherwise 365)
-
-Common flags:
-  -o FORMAT                output format: table or json
-  -h, -help                print this text
-
-Existing files are never overwritten. Pass ca.crt and a node's two files to the node with -raft-ca,
+const certAbout = `Existing files are never overwritten. Pass ca.crt and a node's two files to the node with -raft-ca,
 -raft-cert and -raft-key. To serve HTTPS, pass the same two files as -http-cert and -http-key. A
 running node reloads the files when they change. Use a separate CA for clients, in another
 directory, and pass its ca.crt to the nodes with -http-ca. Keep each ca.key secret: anyone who has
@@ -66,54 +51,67 @@ const (
 	maxDays       = 100 * 365
 )
 
-// certCommand is keyval cert.
-func (p program) certCommand() *cli.Command {
-	days := func(n int) cli.Flag { return &cli.StringFlag{Name: "days", Value: strconv.Itoa(n)} }
-	var out output
-	format := out.setting()
-	action := func(run func(*cli.Context, *output) error) cli.ActionFunc {
-		return func(c *cli.Context) error {
-			if _, err := cmdline.OneArg(c, "directory"); err != nil {
-				return err
-			}
-			if err := format.Resolve(p.Getenv); err != nil {
-				return err
-			}
-			return run(c, &out)
-		}
-	}
-	return p.Group("cert", "create certificates for Raft and HTTPS", certHelp, []*cli.Command{
-		{
-			Name:   "init",
-			Flags:  []cli.Flag{days(authorityDays), format.Flag()},
-			Action: action(p.certInit),
-		},
-		{
-			Name: "issue",
-			Flags: []cli.Flag{
-				&cli.GenericFlag{Name: "host", Value: new(nodeHosts)},
-				&cli.StringSliceFlag{Name: "client"},
-				&cli.StringFlag{Name: "out"},
-				days(nodeDays),
-				format.Flag(),
-			},
-			Action: action(p.certIssue),
-		},
-		{
-			Name:   "rotate",
-			Flags:  []cli.Flag{&cli.StringFlag{Name: "endpoints"}, format.Flag()},
-			Action: action(p.certRotate),
-		},
-		{
-			Name:   "ca",
-			Flags:  []cli.Flag{format.Flag()},
-			Action: action(p.certCA),
-		},
-	})
+// certFlags are the values of the flags of keyval cert.
+type certFlags struct {
+	output
+	days           int
+	nodes          [][]string // the host names of each node
+	clients        []string
+	out, endpoints *cmdline.Setting
 }
 
-func (p program) certInit(c *cli.Context, o *output) error {
-	dir, valid, err := certArgs(c)
+// certCommand is keyval cert.
+func (p program) certCommand() *cmdline.Command {
+	f := &certFlags{
+		out:       &cmdline.Setting{Name: "out", Arg: "DIR", NoEnv: true, Usage: "where to write the files", Shown: "the CA's directory", Parse: cmdline.AnyText},
+		endpoints: &cmdline.Setting{Name: "endpoints", Arg: "ADDR,...", NoEnv: true, Usage: "HTTP addresses of the cluster's nodes", Shown: "localhost:11000", Parse: cmdline.AnyText},
+	}
+	issue := []*cmdline.Setting{
+		{
+			Name: "host", Arg: "HOST[,NAME...]", NoEnv: true, Repeated: true, Parse: f.addNode,
+			Usage: "the host of the node's Raft address, followed by its other names, such as the host of its HTTP address. Repeat for each node",
+		},
+		{Name: "client", Arg: "NAME", NoEnv: true, Repeated: true, Parse: f.addClients, Usage: "the client's name. Repeat for each client"},
+		f.out,
+	}
+	days := func(n int) *cmdline.Setting {
+		return &cmdline.Setting{
+			Name: "days", Arg: "N", NoEnv: true, Usage: "how long the certificate is valid",
+			Default: strconv.Itoa(n), Shown: "3650 for a CA, otherwise 365", Parse: cmdline.Count(&f.days, 1, maxDays),
+		}
+	}
+	format := f.setting()
+	format.Usage, format.Default = "output format: table or json", ""
+	sub := func(name string, run func(ctx context.Context, dir string, f *certFlags) error, flags ...*cmdline.Setting) *cmdline.Command {
+		return &cmdline.Command{
+			Name: "cert " + name, Args: "DIR", ReadArgs: cmdline.OneArg("directory"), Flags: slices.Concat(flags, []*cmdline.Setting{format}),
+			Run: func(ctx context.Context, c *cmdline.Call) error { return run(ctx, append(c.Args, "")[0], f) },
+		}
+	}
+	return &cmdline.Command{
+		Name: "cert", Args: "DIR", Brief: "create TLS certificates",
+		Subcommands: []*cmdline.Command{
+			sub("init", p.certInit, days(authorityDays)),
+			sub("issue", p.certIssue, append(issue, days(nodeDays))...),
+			sub("rotate", p.certRotate, f.endpoints),
+			sub("ca", p.certCA),
+		},
+		Layout: func() cmdline.Help {
+			return slices.Concat(
+				cmdline.Prose(certIntro),
+				certUsage,
+				cmdline.FlagSection("Flags for issue", issue),
+				cmdline.FlagSection("Flags for rotate", []*cmdline.Setting{f.endpoints}),
+				cmdline.FlagSection("Flags for init and issue", []*cmdline.Setting{days(nodeDays)}),
+				cmdline.FlagSection("Common flags", []*cmdline.Setting{format}, cmdline.HelpFlag),
+				cmdline.Prose(certAbout),
+			)
+		},
+	}
+}
+
+func (p program) certInit(_ context.Context, dir string, o *certFlags) error {
+	valid, err := o.lifetime("init", dir)
 	if err != nil {
 		return err
 	}
@@ -125,12 +123,12 @@ func (p program) certInit(c *cli.Context, o *output) error {
 	return o.print(p.Stdout, text, map[string]any{"ca": file})
 }
 
-func (p program) certIssue(c *cli.Context, o *output) error {
-	dir, valid, err := certArgs(c)
+func (p program) certIssue(_ context.Context, dir string, o *certFlags) error {
+	valid, err := o.lifetime("issue", dir)
 	if err != nil {
 		return err
 	}
-	nodes, clients := *c.Generic("host").(*nodeHosts), c.StringSlice("client")
+	nodes, clients := o.nodes, o.clients
 	if len(nodes)+len(clients) == 0 {
 		return cmdline.Usagef("no node or client given: use -host HOST with the host of the node's Raft address, or -client NAME")
 	}
@@ -144,8 +142,8 @@ func (p program) certIssue(c *cli.Context, o *output) error {
 		return certError(err)
 	}
 	out := dir
-	if c.IsSet("out") {
-		out = c.String("out")
+	if o.out.Given() {
+		out = o.out.String()
 	}
 	issued := func(base, to string, until time.Time) error {
 		text := fmt.Sprintf("%s.crt and %s.key: issued for %s, valid until %s", base, base, to, until.Format(time.DateOnly))
@@ -174,16 +172,12 @@ func (p program) certIssue(c *cli.Context, o *output) error {
 	return nil
 }
 
-// certArgs returns the CA's directory and the certificate's lifetime.
-func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
-	if dir = c.Args().First(); dir == "" {
-		return "", 0, cmdline.Usagef("no directory: use keyval cert %s [flags] DIR", c.Command.Name)
+// lifetime returns how long the certificates of a subcommand are valid. It fails without the CA's directory.
+func (f *certFlags) lifetime(command, dir string) (time.Duration, error) {
+	if dir == "" {
+		return 0, cmdline.Usagef("no directory: use keyval cert %s [flags] DIR", command)
 	}
-	var days int
-	if err := cmdline.Count(&days, 1, maxDays)(c.String("days")); err != nil {
-		return "", 0, cmdline.Usagef("-days %q: %w", c.String("days"), err)
-	}
-	return dir, time.Duration(days) * 24 * time.Hour, nil
+	return time.Duration(f.days) * 24 * time.Hour, nil
 }
 
 // certError turns errors that different arguments would fix into usage errors.
@@ -194,20 +188,23 @@ func certError(err error) error {
 	return err
 }
 
-// nodeHosts holds the host names of each node, one entry per -host flag.
-type nodeHosts [][]string
+// addClients adds comma-separated names.
+func (f *certFlags) addClients(text string) error {
+	for name := range strings.SplitSeq(text, ",") {
+		f.clients = append(f.clients, strings.TrimSpace(name))
+	}
+	return nil
+}
 
-func (n *nodeHosts) String() string { return "" }
-
-// Set adds one node's comma-separated host names.
-func (n *nodeHosts) Set(text string) error {
+// addNode adds one node's comma-separated host names.
+func (f *certFlags) addNode(text string) error {
 	hosts := strings.Split(text, ",")
 	for _, host := range hosts {
 		if err := address.CheckHost(host); err != nil {
 			return err
 		}
 	}
-	*n = append(*n, hosts)
+	f.nodes = append(f.nodes, hosts)
 	return nil
 }
 
@@ -216,10 +213,9 @@ func (n *nodeHosts) Set(text string) error {
 func fileName(host string) string { return strings.ReplaceAll(host, ":", "_") }
 
 // securityFolder returns the certificates in the data directory that is the command's argument.
-func securityFolder(c *cli.Context) (authority.Folder, error) {
-	dir := c.Args().First()
+func securityFolder(command, dir string) (authority.Folder, error) {
 	if dir == "" {
-		return "", cmdline.Usagef("no data directory: use keyval cert %s [flags] DIR with a member's data directory", c.Command.Name)
+		return "", cmdline.Usagef("no data directory: use keyval cert %s [flags] DIR with a member's data directory", command)
 	}
 	f := authority.Folder(datadir.SecurityDir(dir))
 	if !f.Exists() {
@@ -235,8 +231,8 @@ func securityFolder(c *cli.Context) (authority.Folder, error) {
 }
 
 // certCA serves containers, whose image has no other program that prints a file.
-func (p program) certCA(c *cli.Context, o *output) error {
-	f, err := securityFolder(c)
+func (p program) certCA(_ context.Context, dir string, o *certFlags) error {
+	f, err := securityFolder("ca", dir)
 	if err != nil {
 		return err
 	}
@@ -252,8 +248,8 @@ const rotateTimeout = time.Minute
 
 // certRotate authenticates as the node whose data directory it is given. Anyone who can read that
 // directory already has the CA's key.
-func (p program) certRotate(c *cli.Context, o *output) error {
-	f, err := securityFolder(c)
+func (p program) certRotate(ctx context.Context, dir string, o *certFlags) error {
+	f, err := securityFolder("rotate", dir)
 	if err != nil {
 		return err
 	}
@@ -261,13 +257,13 @@ func (p program) certRotate(c *cli.Context, o *output) error {
 	if peers.HTTP, err = f.Client(); err != nil {
 		return err
 	}
-	for e := range strings.SplitSeq(cmp.Or(c.String("endpoints"), p.Getenv(cmdline.EndpointsVariable), "localhost:11000"), ",") {
+	for e := range strings.SplitSeq(cmp.Or(o.endpoints.String(), p.Getenv(cmdline.EndpointsVariable), "localhost:11000"), ",") {
 		url, bad := address.URL("http://" + strings.TrimPrefix(strings.TrimPrefix(e, "https://"), "http://"))
 		if bad != nil {
 			return cmdline.Usagef("-endpoints %q: %w", e, bad)
 		}
 		addr := strings.TrimPrefix(url, "http://")
-		err = peers.Call(c.Context, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
+		err = peers.Call(ctx, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
 			text := "replaced the certificate authority: log in again with keyval login -ca " + f.CA() + " " + addr + " and a password, and create new join tokens\n" +
 				"token files and " + cmdline.TokenVariable + " name the old CA, and no longer work: create new ones for each program, including the nightly backup\n" +

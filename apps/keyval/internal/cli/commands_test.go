@@ -10,10 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -21,32 +18,50 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// eachCommand calls visit for the commands that do more than group others.
-func eachCommand(path []string, commands []*cli.Command, visit func(path []string, cmd *cli.Command)) {
-	for _, cmd := range commands {
-		path := append(slices.Clone(path), cmd.Name)
+// eachCommand calls visit for the commands below parent that do more than group others.
+func eachCommand(parent *cmdline.Command, visit func(path []string, cmd *cmdline.Command)) {
+	for _, cmd := range parent.Subcommands {
 		if len(cmd.Flags) > 0 {
-			visit(path, cmd)
+			visit(strings.Fields(cmd.Name), cmd)
 		}
-		eachCommand(path, cmd.Subcommands, visit)
+		eachCommand(cmd, visit)
+	}
+}
+
+// connects reports whether cmd connects to a cluster.
+func connects(cmd *cmdline.Command) bool { return cmd.Flag("-login") != nil }
+
+// Completion does not offer these names, so make promises cannot see them.
+func TestAliases(t *testing.T) {
+	for _, line := range []string{
+		"auth enable", "delete", "member list", "member delete", "setting", "leases list", "quotas list", "users list", "roles list", "tokens list",
+		"user del", "role remove", "quota delete",
+	} {
+		cmd := Commands(plugs.Builtin())
+		for word := range strings.FieldsSeq(line) {
+			if cmd = cmd.Subcommand(word); cmd == nil {
+				t.Fatalf("keyval %s is no command", line)
+			}
+		}
 	}
 }
 
 func TestClientCommandsAreConsistent(t *testing.T) {
-	app := newProgram(plugs.Builtin(), nil, nil).app()
+	root := Commands(plugs.Builtin())
 	nonstandard := regexp.MustCompile(`(?i)\b(moments?|figures|brings? back|undo|differences?|whoever|nobody|(the|metrics) right)\b`)
-	commands := append(clientcmd.Commands(cmdline.Process{}, plugs.Builtin()), app.Command("ready"))
-	eachCommand(nil, commands, func(path []string, cmd *cli.Command) {
+	eachCommand(root, func(path []string, cmd *cmdline.Command) {
+		if !connects(cmd) && cmd.Name != "ready" {
+			return
+		}
 		name := strings.Join(path, " ")
 		flags := []string{"-o", "json", "--endpoints", "get"} // the value is also a command
 		want := slices.Concat(path, flags, []string{"x"})
 		for at := range len(path) + 1 {
-			if got := commandFirst(app, slices.Concat(path[:at], flags, path[at:], []string{"x"})); !slices.Equal(got, want) {
+			if got := commandFirst(root, slices.Concat(path[:at], flags, path[at:], []string{"x"})); !slices.Equal(got, want) {
 				t.Errorf("%s with flags after %d words: got %q, want %q", name, at, got, want)
 			}
 		}
-		for _, f := range cmd.Flags {
-			s := f.(*cli.GenericFlag).Value.(*cmdline.Setting)
+		for _, s := range cmd.Flags {
 			valid := map[string][]string{"REV": {"r9", "9"}, "WHEN": {"r9", "2026-12-23T03:10:05+01:00", "~2026-12-23T03:10:05+01:00", "2h"}}[s.Arg]
 			switch {
 			case s.Arg == "SIZE" || s.Arg == "BYTES":
@@ -73,12 +88,11 @@ func TestClientCommandsAreConsistent(t *testing.T) {
 func TestExamplesInHelpAreValid(t *testing.T) {
 	example := regexp.MustCompile(`(?m)^  (?:\w+=\$\()?keyval ([^>)\n]*)`)
 	var covered []string
-	eachCommand(nil, clientcmd.Commands(cmdline.Process{}, plugs.Builtin()), func(path []string, _ *cli.Command) {
-		_, text, found := strings.Cut(invoke(nil, append(path, "-h")...).stdout, "\nExamples:\n")
-		if found {
-			covered = append(covered, strings.Join(path, " "))
+	eachCommand(Commands(plugs.Builtin()), func(_ []string, cmd *cmdline.Command) {
+		if cmd.Examples != "" {
+			covered = append(covered, cmd.Name)
 		}
-		for _, m := range example.FindAllStringSubmatch(text, -1) {
+		for _, m := range example.FindAllStringSubmatch(cmd.Examples, -1) {
 			words := shellWords(t, m[1])
 			if i := slices.Index(words, "-endpoints"); i >= 0 {
 				words = slices.Delete(words, i, i+2)
@@ -115,8 +129,8 @@ func TestSettingsHelp(t *testing.T) {
 }
 
 func TestCommandsWithResultsTakeOutputFormat(t *testing.T) {
-	eachCommand(nil, newProgram(plugs.Builtin(), nil, nil).app().Commands, func(path []string, cmd *cli.Command) {
-		if findFlag(cmd.Flags, "o") == nil && !slices.Contains([]string{"serve", etcdName, "demo"}, path[0]) {
+	eachCommand(Commands(plugs.Builtin()), func(path []string, cmd *cmdline.Command) {
+		if cmd.Flag("-o") == nil && !slices.Contains([]string{"serve", etcdName, "demo"}, path[0]) {
 			t.Errorf("keyval %s has no -o", strings.Join(path, " "))
 		}
 	})

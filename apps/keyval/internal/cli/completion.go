@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,23 +13,25 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const completionHelp = `keyval completion prints a shell script that completes commands, flags, and the keys of the
+func completionHelp() cmdline.Help {
+	return slices.Concat(
+		cmdline.Prose(`keyval completion prints a shell script that completes commands, flags, and the keys of the
 cluster that the command would act on.
-
-Usage:
-  keyval completion SHELL    SHELL is bash, zsh or fish
-
-To load it in every new shell:
-  bash   echo 'eval "$(keyval completion bash)"' >> ~/.bashrc    on macOS, ~/.bash_profile
-  zsh    echo 'source <(keyval completion zsh)' >> ~/.zshrc    after the line with compinit
-  fish   keyval completion fish > ~/.config/fish/completions/keyval.fish
-`
+`),
+		cmdline.Section("Usage", cmdline.List(29,
+			cmdline.Item{Tag: "keyval completion SHELL", Text: "SHELL is bash, zsh or fish"},
+		)),
+		cmdline.Section("To load it in every new shell", cmdline.Help{{Kind: cmdline.KindScripts, Column: 9, Items: []cmdline.Item{
+			{Tag: "bash", Text: "echo 'eval \"$(keyval completion bash)\"' >> ~/.bashrc on macOS, ~/.bash_profile"},
+			{Tag: "zsh", Text: "echo 'source <(keyval completion zsh)' >> ~/.zshrc after the line with compinit"},
+			{Tag: "fish", Text: "keyval completion fish > ~/.config/fish/completions/keyval.fish"},
+		}}}),
+	)
+}
 
 // completeName is the hidden command that the scripts call.
 const completeName = "__complete"
@@ -83,32 +86,30 @@ complete -c keyval -f -a '(__keyval_complete)'
 }
 
 // completionCommand is keyval completion.
-func (p program) completionCommand() *cli.Command {
-	return &cli.Command{
-		Name: "completion", Usage: "print a shell completion script", HideHelp: true,
-		OnUsageError: p.ExplainUsage("keyval completion -h", completionHelp),
-		Action: func(c *cli.Context) error {
-			args, err := cmdline.Args(c, cmdline.Syntax{Max: 1})
-			if err != nil {
-				return err
+func (p program) completionCommand() *cmdline.Command {
+	shells := slices.Sorted(maps.Keys(completionScripts))
+	return &cmdline.Command{
+		Name: "completion", Args: "SHELL", Words: shells, Summary: "print a completion script for bash, zsh or fish", Layout: completionHelp,
+		ReadArgs: func(c *cmdline.Call) ([]string, error) {
+			args, err := cmdline.OneArg("shell")(c)
+			if len(args) > 1 || err == nil && (len(args) == 0 || completionScripts[args[0]] == "") {
+				return nil, cmdline.Usagef("expected one shell: use keyval completion SHELL with one of %s", strings.Join(shells, ", "))
 			}
-			shells := slices.Sorted(maps.Keys(completionScripts))
-			script, ok := completionScripts[c.Args().First()]
-			if !ok || len(args) > 1 {
-				return cmdline.Usagef("expected one shell: use keyval completion SHELL with one of %s", strings.Join(shells, ", "))
-			}
-			_, err = io.WriteString(p.Stdout, script)
+			return args, err
+		},
+		Run: func(_ context.Context, c *cmdline.Call) error {
+			_, err := io.WriteString(p.Stdout, completionScripts[c.Args[0]])
 			return err
 		},
 	}
 }
 
 // completeCommand prints the candidates for the scripts.
-func (p program) completeCommand() *cli.Command {
-	return &cli.Command{
-		Name: completeName, Hidden: true, HideHelp: true, SkipFlagParsing: true,
-		Action: func(c *cli.Context) error {
-			for _, word := range p.complete(c.Context, c.App, c.Args().Slice()) {
+func (p program) completeCommand() *cmdline.Command {
+	return &cmdline.Command{
+		Name: completeName, Summary: "print the candidates for the last word", Hidden: true, Verbatim: true,
+		Run: func(ctx context.Context, c *cmdline.Call) error {
+			for _, word := range p.complete(ctx, c.Root(), c.Args) {
 				if _, err := fmt.Fprintln(p.Stdout, word); err != nil {
 					return err
 				}
@@ -120,10 +121,7 @@ func (p program) completeCommand() *cli.Command {
 
 // completion is the parse state of a command line whose last word is incomplete.
 type completion struct {
-	commands  []*cli.Command   // commands that can come next
-	flags     []cli.Flag       // flags that can come next
-	command   string           // the name of the last command, or ""
-	synopsis  string           // that command's argument synopsis
+	command   *cmdline.Command // the last command, or the program
 	arguments int              // number of arguments after it
 	literal   bool             // "--" has ended the flags
 	value     *cmdline.Setting // the flag whose value is being completed, or nil
@@ -132,11 +130,11 @@ type completion struct {
 
 // complete returns the candidates for the last word. If there are none, the shell completes file
 // names.
-func (p program) complete(ctx context.Context, app *cli.App, words []string) []string {
+func (p program) complete(ctx context.Context, root *cmdline.Command, words []string) []string {
 	if len(words) == 0 {
 		return nil
 	}
-	at := &completion{commands: app.Commands, flags: app.Flags}
+	at := &completion{command: root}
 	for _, w := range words[:len(words)-1] {
 		at.consume(w)
 	}
@@ -148,28 +146,19 @@ func (p program) complete(ctx context.Context, app *cli.App, words []string) []s
 		return p.completeFlag(ctx, at, word)
 	case at.arguments > 0:
 		return nil
-	case at.command == "completion":
-		return startingWith(word, slices.Sorted(maps.Keys(completionScripts)))
+	case at.command.Words != nil:
+		return startingWith(word, at.command.Words)
 	case p.completerFor(at.next()) != nil:
 		return p.completerFor(at.next())(ctx, at.connFlags, word)
 	}
-	var names []string
-	for _, c := range at.commands {
-		if !c.Hidden {
-			names = append(names, c.Name)
-		}
-	}
-	return startingWith(word, names)
+	return startingWith(word, at.command.SubcommandWords())
 }
 
 // completeFlag completes a flag's name, or its value after "=".
 func (p program) completeFlag(ctx context.Context, at *completion, word string) (all []string) {
 	name, value, valued := strings.Cut(word, "=")
 	if !valued {
-		for _, f := range at.flags {
-			all = append(all, "-"+f.Names()[0])
-		}
-		return startingWith("-"+strings.TrimLeft(word, "-"), all)
+		return startingWith("-"+strings.TrimLeft(word, "-"), at.command.FlagNames())
 	}
 	if f := at.flag(name); f != nil {
 		for _, v := range p.valuesOf(ctx, f, at.connFlags, value) {
@@ -199,20 +188,18 @@ func (cp *completion) consume(word string) {
 		}
 		return
 	}
-	i := slices.IndexFunc(cp.commands, func(c *cli.Command) bool { return c.HasName(word) })
-	if i < 0 || cp.arguments > 0 {
+	switch sub := cp.command.Subcommand(word); {
+	case sub == nil || cp.arguments > 0:
 		cp.arguments++
-		return
-	}
-	if c := cp.commands[i]; c.Name != "help" { // help is followed by a command
-		cp.commands, cp.flags, cp.command, cp.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
+	case sub.Name != "help": // help is followed by a command
+		cp.command = sub
 	}
 }
 
 // isFlag reports whether word is a flag of keyval's. The flags after the COMMAND of keyval lock are
 // another program's.
 func (cp *completion) isFlag(word string) bool {
-	program := slices.Index(strings.Fields(cp.synopsis), "COMMAND")
+	program := slices.Index(strings.Fields(cp.command.Args), "COMMAND")
 	return strings.HasPrefix(word, "-") && !cp.literal && (program < 0 || cp.arguments <= program)
 }
 
@@ -224,32 +211,14 @@ func (cp *completion) note(f *cmdline.Setting, value string) {
 	}
 }
 
-// flag returns the flag that word names, or nil. For a flag that is not backed by a Setting, only
-// Name and Arg are set.
+// flag returns the flag that word names, or nil. It may belong to a command that follows.
 func (cp *completion) flag(word string) *cmdline.Setting {
-	name := strings.TrimLeft(word, "-")
-	f := findFlag(cp.flags, name)
-	if f == nil { // it may belong to a command that follows
-		f = commandFlag(cp.commands, name)
-	}
-	if f == nil {
-		return nil
-	}
-	if g, ok := f.(*cli.GenericFlag); ok {
-		if s, ok := g.Value.(*cmdline.Setting); ok {
-			return s
-		}
-	}
-	s := &cmdline.Setting{Name: name}
-	if takesValue(f) {
-		s.Arg = "VALUE"
-	}
-	return s
+	return cmp.Or(cp.command.Flag(word), cp.command.FlagBelow(word))
 }
 
 // next returns the placeholder of the next argument, such as KEY.
 func (cp *completion) next() string {
-	first, _, _ := strings.Cut(cp.synopsis, " ")
+	first, _, _ := strings.Cut(cp.command.Args, " ")
 	return strings.Trim(first, "[]")
 }
 

@@ -7,27 +7,20 @@ import (
 	"net"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo/cluster"
 )
 
-const demoHead = `keyval demo shows how Raft works. It runs a whole cluster in this process and serves a web page that
+const demoAbout = `keyval demo shows how Raft works. It runs a whole cluster in this process and serves a web page that
 shows the leader, each node's log, and the messages between nodes. On the page you can write keys,
 stop nodes, cut links, slow down disks, step through past events, and take a guided tour. Nothing is
 written to disk.
-
-Usage:
-  keyval demo [flags]
-
-Flags:
 `
 
 // demoCommand is keyval demo.
-func (p program) demoCommand() *cli.Command {
+func (p program) demoCommand() *cmdline.Command {
 	cfg := demo.Config{Setup: cluster.Setup{Nodes: 3, Scale: cluster.DefaultScale}}
 	settings := []*cmdline.Setting{
 		{
@@ -47,15 +40,16 @@ func (p program) demoCommand() *cli.Command {
 			},
 		},
 	}
-	return p.plain(plainCommand{
-		name: "demo", summary: "run an interactive Raft demo in a browser", head: demoHead, settings: settings,
-		argHint: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
-		run: func(ctx context.Context) error {
+	return &cmdline.Command{
+		Name: "demo", Summary: "run an interactive Raft demo in a browser", Flags: settings,
+		Layout:   func() cmdline.Help { return plainHelp(demoAbout, "keyval demo [flags]", settings) },
+		ReadArgs: cmdline.NoArgs(func(arg string) string { return "to serve a directory, use keyval serve " + arg }),
+		Run: func(ctx context.Context, _ *cmdline.Call) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {
 				p.PrintLine("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)
 			})
 		},
-	})
+	}
 }
 
 // checkDemoAddr accepts HOST:PORT, where the port can be 0.

@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"runtime"
 	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/etcdflags"
@@ -26,22 +23,23 @@ func calledEtcd(program string) bool {
 }
 
 // etcdCommand is keyval etcd. The flags after it are etcd's, and those before it are keyval's.
-func (p program) etcdCommand(flags *server.Flags) *cli.Command {
-	return &cli.Command{
-		Name: etcdName, Usage: "run a node with etcd's flags", HideHelp: true, SkipFlagParsing: true,
-		Action: func(c *cli.Context) error { return p.serveEtcd(c.Context, flags, c.Args().Slice()) },
+func (p program) etcdCommand(flags *server.Flags) *cmdline.Command {
+	return &cmdline.Command{
+		Name: etcdName, Args: "[flags]", Summary: "run a node with etcd's flags", Verbatim: true, Layout: etcdflags.Help,
+		Run: func(ctx context.Context, c *cmdline.Call) error { return p.serveEtcd(ctx, flags, c.Args) },
+		Subcommands: []*cmdline.Command{{
+			Name: "etcd check", Args: "[flags]", Summary: "check whether keyval can replace a member of etcd",
+			Hidden: true, Verbatim: true, Layout: checkHelp,
+			Run: func(ctx context.Context, c *cmdline.Call) error { return p.checkEtcd(ctx, flags, c.Args) },
+		}},
 	}
 }
 
 func (p program) serveEtcd(ctx context.Context, flags *server.Flags, args []string) error {
-	if len(args) > 0 && args[0] == checkName {
-		return p.checkEtcd(ctx, flags, args[1:])
-	}
 	n, err := etcdflags.Read(args, p.Environ())
 	switch {
 	case errors.Is(err, etcdflags.ErrHelp):
-		_, err := io.WriteString(p.Stdout, cmdline.Wrap(etcdflags.Help()))
-		return err
+		return p.PrintHelp(etcdflags.Help())
 	case err != nil:
 		return err
 	case n.Version:

@@ -21,22 +21,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
-// checkName is the word after etcd that makes it a check. etcd itself takes only flags.
-const checkName = "check"
-
-const checkHelp = `keyval etcd check says whether keyval can replace a member of etcd. It changes nothing.
-
-Usage:
-  keyval etcd check [flags] [the member's flags]
-
-Run it on the member's machine, as its user, and with its flags, variables or --config-file. If the
-member runs, the check uses etcd's API, and saves a temporary snapshot in TMPDIR. If it is stopped,
-the check reads its files as the move would. The exit code is 0 if the move will work, and 1 if it
-will not, or if the check could not tell.
-
-Flags:
-`
-
 // checkFlags are the flags that keyval etcd check has besides etcd's.
 type checkFlags struct {
 	user, passwordFile, otherDirs string
@@ -45,18 +29,18 @@ type checkFlags struct {
 
 // A checkFlag is one of them.
 type checkFlag struct {
-	name, arg, usage string
-	to               *string
+	name, arg, usage, shown string
+	to                      *string
 }
 
 func (f *checkFlags) all() []checkFlag {
 	return []checkFlag{
-		{"from-user", "NAME", "a user of etcd with the role root; prompts for the password", &f.user},
-		{"from-password-file", "FILE", "file that contains only that password", &f.passwordFile},
-		{"from-ca", "FILE", "CA certificate that signed etcd's certificates (default: --trusted-ca-file)", &f.files.CA},
-		{"from-cert", "FILE", "client certificate for etcd (default: --cert-file, if etcd requires one)", &f.files.Cert},
-		{"from-key", "FILE", "private key for --from-cert", &f.files.Key},
-		{"other-data-dirs", "DIR,...", "data directories of other stopped members, or copies of them, to compare with", &f.otherDirs},
+		{"from-user", "NAME", "a user of etcd with the role root; prompts for the password", "", &f.user},
+		{"from-password-file", "FILE", "file that contains only that password", "", &f.passwordFile},
+		{"from-ca", "FILE", "CA certificate that signed etcd's certificates", "--trusted-ca-file", &f.files.CA},
+		{"from-cert", "FILE", "client certificate for etcd", "--cert-file, if etcd requires one", &f.files.Cert},
+		{"from-key", "FILE", "private key for --from-cert", "", &f.files.Key},
+		{"other-data-dirs", "DIR,...", "data directories of other stopped members, or copies of them, to compare with", "", &f.otherDirs},
 	}
 }
 
@@ -86,13 +70,21 @@ func (f *checkFlags) parse(args []string) (rest []string, err error) {
 	return rest, nil
 }
 
-func (f *checkFlags) help() string {
-	const column = 30
-	text := checkHelp
-	for _, flag := range f.all() {
-		text += cmdline.HelpLine("  --"+flag.name+" "+flag.arg, flag.usage, column)
+func checkHelp() cmdline.Help {
+	var items []cmdline.Item
+	for _, f := range new(checkFlags).all() {
+		items = append(items, cmdline.Item{Tag: "--" + f.name + " " + f.arg, Text: f.usage, Default: f.shown})
 	}
-	return text + cmdline.HelpLine("  -h, --help", "print this text", column)
+	return slices.Concat(
+		cmdline.Prose("keyval etcd check says whether keyval can replace a member of etcd. It changes nothing."),
+		cmdline.Section("Usage", cmdline.Example("keyval etcd check [flags] [the member's flags]")),
+		cmdline.Prose(`Run it on the member's machine, as its user, and with its flags, variables or --config-file. If the
+member runs, the check uses etcd's API, and saves a temporary snapshot in TMPDIR. If it is stopped,
+the check reads its files as the move would. The exit code is 0 if the move will work, and 1 if it
+will not, or if the check could not tell.
+`),
+		cmdline.Section("Flags", cmdline.FlagList(30, append(items, etcdflags.HelpFlag)...)),
+	)
 }
 
 // checkEtcd is keyval etcd check.
@@ -105,8 +97,7 @@ func (p program) checkEtcd(ctx context.Context, flags *server.Flags, args []stri
 	r := new(etcdcheck.Report)
 	n, refused, err := etcdflags.Inspect(args, p.Environ())
 	if errors.Is(err, etcdflags.ErrHelp) {
-		_, err := io.WriteString(p.Stdout, cmdline.Wrap(own.help()))
-		return err
+		return p.PrintHelp(checkHelp())
 	}
 	if err != nil {
 		return err

@@ -3,9 +3,8 @@ package cli
 import (
 	"context"
 	"io"
+	"slices"
 	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
@@ -14,30 +13,9 @@ import (
 
 const helpHead = `keyval is a key-value store that is replicated across machines with Raft.
 The storage of its Raft log is swappable: choose it with -log-store.
-
-Nodes:
-  keyval [flags] DIR         run a node with the data directory DIR
-  keyval serve [flags] DIR   same as above; keyval serve -h lists the flags
-  keyval etcd [flags]        run a node with etcd's flags
-  keyval etcd check [flags]  check whether keyval can replace a member of etcd
-  keyval ready               check or wait until a node is ready
 `
 
-const helpTail = `
-Maintenance:
-  keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
-  keyval recover DIR         recover from one node after losing the quorum
-  keyval rejoin DIR          set a node's data aside, and join as a new member
-  keyval cert COMMAND DIR    create TLS certificates
-
-Other:
-  keyval demo                run an interactive Raft demo in a browser
-  keyval completion SHELL    print a completion script for bash, zsh or fish
-  keyval help [COMMAND]      print this text, or the help for COMMAND
-  keyval help client         describe connection flags, tokens and exit codes
-  keyval version             print the version; so does keyval -version
-
-Examples:
+const helpExamples = `
   # Start a node with HTTP on localhost:11000, and a second one that joins it.
   keyval -id node0 -log-store=wal ~/node0
   keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 \
@@ -46,8 +24,9 @@ Examples:
   # Write through one node and read through the other.
   keyval put greeting hello
   keyval get greeting -endpoints :11001
+`
 
-Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login, otherwise on
+const helpTail = `Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login, otherwise on
 localhost:11000; keyval whoami shows which. Flags take one dash or two, and go before or after the command and its
 arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms or 90d.
 `
@@ -69,50 +48,83 @@ Then, in another terminal:
 keyval help lists all commands.
 `
 
-// help returns the output of keyval -h.
-func help() string {
-	return cmdline.Wrap(helpHead + clientcmd.Summary() + helpTail + clientcmd.ExitCodesHelp)
+// overview returns the output of keyval -h.
+func overview(sections []section) cmdline.Help {
+	h := cmdline.Prose(helpHead)
+	for _, s := range sections {
+		var items []cmdline.Item
+		for _, cmd := range s.commands {
+			items = append(items, overviewOf(cmd)...)
+		}
+		h = append(h, cmdline.Section(s.name, cmdline.List(cmdline.CommandColumn, items...))...)
+	}
+	return slices.Concat(h, cmdline.Section("Examples", cmdline.Example(helpExamples)), cmdline.Prose(helpTail+clientcmd.ExitCodesHelp))
 }
 
-// clientTopic is the argument of keyval help that prints clientHelp.
+// overviewOf returns the lines of a command and its subcommands in the output of keyval -h.
+func overviewOf(cmd *cmdline.Command) (items []cmdline.Item) {
+	if cmd.Run != nil {
+		items = append(items, cmd.Item())
+	}
+	switch {
+	case cmd.Name == "": // its subcommands are in the sections
+	case cmd.Name == "help":
+		items = append(items, cmdline.Item{Tag: "keyval help " + clientTopic, Text: "describe connection flags, tokens and exit codes"})
+	case cmd.Brief != "":
+		items = append(items, cmdline.Item{Tag: strings.TrimSpace("keyval " + cmd.Name + " COMMAND " + cmd.Args), Text: cmd.Brief})
+	default:
+		for _, sub := range cmd.Subcommands {
+			items = append(items, sub.Item())
+		}
+	}
+	return items
+}
+
+// plainHelp is the layout for a command that takes no arguments. usage may be empty.
+func plainHelp(about, usage string, flags []*cmdline.Setting) cmdline.Help {
+	return slices.Concat(cmdline.Prose(about), cmdline.Section("Usage", cmdline.Example(usage)), cmdline.FlagSection("Flags", flags, cmdline.HelpFlag))
+}
+
+// clientTopic is the argument of keyval help for what the commands that connect to a cluster have in common.
 const clientTopic = "client"
 
-// clientHelp describes what the commands that connect to a cluster have in common.
-func clientHelp() string { return cmdline.Wrap(clientcmd.ConnectionHelp()) }
-
-// manualName is the hidden command that generates the manual page for packages.
-const manualName = "__manual"
-
-// manualCommand prints keyval(1), which is generated from the commands' help.
-func (p program) manualCommand() *cli.Command {
-	return &cli.Command{
-		Name: manualName, Hidden: true, HideHelp: true,
-		Action: func(c *cli.Context) error {
-			page := manual.Page{Version: p.Version, Overview: p.helpOf(c.Context), Common: clientHelp()}
-			for _, name := range commandNames(c.App.Commands) {
-				page.Commands = append(page.Commands, manual.Command{Name: "keyval " + name, Help: p.helpOf(c.Context, name)})
+// helpCommand is keyval help.
+func helpCommand(root *cmdline.Command) *cmdline.Command {
+	return &cmdline.Command{
+		Name: "help", Args: "[COMMAND]", Summary: "print this text, or the help for COMMAND", Layout: root.Help, SeeHelp: "keyval -h",
+		ReadArgs: func(c *cmdline.Call) ([]string, error) { return c.Words, nil }, // any command line may follow
+		Run: func(_ context.Context, c *cmdline.Call) error {
+			switch {
+			case len(c.Args) == 0:
+			case c.Args[0] == clientTopic:
+				return c.PrintHelp(clientcmd.ConnectionHelp())
+			case root.Subcommand(c.Args[0]) == nil:
+				return unknownCommand(root, c.Args[0], false)
 			}
-			_, err := io.WriteString(p.Stdout, page.Roff())
-			return err
+			cmd := root
+			for _, word := range c.Args {
+				sub := cmd.Subcommand(word)
+				if sub == nil || cmd.SharesHelp(sub) {
+					break
+				}
+				cmd = sub
+			}
+			return c.PrintHelp(cmd.Help())
 		},
 	}
 }
 
-// commandNames returns the names of all visible commands and subcommands. The commands of a group
-// may share one help text.
-func commandNames(all []*cli.Command) (names []string) {
-	for _, c := range all {
-		if c.Hidden || c.Name == "help" {
-			continue
-		}
-		names = append(names, c.Name)
-		for _, sub := range c.Subcommands {
-			names = append(names, c.Name+" "+sub.Name)
-		}
-	}
-	return names
-}
+// manualName is the hidden command that generates the manual page for packages.
+const manualName = "__manual"
 
-func (p program) helpOf(ctx context.Context, command ...string) string {
-	return p.captureOutput(ctx, strings.Fields(strings.Join(command, " ")), []string{"-h"})
+// manualCommand prints keyval(1).
+func manualCommand() *cmdline.Command {
+	return &cmdline.Command{
+		Name: manualName, Summary: "print the manual page", Hidden: true, Verbatim: true,
+		Run: func(_ context.Context, c *cmdline.Call) error {
+			page := manual.Page{Version: c.Version, Program: c.Root(), Common: clientcmd.ConnectionHelp()}
+			_, err := io.WriteString(c.Stdout, page.Roff())
+			return err
+		},
+	}
 }

@@ -5,8 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urfave/cli/v2"
-
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
 
@@ -18,25 +17,23 @@ func TestManual(t *testing.T) {
 		told[m[1]] = true
 	}
 	seen := 0
-	var look func(name string, flags []cli.Flag, commands []*cli.Command)
-	look = func(name string, flags []cli.Flag, commands []*cli.Command) {
-		if !strings.Contains(page, name) {
-			t.Errorf("%s is missing", name)
+	var look func(cmd *cmdline.Command)
+	look = func(cmd *cmdline.Command) {
+		if !strings.Contains(page, "keyval "+cmd.Name) {
+			t.Errorf("keyval %s is missing", cmd.Name)
 		}
-		for _, f := range flags {
-			seen++
-			if flag := "-" + f.Names()[0]; !told[flag] {
-				t.Errorf("%s: %s is missing", name, flag)
+		for _, flag := range cmd.FlagNames() {
+			if seen++; !told[flag] {
+				t.Errorf("keyval %s: %s is missing", cmd.Name, flag)
 			}
 		}
-		for _, c := range commands {
-			if !c.Hidden {
-				look(name+" "+c.Name, c.Flags, c.Subcommands)
+		for _, sub := range cmd.Subcommands {
+			if !sub.Hidden {
+				look(sub)
 			}
 		}
 	}
-	app := newProgram(plugs.Builtin(), nil, nil).app()
-	look("keyval", app.Flags, app.Commands)
+	look(Commands(plugs.Builtin()))
 	if seen < 100 {
 		t.Errorf("saw only %d flags", seen)
 	}

@@ -11,32 +11,52 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
-// serveCommand is keyval DIR, and keyval serve DIR.
-func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
-	args, err := nodeArgs(c)
-	if c.Bool("version") {
-		_, err := fmt.Fprintln(p.Stdout, p.versionLine())
-		return err
+// nodeCommands returns keyval DIR and keyval serve DIR. They share their flags, which are thus accepted
+// both before and after "serve".
+func (p program) nodeCommands(flags *server.Flags) (root, serve *cmdline.Command) {
+	var showVersion bool
+	version := &cmdline.Setting{Name: "version", NoEnv: true, Parse: cmdline.Bool(&showVersion)}
+	readArgs := func(c *cmdline.Call) ([]string, error) {
+		args, err := nodeArgs(c)
+		if err := version.Resolve(p.Getenv); err != nil || showVersion {
+			return nil, err
+		}
+		return args, err
 	}
-	if err != nil {
-		return err
+	run := func(ctx context.Context, c *cmdline.Call) error {
+		if showVersion {
+			_, err := fmt.Fprintln(p.Stdout, p.versionLine())
+			return err
+		}
+		return p.serveNode(ctx, c, flags)
 	}
+	root = &cmdline.Command{
+		Args: "[flags] DIR", Summary: "run a node with the data directory DIR", SeeHelp: "keyval serve -h",
+		Flags: append(flags.Settings(), version), ResolvesFlags: true, ReadArgs: readArgs, Run: run,
+	}
+	serve = &cmdline.Command{
+		Name: "serve", Args: "[flags] DIR", Summary: "same as above; keyval serve -h lists the flags", Layout: flags.Help,
+		Flags: flags.Settings(), ResolvesFlags: true, ReadArgs: readArgs, Run: run,
+	}
+	return root, serve
+}
+
+func (p program) serveNode(ctx context.Context, c *cmdline.Call, flags *server.Flags) error {
+	bare := c.Command.Name == "" && len(c.Command.GivenFlags()) == 0
 	cfg, err := flags.Config(p.Getenv)
 	if err != nil {
 		return err
 	}
-	if cfg.Dir, err = p.DataDir(args); err != nil {
+	if cfg.Dir, err = p.DataDir(c.Args); err != nil {
 		return err
 	}
 	if cfg.Dir == "" && !cfg.InMemory() {
-		if c.Command.Name != "serve" && c.NumFlags() == 0 { // plain "keyval": the user probably wants help
+		if bare { // plain "keyval": the user probably wants help
 			_, _ = io.WriteString(p.Stderr, shortHelp+"\n")
 		}
 		return cmdline.Usagef("no data directory: use keyval [flags] DIR, or -inmem for an in-memory node; see keyval serve -h")
@@ -45,7 +65,7 @@ func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
 		return err
 	}
 	_, stderr := p.outputs.standard(cfg)
-	return p.runNode(c.Context, cfg, stderr)
+	return p.runNode(ctx, cfg, stderr)
 }
 
 // runNode runs a node that logs to logs.
@@ -80,39 +100,40 @@ func (p program) warn(cfg server.Config, logs io.Writer) {
 
 // nodeArgs applies the flags after the data directory, and returns the directory, if there is one.
 // It reports a misspelled command before any other mistake.
-func nodeArgs(c *cli.Context) ([]string, error) {
-	args, err := cmdline.OneArg(c, "data directory")
-	switch dir := c.Args().First(); {
-	case c.NArg() == 0:
+func nodeArgs(c *cmdline.Call) ([]string, error) {
+	args, err := cmdline.OneArg("data directory")(c)
+	if len(c.Words) == 0 {
+		return nil, err
+	}
+	root, given := c.Root(), c.Command.GivenFlags()
+	switch dir, forNode := c.Words[0], slices.ContainsFunc(given, isNodeFlag); {
 	case dir == "":
 		return nil, cmdline.Usagef("the data directory is an empty string: specify a directory")
-	case c.Command.Name == "serve": // its argument can only be a directory
-	case isDir(dir, cmdline.IsAlias(dir), c.NArg() > 1):
-	case !hasNodeFlag(c) || len(args) > 1 || resemblesCommand(c.App, dir):
-		return nil, unknownCommand(c.App, dir, err == nil && (hasNodeFlag(c) || c.NumFlags() == 0 && suggestCommand(c.App, dir) == ""))
+	case c.Command != root: // the argument of serve can only be a directory
+	case isDir(dir, cmdline.IsAlias(dir), len(c.Words) > 1):
+	case !forNode || len(args) > 1 || resemblesCommand(root, dir):
+		return nil, unknownCommand(root, dir, err == nil && (forNode || len(given) == 0 && suggestCommand(root, dir) == ""))
 	}
 	return args, err
 }
 
-// hasNodeFlag reports whether a flag was given that shows the intent to run a node. Client commands
-// share the others.
-func hasNodeFlag(c *cli.Context) bool {
-	return slices.ContainsFunc(c.LocalFlagNames(), func(name string) bool { return name != "consistency" && name != "metrics-addr" })
-}
+// isNodeFlag reports whether a flag shows the intent to run a node. Client commands share the others.
+func isNodeFlag(f *cmdline.Setting) bool { return f.Name != "consistency" && f.Name != "metrics-addr" }
 
 // resemblesCommand reports whether word is more likely a mistyped command than a new data directory.
-func resemblesCommand(app *cli.App, word string) bool {
-	isSubcommand := func(group *cli.Command) bool { return findCommand(group.Subcommands, word) != nil }
-	return suggestCommand(app, word) != "" || cmdline.IsAlias(word) || slices.ContainsFunc(app.Commands, isSubcommand)
+func resemblesCommand(root *cmdline.Command, word string) bool {
+	isSubcommand := func(group *cmdline.Command) bool {
+		sub := group.Subcommand(word)
+		return sub != nil && !sub.Hidden
+	}
+	return suggestCommand(root, word) != "" || cmdline.IsAlias(word) || slices.ContainsFunc(root.Subcommands, isSubcommand)
 }
 
 // suggestCommand returns " (did you mean X?)" for the command that word is or misspells, or "".
-func suggestCommand(app *cli.App, word string) string {
-	var commands []string
-	for _, cmd := range app.Commands {
-		if !cmd.Hidden || cmd.Name == word {
-			commands = append(commands, cmd.Name)
-		}
+func suggestCommand(root *cmdline.Command, word string) string {
+	commands := root.SubcommandWords()
+	if root.Subcommand(word) != nil && !slices.Contains(commands, word) { // hidden, or an alias
+		commands = append(commands, word)
 	}
 	return cmdline.SuggestCommand(word, commands)
 }
@@ -123,8 +144,8 @@ var synonyms = map[string]string{"undo": "revert", "rollback": "revert", "snapsh
 
 // unknownCommand returns the error for a word that is neither a command nor a data directory.
 // mayBeDir reports whether the rest of the command line would suit a node.
-func unknownCommand(app *cli.App, word string, mayBeDir bool) error {
-	meant := suggestCommand(app, word)
+func unknownCommand(root *cmdline.Command, word string, mayBeDir bool) error {
+	meant := suggestCommand(root, word)
 	if name := synonyms[word]; name != "" {
 		meant = " (did you mean " + name + "?)"
 	}

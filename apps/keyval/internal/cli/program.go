@@ -6,9 +6,6 @@ import (
 	"io"
 	"runtime"
 	"slices"
-	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
@@ -40,116 +37,56 @@ func (p program) run(ctx context.Context, args []string) int {
 	}
 	p.outputs = &outputs{rawStdout: p.Stdout, rawStderr: p.Stderr}
 	defer p.outputs.close()
-	app := p.app()
-	if len(args) > 0 {
-		args = slices.Concat(args[:1], commandFirst(app, args[1:]))
-	}
-	p.Stderr = p.outputs // the commands have their own copy of p
-	return p.Run(ctx, app, args)
-}
-
-// app builds the command line. Without a subcommand it runs a node, as the original keyval did.
-func (p program) app() *cli.App {
 	node := server.NewFlags(p.plugs)
 	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, cmdline.TokenVariable, client.LoginVariable, server.JoinTokenVariable}, new(tlsflags.Flags).Variables()...)
-	var flags []cli.Flag // accepted both before and after "serve"
 	for _, s := range node.Settings() {
-		flags, p.Variables = append(flags, s.Flag()), append(p.Variables, s.Env())
+		p.Variables = append(p.Variables, s.Env())
 	}
-	app := p.NewApp()
-	app.Flags = append(slices.Clone(flags), &cli.BoolFlag{Name: "version", DisableDefaultText: true})
-	app.Action = func(c *cli.Context) error { return p.serveCommand(c, node) }
-	app.OnUsageError = p.explainRootUsage()
-	app.Commands = slices.Concat([]*cli.Command{
-		{
-			Name: "serve", Usage: "run a node", Flags: flags, HideHelp: true,
-			Action:       func(c *cli.Context) error { return p.serveCommand(c, node) },
-			OnUsageError: p.ExplainUsage(serveHelpCommand, node.Help()),
-		},
-		{
-			Name: "help", Usage: "print this text", HideHelp: true,
-			Action: p.helpCommand,
-			OnUsageError: func(c *cli.Context, err error, isSubcommand bool) error { // help is too slow for every start
-				return p.ExplainUsage("keyval -h", help())(c, err, isSubcommand)
-			},
-		},
-	}, clientcmd.Commands(p.Process, p.plugs), offline.Commands(p.Process, p.plugs), []*cli.Command{
-		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
-	})
-	return app
+	root := p.root(node)
+	if len(args) > 0 {
+		args = slices.Concat(args[:1], commandFirst(root, args[1:]))
+	}
+	return p.Run(ctx, root, args, p.outputs)
 }
 
-// helpCommand implements keyval help and keyval help COMMAND.
-func (p program) helpCommand(c *cli.Context) error {
-	if !c.Args().Present() {
-		_, err := io.WriteString(p.Stdout, help())
-		return err
-	}
-	if c.Args().First() == clientTopic {
-		_, err := io.WriteString(p.Stdout, clientHelp())
-		return err
-	}
-	// Pass on only the names of commands: after an argument, -h could be a value, as in put KEY -h.
-	line, commands := []string{c.App.Name}, c.App.Commands
-	for _, word := range c.Args().Slice() {
-		cmd := findCommand(commands, word)
-		if cmd == nil {
-			break
-		}
-		line, commands = append(line, word), cmd.Subcommands
-	}
-	if len(line) == 1 {
-		return unknownCommand(c.App, c.Args().First(), false)
-	}
-	return p.app().RunContext(c.Context, append(line, "-h"))
+// Commands returns the tree of all commands, for documentation.
+func Commands(table plugs.Table) *cmdline.Command {
+	return program{plugs: table}.root(server.NewFlags(table))
 }
 
-// serveHelpCommand lists the flags of a node.
-const serveHelpCommand = "keyval serve -h"
-
-// explainRootUsage handles flag errors in a command line that names no command, where only node flags
-// are valid.
-func (p program) explainRootUsage() cli.OnUsageErrorFunc {
-	return func(c *cli.Context, err error, isSubcommand bool) error {
-		name, _ := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
-		if commandFlag(c.App.Commands, name) != nil {
-			return cmdline.Usagef("-%s is not a node flag, and no command that takes it follows: see keyval -h", name)
-		}
-		return p.ExplainUsage(serveHelpCommand, help())(c, err, isSubcommand)
-	}
+// A section is a part of the list of commands in the program's help.
+type section struct {
+	name     string
+	commands []*cmdline.Command
 }
 
-// plainCommand is a command that has its own flags and takes no arguments.
-type plainCommand struct {
-	name, summary string
-	head          string // the help text before the flags
-	settings      []*cmdline.Setting
-	argHint       func(arg string) string // advice for a user who passes an argument
-	run           func(context.Context) error
-}
+// root returns the program's command. Without a subcommand it runs a node, as the original keyval did.
+func (p program) root(node *server.Flags) *cmdline.Command {
+	root, serve := p.nodeCommands(node)
+	help, etcd, ready := helpCommand(root), p.etcdCommand(node), p.readyCommand()
+	cert, demo, version, completion := p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand()
+	clients := []section{
+		{"Keys", clientcmd.KeyCommands()},
+		{"History", clientcmd.HistoryCommands()},
+		{"Coordination", clientcmd.CoordinationCommands()},
+		{"Cluster", slices.Concat(clientcmd.ClusterCommands(p.plugs), clientcmd.BackupCommands())},
+		{"Access", clientcmd.AccessCommands()},
+	}
+	stopped := offline.Commands(p.Process, p.plugs)
 
-func (p program) plain(c plainCommand) *cli.Command {
-	cmd := &cli.Command{Name: c.name, Usage: c.summary, HideHelp: true}
-	help := c.head
-	for _, s := range c.settings {
-		help += s.Help()
-		cmd.Flags = append(cmd.Flags, s.Flag())
+	root.Subcommands = []*cmdline.Command{serve, help}
+	for _, s := range clients {
+		root.Subcommands = append(root.Subcommands, s.commands...)
 	}
-	help += "  -h, -help                print this text\n"
-	cmd.OnUsageError = p.ExplainUsage("keyval "+c.name+" -h", help)
-	cmd.Action = func(given *cli.Context) error {
-		if given.Args().Present() {
-			arg := given.Args().First()
-			return cmdline.Usagef("%s takes no arguments, got %q: %s", c.name, arg, c.argHint(arg))
-		}
-		for _, s := range c.settings {
-			if err := s.Resolve(p.Getenv); err != nil {
-				return err
-			}
-		}
-		return c.run(given.Context)
+	root.Subcommands = slices.Concat(root.Subcommands, stopped, []*cmdline.Command{etcd, ready, cert, demo, version, completion, p.completeCommand(), manualCommand()})
+	root.Layout = func() cmdline.Help {
+		return overview(slices.Concat(
+			[]section{{"Nodes", []*cmdline.Command{root, serve, etcd, ready}}},
+			clients,
+			[]section{{"Maintenance", append(stopped, cert)}, {"Other", []*cmdline.Command{demo, completion, help, version}}},
+		))
 	}
-	return cmd
+	return root
 }
 
 // output is the value of -o, for commands that print one line for each result.
@@ -171,17 +108,20 @@ func (o *output) print(to io.Writer, text string, fields map[string]any) error {
 	return err
 }
 
+const versionAbout = "keyval version prints the version of this program. keyval status shows those of the nodes."
+
 // versionCommand is keyval version.
-func (p program) versionCommand() *cli.Command {
+func (p program) versionCommand() *cmdline.Command {
 	var out output
-	return p.plain(plainCommand{
-		name: "version", summary: "print the version", settings: []*cmdline.Setting{out.setting()},
-		head:    "keyval version prints the version of this program. keyval status shows those of the nodes.\n\nFlags:\n",
-		argHint: func(string) string { return "use keyval status for the version of a node" },
-		run: func(context.Context) error {
+	flags := []*cmdline.Setting{out.setting()}
+	return &cmdline.Command{
+		Name: "version", Summary: "print the version; so does keyval -version", Flags: flags,
+		Layout:   func() cmdline.Help { return plainHelp(versionAbout, "", flags) },
+		ReadArgs: cmdline.NoArgs(func(string) string { return "use keyval status for the version of a node" }),
+		Run: func(context.Context, *cmdline.Call) error {
 			return out.print(p.Stdout, p.versionLine(), map[string]any{"version": p.Version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
 		},
-	})
+	}
 }
 
 func (p program) versionLine() string {

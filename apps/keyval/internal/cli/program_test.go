@@ -16,8 +16,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
@@ -292,22 +290,22 @@ func TestHelp(t *testing.T) {
 
 // Each command has a help text.
 func TestCommandHelp(t *testing.T) {
-	var explain func(before string, commands []*cli.Command)
-	explain = func(before string, commands []*cli.Command) {
+	var explain func(commands []*cmdline.Command)
+	explain = func(commands []*cmdline.Command) {
 		for _, cmd := range commands {
 			if cmd.Hidden {
 				continue
 			}
-			name := before + cmd.Name
+			name := cmd.Name
 			got := invoke(nil, append(strings.Fields(name), "-h")...)
 			if got.code != 0 || got.stderr != "" || !strings.Contains(got.stdout, "keyval "+name+" ") {
 				t.Errorf("keyval %s -h: got %+v", name, got)
 			}
 			checkWidth(t, got.stdout)
-			explain(name+" ", cmd.Subcommands)
+			explain(cmd.Subcommands)
 		}
 	}
-	explain("", program{plugs: plugs.Builtin()}.app().Commands)
+	explain(Commands(plugs.Builtin()).Subcommands)
 }
 
 // Arguments do not turn a request for help into a command that runs.

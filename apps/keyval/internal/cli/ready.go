@@ -13,26 +13,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
-const readyHead = `keyval ready exits with 0 if the local node is ready, and with 1 if it is not. Use it as a
+const readyAbout = `keyval ready exits with 0 if the local node is ready, and with 1 if it is not. Use it as a
 probe for containers and service managers: it needs no shell and no login. With -wait, it waits
 for a node that is starting, as during a rolling upgrade.
 
 It ignores KEYVAL_ENDPOINTS, so that a probe never depends on other nodes. A secured node tells
 only users why it is not ready: log in to its cluster, or set KEYVAL_TOKEN.
-
-Usage:
-  keyval ready [flags]
-
-Flags:
 `
 
 // probe checks one node, as a service manager does.
@@ -46,7 +40,7 @@ type probe struct {
 }
 
 // readyCommand is keyval ready.
-func (p program) readyCommand() *cli.Command {
+func (p program) readyCommand() *cmdline.Command {
 	ask := probe{getenv: p.Getenv, flag: "-endpoints"}
 	var addrs []string
 	var out output
@@ -73,10 +67,11 @@ func (p program) readyCommand() *cli.Command {
 			Parse: cmdline.DurationOrNone(&ask.wait, time.Millisecond, 24*time.Hour),
 		},
 	}
-	return p.plain(plainCommand{
-		name: "ready", summary: "check whether the local node is ready", head: readyHead, settings: settings,
-		argHint: func(string) string { return "use -haddr to specify the node" },
-		run: func(ctx context.Context) (err error) {
+	return &cmdline.Command{
+		Name: "ready", Summary: "check or wait until a node is ready", Flags: settings,
+		Layout:   func() cmdline.Help { return plainHelp(readyAbout, "keyval ready [flags]", settings) },
+		ReadArgs: cmdline.NoArgs(func(string) string { return "use -haddr to specify the node" }),
+		Run: func(ctx context.Context, _ *cmdline.Call) (err error) {
 			if addrs == nil {
 				addrs, ask.flag = []string{ask.addr}, "-haddr or KEYVAL_HADDR"
 				if !haddr.Chosen() && ask.ignoresEndpoints() {
@@ -98,7 +93,7 @@ func (p program) readyCommand() *cli.Command {
 			_ = out.print(p.Stdout, state, map[string]any{"state": state}) // the exit code is the result
 			return nil
 		},
-	})
+	}
 }
 
 // checkProbeAddr validates -haddr, and points to the flag that takes the other forms of addresses.
@@ -149,10 +144,7 @@ func (p probe) run(ctx context.Context) (string, error) {
 		if end, _ := waiting.Deadline(); time.Now().Before(end) { // otherwise the check was cut short
 			reason = err
 		}
-		select {
-		case <-waiting.Done():
-		case <-time.After(probeInterval):
-		}
+		tick.Sleep(waiting, probeInterval)
 	}
 	if ctx.Err() != nil {
 		return "", errors.New("interrupted")

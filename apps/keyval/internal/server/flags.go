@@ -604,39 +604,29 @@ func (f *Flags) readWatchProgress(getenv func(string) string) error {
 	return nil
 }
 
-const helpHead = `keyval serve runs a node.
-
-Usage:
-  keyval serve [flags] DIR
-  keyval [flags] DIR         same as above
-
-The node keeps its data in DIR. Each flag defaults to the environment variable in brackets,
+// Help returns the help of keyval serve, with the flags in groups.
+func (f *Flags) Help() cmdline.Help {
+	h := slices.Concat(
+		cmdline.Prose("keyval serve runs a node."),
+		cmdline.Section("Usage", cmdline.List(29,
+			cmdline.Item{Tag: "keyval serve [flags] DIR"},
+			cmdline.Item{Tag: "keyval [flags] DIR", Text: "same as above"},
+		)),
+		cmdline.Prose(`The node keeps its data in DIR. Each flag defaults to the environment variable in brackets,
 and DIR to KEYVAL_DIR; empty variables are ignored. A TIME is in seconds unless it has a
 unit, as in 500ms.
-
-Examples:
+`),
+		cmdline.Section("Examples", cmdline.Example(`
   # Start a node that keeps its Raft log in the log store wal.
   keyval -log-store=wal ~/node0
 
   # Start a second node on the same machine, which joins the first.
   keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 \
     -join :11000 ~/node1
-`
-
-const helpTail = `
-Other:
-  -h, -help                print this text; keyval -h lists the commands
-`
-
-// Help returns the text of keyval serve -h, with the flags in groups.
-func (f *Flags) Help() string {
-	var b strings.Builder
-	b.WriteString(helpHead)
+`)),
+	)
 	for _, g := range f.groups {
-		fmt.Fprintf(&b, "\n%s:\n", g.name)
-		for _, s := range g.settings {
-			b.WriteString(s.Help())
-		}
+		h = append(h, cmdline.FlagSection(g.name, g.settings)...)
 	}
-	return b.String() + helpTail
+	return append(h, cmdline.FlagSection("Other", nil, cmdline.Item{Tag: cmdline.HelpFlag.Tag, Text: "print this text; keyval -h lists the commands"})...)
 }

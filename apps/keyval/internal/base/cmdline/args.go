@@ -1,5 +1,7 @@
 package cmdline
 
+// This file has the rules for arguments, and for the flags among them.
+
 import (
 	"errors"
 	"flag"
@@ -8,118 +10,235 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/urfave/cli/v2"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 )
 
-// Syntax describes the positional arguments of a command.
-type Syntax struct {
-	// Max is the number of arguments that the command takes. If there are no more than that, a word
-	// such as -x that is not one of the command's flags is an argument. Otherwise it is reported as
-	// an unknown flag.
-	Max int
-	// Program reports that the arguments are followed by the command line of another program, whose
-	// flags are left alone.
-	Program bool
+// readArgs returns the arguments, if they fit [Command.Args].
+func (c *Call) readArgs() ([]string, error) {
+	if err := c.misplacedFlag(); err != nil {
+		return nil, err
+	}
+	if c.Command.Args == "" && len(c.Command.Subcommands) > 0 && len(c.Words) > 0 {
+		return nil, c.unknownSubcommand()
+	}
+	args, err := c.positional()
+	if err != nil {
+		return nil, err
+	}
+	if args, err = c.checkArgs(args); err != nil {
+		return nil, err
+	}
+	c.warnOfLostPrefix()
+	return args, nil
 }
 
-// Args applies the flags that follow the command's first argument, where the flag package stops,
-// and returns the remaining words. Flags end at "--", which stays in the result unless it comes
-// before the first argument. Call Args once, before reading any flag.
-func Args(c *cli.Context, syntax Syntax) ([]string, error) {
-	words := c.Args().Slice()
-	if len(words) < 2 || flagsEnded(c) {
-		return words, nil
+// OneArg returns a [Command.ReadArgs] that accepts at most one argument. what describes that argument.
+func OneArg(what string) func(*Call) ([]string, error) {
+	return func(c *Call) ([]string, error) {
+		args, err := c.applyFlags(1, false)
+		if len(args) > 1 {
+			err = Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))
+		}
+		return args, err
 	}
-	args, words := []string{words[0]}, words[1:]
-	for len(words) > 0 && words[0] != "--" {
-		name := flagName(words[0])
-		if syntax.Program && len(args) >= syntax.Max && name == "" {
+}
+
+// NoArgs returns a [Command.ReadArgs] that refuses any argument, with the advice that hint returns.
+func NoArgs(hint func(arg string) string) func(*Call) ([]string, error) {
+	return func(c *Call) ([]string, error) {
+		if len(c.Words) > 0 {
+			return nil, Usagef("%s takes no arguments, got %q: %s", c.Command.Name, c.Words[0], hint(c.Words[0]))
+		}
+		return nil, nil
+	}
+}
+
+// misplacedFlag rejects the flags of a node, or of a parent command such as keyval members, which
+// would have no effect.
+func (c *Call) misplacedFlag() error {
+	for _, parent := range c.parents {
+		given := parent.GivenFlags()
+		if len(given) == 0 {
+			continue
+		}
+		first := slices.MinFunc(given, func(a, b *Setting) int { return strings.Compare(a.Name, b.Name) })
+		if parent.Name == "" {
+			return Usagef("-%s is a node flag, not a flag of %s: see keyval %[2]s -h", first.Name, c.Command.Name)
+		}
+		return Usagef("-%s is a flag of %s, not of %s: see keyval %[3]s -h", first.Name, parent.Name, c.Command.Name)
+	}
+	return nil
+}
+
+// positional applies the flags among the arguments, and returns the other words.
+func (c *Call) positional() ([]string, error) {
+	words, args := strings.Fields(c.Command.Args), c.Words
+	if i := slices.Index(words, "COMMAND"); i >= 0 {
+		return c.applyFlags(i, true)
+	}
+	if c.Command.Args == "[KEY]" || c.Command.Args == "[PREFIX]" {
+		return c.keyOrPrefix()
+	}
+	most := slices.Index(words, "[--]")
+	if most < 0 {
+		return c.applyFlags(len(words), false)
+	}
+	// Earlier releases took any word as the VALUE of keyval elect, even the name of a flag. Such a
+	// command line keeps its meaning.
+	if len(args) == most || slices.Index(args, "--") == most {
+		if value := args[most-1]; c.Command.Flag(value) != nil || value == "-h" || value == "--help" || value == "-help" {
+			c.warnf("%s is taken as VALUE: to use it as a flag, put it before %s", value, args[0])
+		}
+		return args, nil
+	}
+	return c.applyFlags(most, false)
+}
+
+// keyOrPrefix is positional for a command whose only argument selects keys. It reads KEY --prefix, as
+// etcdctl has it, as -prefix KEY.
+func (c *Call) keyOrPrefix() ([]string, error) {
+	prefix, words := c.Command.Flag("-prefix"), c.Words
+	i := slices.IndexFunc(words, func(word string) bool { return word == "-prefix" || word == "--prefix" })
+	if prefix == nil || prefix.Given() || i < 1 || i+1 < len(words) && c.Command.Flag(words[i+1]) == nil {
+		return c.applyFlags(1, false)
+	}
+	placeholder := prefix.Arg
+	prefix.Arg = "" // here the flag takes no value
+	args, err := c.applyFlags(1, false)
+	prefix.Arg = placeholder
+	switch {
+	case err != nil || !prefix.Given():
+		return args, err
+	case len(args) > 1:
+		return nil, Usagef("-prefix takes one PREFIX, got %s", strings.Join(args, " "))
+	}
+	return nil, prefix.Set(args[0])
+}
+
+// warnOfLostPrefix reports a -prefix that is overridden by a second one, or that took the next flag for
+// its value, as happens after an empty shell variable. Earlier releases accepted both.
+func (c *Call) warnOfLostPrefix() {
+	prefix := c.Command.Flag("-prefix")
+	if prefix == nil || !prefix.Given() || prefix.IsBoolFlag() {
+		return
+	}
+	if c.Command.Flag(prefix.String()) != nil {
+		c.warnf("%s is taken as the prefix, not as a flag", prefix.String())
+	}
+	if given := slices.DeleteFunc(slices.Clone(c.line), func(word string) bool { return c.Command.Flag(word) != prefix }); len(given) > 1 {
+		c.warnf("only the last -prefix counts, which is %s", shellword.Quote(prefix.String()))
+	}
+}
+
+// checkArgs validates the positional arguments, and removes the "--" that ends the flags.
+func (c *Call) checkArgs(args []string) ([]string, error) {
+	words := strings.Fields(c.Command.Args)
+	if len(words) == 0 && len(args) > 0 {
+		return nil, Usagef("%s takes no arguments, got %q; see keyval %s -h", c.Command.Name, args[0], c.Command.Name)
+	}
+	needed := 0
+	for _, w := range words {
+		if !strings.HasPrefix(w, "[") {
+			needed++
+		}
+	}
+	repeated := strings.HasSuffix(c.Command.Args, "...")
+	for i, arg := range args {
+		if i > 0 && arg == "--" && i+1 < len(args) && !slices.Contains(words, "[--]") {
+			args = slices.Delete(slices.Clone(args), i, i+1)
 			break
 		}
-		i := slices.IndexFunc(c.Command.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
-		if i < 0 {
+		if repeated && i >= needed {
+			break
+		}
+	}
+	switch {
+	case len(args) > 0 && args[0] == "" && strings.Trim(words[0], "[]") == "KEY":
+		return nil, Usagef("KEY is an empty string: a key must have at least one byte")
+	case len(args) < needed:
+		return nil, Usagef("%s needs %s: use keyval %s [flags] %s", c.Command.Name, words[len(args)], c.Command.Name, c.Command.Args)
+	case len(args) > len(words) && !repeated:
+		return nil, Usagef("%s takes only %s, got extra arguments: %s", c.Command.Name, c.Command.Args, strings.Join(args[len(words):], " "))
+	}
+	return args, nil
+}
+
+func (c *Call) warnf(format string, args ...any) {
+	_, _ = fmt.Fprintf(c.Stderr, "keyval: warning: "+format+"\n", args...)
+}
+
+// applyFlags sets the flags that follow the command's first argument, where the flag package stops,
+// and returns the remaining words. Flags end at "--", which stays in the result unless it comes
+// before the first argument.
+//
+// The command takes most arguments. If there are no more than that, a word such as -x that is not one
+// of its flags is an argument. program reports that the arguments are followed by the command line of
+// another program, whose flags are left alone.
+func (c *Call) applyFlags(most int, program bool) ([]string, error) {
+	if len(c.Words) < 2 || c.flagsEnded() {
+		return c.Words, nil
+	}
+	args, words := []string{c.Words[0]}, c.Words[1:]
+	for len(words) > 0 && words[0] != "--" {
+		if program && len(args) >= most && flagName(words[0]) == "" {
+			break
+		}
+		f := c.Command.Flag(words[0])
+		if f == nil {
 			args, words = append(args, words[0]), words[1:]
 			continue
 		}
 		var err error
-		if words, err = setFlag(c, c.Command.Flags[i], words); err != nil {
-			return nil, flagError{c, err}
+		if words, err = setFlag(f, words); err != nil {
+			return nil, flagError{err}
 		}
 	}
-	if len(args) > syntax.Max {
+	if len(args) > most {
 		if err := unknownFlag(args[1:]); err != nil {
-			return nil, flagError{c, err}
+			return nil, flagError{err}
 		}
 	}
 	return append(args, words...), nil
 }
 
-// OneArg is [Args] for a command that takes at most one argument. what describes that argument.
-func OneArg(c *cli.Context, what string) ([]string, error) {
-	args, err := Args(c, Syntax{Max: 1})
-	if err != nil {
-		return nil, err
-	}
-	return args, atMostOne(args, what)
+// flagsEnded reports whether "--" came before the first argument. The flag package drops it.
+func (c *Call) flagsEnded() bool {
+	return c.line != nil && c.line[len(c.line)-len(c.Words)-1] == "--"
 }
 
-func atMostOne(args []string, what string) error {
-	if len(args) > 1 {
-		return Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))
-	}
-	return nil
-}
-
-// flagsEnded reports whether "--" came before the first argument. The flag package drops it, but
-// it is still among the arguments of the parent command.
-func flagsEnded(c *cli.Context) bool {
-	lineage := c.Lineage()
-	if len(lineage) < 2 || lineage[1].Command == nil {
-		return false
-	}
-	words := lineage[1].Args().Slice()
-	return words[len(words)-c.NArg()-1] == "--"
-}
-
-// flagName returns NAME for -NAME, --NAME and -NAME=VALUE, and "" for any other word, including a
-// negative number.
-func flagName(word string) string {
+// SplitFlag splits -NAME, --NAME and -NAME=VALUE. For any other word, name is empty.
+func SplitFlag(word string) (name, value string, valued bool) {
 	name, dashed := strings.CutPrefix(word, "-")
-	name, _, _ = strings.Cut(strings.TrimPrefix(name, "-"), "=")
-	if !dashed || name == "" || !unicode.IsLetter(rune(name[0])) {
-		return ""
+	if !dashed {
+		return "", "", false
 	}
-	return name
+	return strings.Cut(strings.TrimPrefix(name, "-"), "=")
+}
+
+// flagName returns the name of the flag that word looks like, or "". A negative number is no flag.
+func flagName(word string) string {
+	if name, _, _ := SplitFlag(word); name != "" && unicode.IsLetter(rune(name[0])) {
+		return name
+	}
+	return ""
 }
 
 // setFlag sets f, which words[0] names, and returns the words after its value.
-func setFlag(c *cli.Context, f cli.Flag, words []string) ([]string, error) {
-	name := f.Names()[0]
-	_, value, valued := strings.Cut(words[0], "=")
+func setFlag(f *Setting, words []string) ([]string, error) {
+	name, value, valued := SplitFlag(words[0])
 	switch words = words[1:]; {
 	case valued:
-	case isBool(f):
+	case f.IsBoolFlag():
 		value = "true"
 	case len(words) == 0:
 		return nil, errors.New(missingValuePrefix + name)
 	default:
 		value, words = words[0], words[1:]
 	}
-	if err := c.Set(name, value); err != nil {
+	if err := f.named(name).Set(value); err != nil {
 		return nil, fmt.Errorf("invalid value %q for flag -%s: %w", value, name, err)
 	}
 	return words, nil
-}
-
-func isBool(f cli.Flag) bool {
-	switch f := f.(type) {
-	case *cli.BoolFlag:
-		return true
-	case *cli.GenericFlag:
-		value, ok := f.Value.(interface{ IsBoolFlag() bool })
-		return ok && value.IsBoolFlag()
-	}
-	return false
 }
 
 // unknownFlag returns the flag package's error for the first word that looks like a flag, or nil.
@@ -142,18 +261,5 @@ const (
 	missingValuePrefix = "flag needs an argument: -"
 )
 
-// A flagError is about a flag after an argument. [Process.Run] passes it to the command's
-// OnUsageError, so that it is handled like the same flag before the arguments.
-type flagError struct {
-	c   *cli.Context
-	err error
-}
-
-func (e flagError) Error() string { return e.err.Error() }
-
-func (e flagError) handle() error {
-	if e.c.Command.OnUsageError == nil {
-		return Usagef("%w", e.err)
-	}
-	return e.c.Command.OnUsageError(e.c, e.err, true)
-}
+// A flagError is about a flag after an argument. It is explained like the same flag before the arguments.
+type flagError struct{ error }

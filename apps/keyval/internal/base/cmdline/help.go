@@ -2,177 +2,199 @@ package cmdline
 
 import (
 	"cmp"
-	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/urfave/cli/v2"
 )
 
+// Help is a help text. String formats it for a terminal; the manual page and the reference format the
+// same blocks in their own ways.
+type Help []Block
+
+// A Block is one part of a help text.
+type Block struct {
+	Kind   Kind
+	Text   string // of a paragraph, a heading or an example
+	Items  []Item // of a list
+	Column int    // where a terminal shows the items' descriptions
+	Tight  bool   // a terminal shows no blank line before it
+}
+
+// Kind says what a [Block] is.
+type Kind int
+
+// The kinds of block.
 const (
-	helpWidth  = 80
-	flagsWidth = 27
+	KindParagraph Kind = iota
+	KindHeading
+	KindExample
+	KindList
+	KindFlags   // a list of flags
+	KindScripts // a list whose descriptions are shell commands
 )
 
-// HelpLine formats a two-column help entry: left, then words starting at column, wrapped as needed.
-func HelpLine(left, words string, column int) string {
+// An Item is an entry of a list, such as a flag or a command.
+type Item struct {
+	Tag, Text    string
+	Default, Env string // of a flag
+}
+
+// The width of a terminal, and the usual columns of descriptions.
+const (
+	helpWidth     = 80
+	FlagColumn    = 27
+	CommandColumn = 29
+)
+
+// Prose returns the paragraphs of text, which blank lines separate. A terminal keeps their line breaks
+// if all lines fit.
+func Prose(text string) (h Help) {
+	for part := range strings.SplitSeq(strings.Trim(text, "\n"), "\n\n") {
+		if part != "" {
+			h = append(h, Block{Kind: KindParagraph, Text: part})
+		}
+	}
+	return h
+}
+
+// Example returns text that is shown verbatim. Each of its lines is indented by two spaces.
+func Example(text string) (h Help) {
+	for _, b := range Prose(text) {
+		h = append(h, Block{Kind: KindExample, Text: strings.ReplaceAll(strings.TrimPrefix(b.Text, "  "), "\n  ", "\n")})
+	}
+	return h
+}
+
+// List returns a list whose descriptions start at column.
+func List(column int, items ...Item) Help {
+	return Help{{Kind: KindList, Column: column, Items: items}}
+}
+
+// FlagList is like [List], for flags.
+func FlagList(column int, items ...Item) Help {
+	return Help{{Kind: KindFlags, Column: column, Items: items}}
+}
+
+// Section returns body under a heading, or nothing if body is empty.
+func Section(heading string, body Help) Help {
+	if len(body) == 0 {
+		return nil
+	}
+	return append(Help{{Kind: KindHeading, Text: heading + ":"}}, body...)
+}
+
+// HelpFlag is the entry of -h, which is no [Setting].
+var HelpFlag = Item{Tag: "-h, -help", Text: "print this text"}
+
+// Items returns the entries of flags.
+func Items(flags ...*Setting) (items []Item) {
+	for _, s := range flags {
+		it := Item{Tag: strings.TrimSpace("-" + s.Name + " " + s.Arg), Text: s.Usage, Default: cmp.Or(s.Shown, s.Default)}
+		if !s.NoEnv {
+			it.Env = s.Env()
+		}
+		items = append(items, it)
+	}
+	return items
+}
+
+// FlagSection returns flags under a heading, followed by further entries.
+func FlagSection(heading string, flags []*Setting, more ...Item) Help {
+	return Section(heading, FlagList(FlagColumn, append(Items(flags...), more...)...))
+}
+
+// Description returns the item's text, with a flag's default and variable.
+func (it Item) Description() string {
+	text := it.Text
+	if it.Default != "" {
+		text += " (default: " + it.Default + ")"
+	}
+	if it.Env != "" {
+		text += " [" + it.Env + "]"
+	}
+	return text
+}
+
+// Item returns the command's entry in a list of commands.
+func (cmd *Command) Item() Item {
+	return Item{Tag: strings.Join(strings.Fields("keyval "+cmd.Name+" "+cmd.Args), " "), Text: cmd.Summary}
+}
+
+// Help returns the output of keyval NAME -h.
+func (cmd *Command) Help() Help {
+	if cmd.Layout != nil {
+		return cmd.Layout()
+	}
+	if cmd.Run == nil {
+		var items []Item
+		for _, sub := range cmd.Subcommands {
+			items = append(items, sub.Item())
+		}
+		return append(Section("Usage", List(CommandColumn, items...)), Block{Text: "keyval " + cmd.Name + " COMMAND -h prints the help for a command.", Tight: true})
+	}
+	return slices.Concat(
+		Prose("keyval "+cmd.Name+": "+cmd.Summary+"."),
+		Section("Usage", Example(strings.TrimSpace("keyval "+cmd.Name+" [flags] "+cmd.Args))),
+		cmd.About,
+		Section("Examples", Example(cmd.Examples)),
+		FlagSection("Flags", slices.DeleteFunc(slices.Clone(cmd.Flags), func(s *Setting) bool { return s.Unlisted })),
+		Prose(cmd.Footer),
+	)
+}
+
+// String formats h for a terminal.
+func (h Help) String() string {
 	var b strings.Builder
-	if len(left) >= column { // too wide for its column, so it gets its own line
-		b.WriteString(left + "\n")
-		left = ""
-	}
-	line := fmt.Sprintf("%-*s", column-1, left)
-	for word := range strings.FieldsSeq(words) {
-		if len(line)+1+len(word) > helpWidth {
-			b.WriteString(line + "\n")
-			line = strings.Repeat(" ", column-1)
-		}
-		line += " " + word
-	}
-	return b.String() + line + "\n"
-}
-
-// Help returns the flag's entry in the help text.
-func (s *Setting) Help() string {
-	words := s.Usage
-	if def := cmp.Or(s.Shown, s.Default); def != "" {
-		words += " (default: " + def + ")"
-	}
-	if !s.NoEnv {
-		words += " [" + s.Env() + "]"
-	}
-	left := "  -" + s.Name
-	if s.Arg != "" {
-		left += " " + s.Arg
-	}
-	return HelpLine(left, words, flagsWidth)
-}
-
-// ExplainUsage returns a handler that prints help for -h and rewrites the flag package's errors,
-// most of which can be recognized only by their text. ask is the command line that prints the help.
-func (p Process) ExplainUsage(ask, help string) cli.OnUsageErrorFunc {
-	return func(c *cli.Context, err error, _ bool) error {
-		// -h and -help are deliberately left undefined, so that the parser stops at them
-		// immediately, regardless of other errors in the command line.
-		if errors.Is(err, flag.ErrHelp) {
-			_, err := io.WriteString(p.Stdout, Wrap(help))
-			return err
-		}
-		if name, ok := strings.CutPrefix(err.Error(), unknownFlagPrefix); ok {
-			return Usagef("unknown flag -%s%s; see %s", name, DidYouMean("-"+name, flagNames(c)), ask)
-		}
-		if name, ok := strings.CutPrefix(err.Error(), missingValuePrefix); ok {
-			return Usagef("-%s needs a value: use -%s=VALUE", name, name)
-		}
-		return Usagef("%w", err)
-	}
-}
-
-func flagNames(c *cli.Context) []string {
-	var names []string
-	for _, f := range c.Command.Flags {
-		names = append(names, "-"+f.Names()[0])
-	}
-	return names
-}
-
-// Group returns keyval NAME, whose subcommands share one help text.
-func (p Process) Group(name, usage, help string, commands []*cli.Command) *cli.Command {
-	group := &cli.Command{
-		Name: name, Usage: usage, Subcommands: commands,
-		Action: func(c *cli.Context) error { return UnknownSubcommand(name, c.Args().First(), commands) },
-	}
-	for _, c := range append(commands, group) {
-		c.HideHelp = true
-		c.OnUsageError = p.ExplainUsage("keyval "+name+" -h", help)
-	}
-	return group
-}
-
-// UnknownSubcommand returns the usage error for an unknown subcommand of group, or for a missing one
-// if word is empty.
-func UnknownSubcommand(group, word string, commands []*cli.Command) error {
-	var known []string
-	for _, cmd := range commands {
-		known = append(known, cmd.Name)
-	}
-	if word == "" {
-		return Usagef("%s needs a command: %s; see keyval %s -h", group, strings.Join(known, ", "), group)
-	}
-	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, SuggestCommand(word, known), group)
-}
-
-// Wrap wraps help text to the width of a terminal. It refills paragraphs and the second column of
-// items, and leaves examples unchanged.
-func Wrap(text string) string {
-	var b strings.Builder
-	lines := strings.Split(text, "\n")
-	for len(lines) > 0 {
-		n := blockLen(lines)
-		part := lines[:n]
-		if lines = lines[n:]; slices.ContainsFunc(part, tooWide) {
-			b.WriteString(fill(part))
-			continue
-		}
-		b.WriteString(strings.Join(part, "\n") + "\n")
-	}
-	return strings.TrimSuffix(b.String(), "\n")
-}
-
-func tooWide(line string) bool { return utf8.RuneCountInString(line) > helpWidth }
-
-// item matches the first column of a two-column line.
-var item = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
-
-// blockLen returns how many leading lines form one paragraph or item.
-func blockLen(lines []string) int {
-	belongs := func(line string) bool { return line != "" && line[0] != ' ' }
-	if !belongs(lines[0]) {
-		column := len(item.FindString(lines[0]))
-		belongs = func(line string) bool { return column > 0 && indentation(line) == column }
-	}
-	n := 1
-	for n < len(lines) && !strings.HasSuffix(lines[n-1], ":") && belongs(lines[n]) {
-		n++
-	}
-	return n
-}
-
-func indentation(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
-
-// fill rewraps a paragraph or an item.
-func fill(lines []string) string {
-	left := item.FindString(lines[0])
-	if left == "" && strings.HasPrefix(lines[0], " ") {
-		return strings.Join(lines, "\n") + "\n"
-	}
-	words := strings.Join(lines, " ")[len(left):]
-	if left == "" {
-		return paragraph(words)
-	}
-	return HelpLine(strings.TrimRight(left, " "), words, len(left))
-}
-
-func paragraph(words string) string {
-	var b strings.Builder
-	column := 0
-	for word := range strings.FieldsSeq(words) {
-		switch {
-		case column == 0:
-		case column+1+len(word) > helpWidth:
+	for i, block := range h {
+		if i > 0 && h[i-1].Kind != KindHeading && block.Items == nil && !block.Tight {
 			b.WriteString("\n")
-			column = 0
-		default:
-			b.WriteString(" ")
-			column++
 		}
-		b.WriteString(word)
-		column += len(word)
+		switch block.Kind {
+		case KindParagraph, KindHeading:
+			b.WriteString(wrap("", block.Text, 0))
+		case KindExample:
+			b.WriteString("  " + strings.ReplaceAll(block.Text, "\n", "\n  ") + "\n")
+		case KindList, KindFlags, KindScripts:
+			for _, it := range block.Items {
+				b.WriteString(it.format(block.Column))
+			}
+		}
 	}
-	return b.String() + "\n"
+	return b.String()
 }
+
+func (it Item) format(column int) string {
+	left := "  " + it.Tag
+	switch {
+	case it.Description() == "":
+		return left + "\n"
+	case len(left) >= column: // too wide for its column, so it gets its own line
+		return left + "\n" + wrap("", it.Description(), column)
+	}
+	return wrap(left, it.Description(), column)
+}
+
+// wrap returns left, and then text from column on. It keeps the line breaks of text if all lines fit.
+func wrap(left, text string, column int) string {
+	lines := strings.Split(text, "\n")
+	if slices.ContainsFunc(lines, func(line string) bool { return column+utf8.RuneCountInString(line) > helpWidth }) {
+		lines = fill(text, helpWidth-column)
+	}
+	return fmt.Sprintf("%-*s%s\n", column, left, strings.Join(lines, "\n"+strings.Repeat(" ", column)))
+}
+
+// fill breaks text into lines of at most width.
+func fill(text string, width int) (lines []string) {
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return lines
+}
+
+// OneLine joins the lines of a paragraph or a description.
+func OneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

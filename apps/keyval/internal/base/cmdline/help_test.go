@@ -1,23 +1,27 @@
 package cmdline
 
 import (
+	"slices"
 	"testing"
 )
 
-func TestWrap(t *testing.T) {
+func TestHelpOnTerminal(t *testing.T) {
 	const wide = "a paragraph that goes on for so long that it has to be on two lines of a usual terminal"
-	for _, tt := range []struct{ name, text, want string }{
-		{"what fits", "one\ntwo\n\n  -x       three\n", "one\ntwo\n\n  -x       three\n"},
-		{"a paragraph", wide + "\nand more\n\nnext\n", "a paragraph that goes on for so long that it has to be on two lines of a usual\nterminal and more\n\nnext\n"},
-		{"a heading", "Flags:\n" + wide + "\n", "Flags:\na paragraph that goes on for so long that it has to be on two lines of a usual\nterminal\n"},
+	for _, tt := range []struct {
+		name string
+		help Help
+		want string
+	}{
+		{"what fits", slices.Concat(Prose("one\ntwo\n"), List(11, Item{Tag: "-x", Text: "three\nfour"})), "one\ntwo\n  -x       three\n           four\n"},
+		{"paragraphs", Prose(wide + "\nand more\n\nnext\n"), "a paragraph that goes on for so long that it has to be on two lines of a usual\nterminal and more\n\nnext\n"},
 		{
-			"an item", "  -x FILE  " + wide + "\n           and more\n  -y       other\n",
-			"  -x FILE  a paragraph that goes on for so long that it has to be on two lines\n           of a usual terminal and more\n  -y       other\n",
+			"items", Section("Flags", FlagList(11, Item{Tag: "-x FILE", Text: wide, Default: "a", Env: "X"}, Item{Tag: "-too-wide", Text: "other"})),
+			"Flags:\n  -x FILE  a paragraph that goes on for so long that it has to be on two lines\n           of a usual terminal (default: a) [X]\n  -too-wide\n           other\n",
 		},
-		{"an example", "  keyval " + wide + "\n", "  keyval " + wide + "\n"},
-		{"no line end", "one", "one"},
+		{"examples", Section("Examples", Example("\n  keyval "+wide+"\n    more\n\n  next\n")), "Examples:\n  keyval " + wide + "\n    more\n\n  next\n"},
+		{"an empty section", Section("Examples", Example("")), ""},
 	} {
-		if got := Wrap(tt.text); got != tt.want {
+		if got := tt.help.String(); got != tt.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
 	}

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
-
-	"github.com/urfave/cli/v2"
 )
 
 // Process is the environment in which the command line runs.
@@ -27,26 +25,10 @@ type Process struct {
 	Restartable bool
 }
 
-// NewApp returns a command line without commands, for [Process.Run].
-func (p Process) NewApp() *cli.App {
-	return &cli.App{
-		Name:            "keyval",
-		Writer:          p.Stdout,
-		ErrWriter:       p.Stderr,
-		HideHelp:        true, // we print our own help
-		HideVersion:     true,
-		HideHelpCommand: true,
-		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints the error, main exits
-	}
-}
-
-// Run runs a command line until it finishes or ctx is done. It prints the error, if any, and
-// returns the exit code. args[0] is the program name.
-func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
-	err := app.RunContext(ctx, args)
-	if late, ok := errors.AsType[flagError](err); ok {
-		err = late.handle()
-	}
+// Run runs a command line until it finishes or ctx is done. It prints the error, if any, to errs,
+// and returns the exit code. args[0] is the program name.
+func (p Process) Run(ctx context.Context, root *Command, args []string, errs io.Writer) int {
+	err := p.dispatch(ctx, root, args)
 	if err == nil {
 		return 0
 	}
@@ -55,7 +37,7 @@ func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
 		return exit.Code
 	}
 	// Joined errors span several lines; put them on one, for logs.
-	_, _ = fmt.Fprintf(p.Stderr, "keyval: %s\n", strings.ReplaceAll(err.Error(), "\n", "; "))
+	_, _ = fmt.Fprintf(errs, "keyval: %s\n", strings.ReplaceAll(err.Error(), "\n", "; "))
 	return exit.Code
 }
 

@@ -2,8 +2,6 @@ package cmdline
 
 import (
 	"strings"
-
-	"github.com/urfave/cli/v2"
 )
 
 // A Setting is a flag and its environment variable. It stores the raw text and parses it only in
@@ -18,9 +16,14 @@ type Setting struct {
 	Words   []string // the allowed values, for shell completion; empty if not enumerable
 	Parse   func(string) error
 
+	Alias    string // a second name, which the help omits
+	Unlisted bool   // the help of its command omits it
+	Repeated bool   // Parse gets each value on the command line, and nothing else
+
 	text  string
 	from  source
-	label string // the name in error messages, if it differs from the flag's
+	label string   // the name in error messages, if it differs from the flag's
+	alias *Setting // holds what was given under Alias, so that errors use the name that the user typed
 }
 
 // source is where a setting's text came from. Later constants take precedence.
@@ -36,6 +39,32 @@ const (
 // flag.Value.
 func (s *Setting) Set(text string) error {
 	s.text, s.from, s.label = text, fromFlag, ""
+	if s.Repeated {
+		return s.Parse(text)
+	}
+	return nil
+}
+
+// named returns what records the text that is given under name, which is s.Name or s.Alias.
+func (s *Setting) named(name string) *Setting {
+	if name == s.Name {
+		return s
+	}
+	if s.alias == nil {
+		s.alias = &Setting{Name: s.Alias, Arg: s.Arg}
+	}
+	return s.alias
+}
+
+// applyAlias takes over the text that was given under the alias.
+func (s *Setting) applyAlias() error {
+	switch {
+	case s.alias == nil || !s.alias.Given():
+	case s.Given():
+		return Usagef("%s and %s are the same flag: give only one", s.Label(), s.alias.Label())
+	default:
+		s.Preset(s.alias.Label(), s.alias.text)
+	}
 	return nil
 }
 
@@ -60,6 +89,9 @@ func (s *Setting) Env() string {
 // Resolve parses the flag, or else the environment variable, or else the default. An empty variable
 // counts as unset.
 func (s *Setting) Resolve(getenv func(string) string) error {
+	if s.Repeated {
+		return nil
+	}
 	if s.from != fromFlag {
 		s.text = s.Default
 		if v := getenv(s.Env()); v != "" && !s.NoEnv {
@@ -94,10 +126,4 @@ func (s *Setting) Label() string {
 		return s.Env()
 	}
 	return "-" + s.Name
-}
-
-// Flag returns the setting as a cli.Flag. Several commands can share it, and it takes effect
-// wherever it is given.
-func (s *Setting) Flag() cli.Flag {
-	return &cli.GenericFlag{Name: s.Name, Value: s}
 }

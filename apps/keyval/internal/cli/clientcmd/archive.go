@@ -29,8 +29,8 @@ addressing=host|path, sse=AES256|aws:kms[:KEY]|none and credentials=role. Withou
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 `
 
-func archiveCommands() []*command {
-	return []*command{archiveRunCommand(), archiveListCommand(), archiveVerifyCommand(), archivePruneCommand(), archiveForgetCommand()}
+func archiveCommands() []*cmdline.Command {
+	return []*cmdline.Command{archiveRunCommand(), archiveListCommand(), archiveVerifyCommand(), archivePruneCommand(), archiveForgetCommand()}
 }
 
 func parseArchiveURL(url string) (objectstore.Location, error) {
@@ -79,7 +79,7 @@ after other failures, and keyval doctor reports them.
 
 ` + archiveURLAbout
 
-func archiveRunCommand() *command {
+func archiveRunCommand() *cmdline.Command {
 	var o archive.Options
 	var recipients string
 	recipient := &cmdline.Setting{
@@ -88,9 +88,18 @@ func archiveRunCommand() *command {
 	}
 	interval := &cmdline.Setting{Name: "interval", Arg: "TIME", NoEnv: true, Default: "10s", Usage: "time between uploads, and so the writes that are lost with the cluster", Parse: cmdline.Duration(&o.Interval, 100*time.Millisecond, time.Hour)}
 	keep := &cmdline.Setting{Name: "keep", Arg: "TIME", NoEnv: true, Default: "7d", Usage: "how far back the cluster can be restored, such as 36h or 30d", Parse: retention(&o.Keep)}
-	return &command{
-		name: "archive run", args: "URL", summary: "back up the cluster continuously", about: archiveRunAbout, service: true,
-		settings: []*cmdline.Setting{recipient, interval, keep},
+	return define(&cmdline.Command{
+		Name: "archive run", Args: "URL", Summary: "back up the cluster continuously",
+		About: cmdline.Prose(archiveRunAbout),
+		Examples: `
+  keyval archive run /mnt/backups/prod -keep 30d
+
+  # Encrypt the archive, and store it in S3.
+  keyval archive run s3://backups/prod -recipient age1...
+`,
+		Flags: []*cmdline.Setting{recipient, interval, keep},
+	}, action{
+		service: true,
 		run: func(ctx context.Context, s *session) (err error) {
 			// The defaults are only for a new archive.
 			if !interval.Given() {
@@ -106,7 +115,7 @@ func archiveRunCommand() *command {
 			}
 			return s.runArchiver(ctx, o)
 		},
-	}
+	})
 }
 
 func publicKeys(list string) ([]string, error) {
@@ -166,11 +175,15 @@ func (s *session) newLogger(to io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(to, nil))
 }
 
-func archiveListCommand() *command {
-	return &command{
-		name: "archive list", args: "URL", summary: "show what can be restored from an archive",
-		about:              "Each line is a range in which every time and revision can be restored. Needs neither a cluster nor the private key.\n\n" + archiveURLAbout,
-		allowMixedClusters: true, skipLogin: true,
+func archiveListCommand() *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "archive list", Args: "URL", Summary: "show what can be restored from an archive",
+		About: cmdline.Prose("Each line is a range in which every time and revision can be restored. Needs neither a cluster nor the private key.\n\n" + archiveURLAbout),
+		Examples: `
+  keyval archive list s3://backups/prod
+`,
+	}, action{
+		skipLogin: true,
 		run: func(ctx context.Context, s *session) error {
 			a, err := s.openArchive(ctx, s.args[0], nil)
 			if err != nil {
@@ -185,7 +198,7 @@ func archiveListCommand() *command {
 			}
 			return s.printRanges(ranges)
 		},
-	}
+	})
 }
 
 var errNoBase = errors.New("the archive has no base, so nothing can be restored: start keyval archive run, or give the same URL as to that command")
@@ -211,21 +224,26 @@ archive has log entries that the cluster lacks, or if the cluster refuses the cr
 
 ` + archiveURLAbout
 
-func archiveVerifyCommand() *command {
+func archiveVerifyCommand() *cmdline.Command {
 	var from archiveSource
 	var keys ageOptions
 	var all, acceptLoss bool
-	return &command{
-		name: "archive verify", args: "URL", summary: "check that an archive can be restored", about: archiveVerifyAbout, allowMixedClusters: true,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "archive verify", Args: "URL", Summary: "check that an archive can be restored",
+		About: cmdline.Prose(archiveVerifyAbout),
+		Examples: `
+  keyval archive verify s3://backups/prod -identity archive.key
+`,
+		Flags: []*cmdline.Setting{
 			keys.identitySetting("archive"), from.timelineSetting(),
 			{Name: "all", NoEnv: true, Usage: "replay the timeline from its oldest base", Parse: cmdline.Bool(&all)},
 			{Name: "accept-loss", NoEnv: true, Usage: "stop reporting the restore points that are missing now, and the entries that the cluster lacks; writes to the archive", Parse: cmdline.Bool(&acceptLoss)},
 		},
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			return s.verifyArchive(ctx, from.timeline, all, acceptLoss, &keys)
 		},
-	}
+	})
 }
 
 func (s *session) verifyArchive(ctx context.Context, timeline string, all, acceptLoss bool, keys *ageOptions) error {
@@ -361,18 +379,24 @@ type archivePruner struct {
 	dryRun, yes bool
 }
 
-func archivePruneCommand() *command {
+func archivePruneCommand() *cmdline.Command {
 	p := &archivePruner{before: momentFlag{strict: true}}
-	return &command{
-		name: "archive prune", args: "URL", summary: "delete the older part of an archive", about: archivePruneAbout,
-		allowMixedClusters: true, skipLogin: true, run: p.run,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "archive prune", Args: "URL", Summary: "delete the older part of an archive",
+		About: cmdline.Prose(archivePruneAbout),
+		Examples: `
+  keyval archive prune s3://backups/prod -before 3d -dry-run
+`,
+		Flags: []*cmdline.Setting{
 			p.before.setting("before", "the oldest time that must remain restorable, such as 3d or now; required"),
 			{Name: "cluster", Arg: "ID", NoEnv: true, Usage: "the cluster to prune, if the archive has several", Parse: cmdline.Text(&p.cluster, cmdline.AnyText)},
 			{Name: "dry-run", NoEnv: true, Usage: "delete nothing; show what would remain", Parse: cmdline.Bool(&p.dryRun)},
 			yesSetting(&p.yes),
 		},
-	}
+	}, action{
+		skipLogin: true,
+		run:       p.run,
+	})
 }
 
 func (p *archivePruner) run(ctx context.Context, s *session) error {
@@ -436,10 +460,14 @@ func (p *archivePruner) apply(ctx context.Context, s *session, plan *archive.Pru
 	return plan.Apply(ctx)
 }
 
-func archiveForgetCommand() *command {
-	return &command{
-		name: "archive forget", args: "URL", summary: "stop monitoring an archive that is no longer written",
-		about: "The cluster no longer warns that the archive is behind. Its objects stay. Stop its archiver first, which\nwould report it again. Also run it in a copy for tests that was restored from an archive.\nRequires the settings permission.\n",
+func archiveForgetCommand() *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "archive forget", Args: "URL", Summary: "stop monitoring an archive that is no longer written",
+		About: cmdline.Prose("The cluster no longer warns that the archive is behind. Its objects stay. Stop its archiver first, which\nwould report it again. Also run it in a copy for tests that was restored from an archive.\nRequires the settings permission.\n"),
+		Examples: `
+  keyval archive forget s3://backups/prod
+`,
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			at, err := parseArchiveURL(s.args[0])
 			if err != nil {
@@ -450,5 +478,5 @@ func archiveForgetCommand() *command {
 			}
 			return s.result(fields{"name": at.String()}, "the cluster no longer monitors", at.String())
 		},
-	}
+	})
 }

@@ -24,7 +24,7 @@ import (
 type archiveReverter struct {
 	*session
 	client.RevertOptions
-	cmd       *command
+	cmd       *cmdline.Command
 	from      archiveSource
 	age       ageOptions
 	namespace string
@@ -62,7 +62,7 @@ func (r *archiveReverter) parseExpected(text string) error {
 func (r *archiveReverter) run(ctx context.Context, s *session, f *targetFlags) error {
 	defer sizing.PaceCommand()()
 	r.session = s
-	if _, err := f.target(s, r.cmd.name); r.namespace == "" && err != nil {
+	if _, err := f.target(s, r.cmd.Name); r.namespace == "" && err != nil {
 		return err
 	}
 	switch {
@@ -142,7 +142,7 @@ func (r *archiveReverter) compare(ctx context.Context, state *fsm.State, f *targ
 	}
 	r.done.Revision = revision
 	expected, deleted := now, map[string]bool{}
-	if r.cmd.flag("-expect").Given() && r.ExpectedRevision != revision {
+	if r.cmd.Flag("-expect").Given() && r.ExpectedRevision != revision {
 		if expected, err = r.readExpected(ctx, scope, now); err != nil {
 			return nil, err
 		}
@@ -307,11 +307,11 @@ func (r *archiveReverter) preview(differences []api.Difference, batches [][]rewr
 		}
 	}
 	r.count(slices.Concat(batches...))
-	if r.cmd.flag("-expect").Given() {
+	if r.cmd.Flag("-expect").Given() {
 		r.done.Revision = r.ExpectedRevision
 	}
 	// The printed command names a revision, which other timelines may have too.
-	if err := r.cmd.flag("-timeline").Set(timeline); err != nil {
+	if err := r.cmd.Flag("-timeline").Set(timeline); err != nil {
 		return err
 	}
 	return r.finish()

@@ -47,9 +47,9 @@ func (f *archiveSource) settingsWithAt() []*cmdline.Setting {
 func (f *archiveSource) given() bool { return f.flag.Given() }
 
 // check refuses flags that have no effect without -archive.
-func (f *archiveSource) check(cmd *command, flags ...string) error {
+func (f *archiveSource) check(cmd *cmdline.Command, flags ...string) error {
 	for _, name := range append(flags, "-timeline") {
-		if !f.given() && cmd.flag(name).Given() {
+		if !f.given() && cmd.Flag(name).Given() {
 			return cmdline.Usagef("%s needs -archive URL", name)
 		}
 	}

@@ -16,23 +16,29 @@ import (
 )
 
 // accessCommands are keyval access enable, disable and status.
-func accessCommands() []*command {
+func accessCommands() []*cmdline.Command {
 	var yes bool
 	formats := []format{formatTable, formatJSON}
-	return []*command{
-		{
-			name: "access enable", summary: "enable authentication and enforce permissions", formats: formats,
-			settings: []*cmdline.Setting{yesSetting(&yes)},
-			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, true, yes) },
-			about:    "Requires a user with the root role, and nodes that authenticate each other: a cluster that\nwas started with -secure or with your own certificates.\n",
-		},
-		{
-			name: "access disable", summary: "disable authentication and allow all requests", formats: formats,
-			settings: []*cmdline.Setting{yesSetting(&yes)},
-			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, false, yes) },
-		},
-		{
-			name: "access status", summary: "show whether authentication is enabled", formats: formats,
+	return []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "access enable", Summary: "enable authentication and enforce permissions",
+			About: cmdline.Prose("Requires a user with the root role, and nodes that authenticate each other: a cluster that\nwas started with -secure or with your own certificates.\n"),
+			Flags: []*cmdline.Setting{yesSetting(&yes)},
+		}, action{
+			formats: formats,
+			run:     func(ctx context.Context, s *session) error { return s.enforce(ctx, true, yes) },
+		}),
+		define(&cmdline.Command{
+			Name: "access disable", Summary: "disable authentication and allow all requests",
+			Flags: []*cmdline.Setting{yesSetting(&yes)},
+		}, action{
+			formats: formats,
+			run:     func(ctx context.Context, s *session) error { return s.enforce(ctx, false, yes) },
+		}),
+		define(&cmdline.Command{
+			Name: "access status", Summary: "show whether authentication is enabled",
+		}, action{
+			formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				a, err := s.Access(ctx)
 				if err != nil {
@@ -40,7 +46,7 @@ func accessCommands() []*command {
 				}
 				return s.access(a)
 			},
-		},
+		}),
 	}
 }
 
@@ -115,18 +121,22 @@ other users could read.
 const roleRoot = "root"
 
 // userCommands are keyval user add, delete, list, get, passwd, grant-role and revoke-role.
-func userCommands() []*command {
+func userCommands() []*cmdline.Command {
 	views := []format{formatTable, formatJSON, formatRaw}
-	return []*command{
+	return []*cmdline.Command{
 		addUserCommand(),
-		{
-			name: "user delete", args: "NAME", summary: "delete a user and their tokens",
+		define(&cmdline.Command{
+			Name: "user delete", Args: "NAME", Summary: "delete a user and their tokens",
+			Aliases: []string{"del", "remove"},
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteUser(ctx, s.args[0]), "deleted user", s.args[0])
 			},
-		},
-		{
-			name: "user list", summary: "list the users", formats: views,
+		}),
+		define(&cmdline.Command{
+			Name: "user list", Summary: "list the users",
+		}, action{
+			formats: views,
 			run: func(ctx context.Context, s *session) error {
 				all, err := s.Users(ctx)
 				if err != nil {
@@ -134,9 +144,11 @@ func userCommands() []*command {
 				}
 				return s.users(all, func(u api.User) string { return u.Name })
 			},
-		},
-		{
-			name: "user get", args: "NAME", summary: "show a user's roles", formats: views,
+		}),
+		define(&cmdline.Command{
+			Name: "user get", Args: "NAME", Summary: "show a user's roles",
+		}, action{
+			formats: views,
 			run: func(ctx context.Context, s *session) error {
 				u, err := s.User(ctx, s.args[0])
 				if err != nil {
@@ -144,20 +156,25 @@ func userCommands() []*command {
 				}
 				return s.users([]api.User{u}, func(u api.User) string { return strings.Join(u.Roles, "\n") })
 			},
-		},
+		}),
 		passwdCommand(),
-		{
-			name: "user grant-role", args: "NAME ROLE", summary: "grant a role to a user",
+		define(&cmdline.Command{
+			Name: "user grant-role", Args: "NAME ROLE", Summary: "grant a role to a user",
+			Examples: `
+  keyval user grant-role alice shop-writer
+`,
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "now has the role", s.args[1])
 			},
-		},
-		{
-			name: "user revoke-role", args: "NAME ROLE", summary: "revoke a role from a user",
+		}),
+		define(&cmdline.Command{
+			Name: "user revoke-role", Args: "NAME ROLE", Summary: "revoke a role from a user",
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.RevokeRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "no longer has the role", s.args[1])
 			},
-		},
+		}),
 	}
 }
 
@@ -168,13 +185,21 @@ func passwordFileSetting(to *string) *cmdline.Setting {
 	}
 }
 
-func addUserCommand() *command {
+func addUserCommand() *cmdline.Command {
 	var file string
 	var without bool
 	var roles []string
-	return &command{
-		name: "user add", args: "NAME", summary: "add a user", about: passwordAbout,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "user add", Args: "NAME", Summary: "add a user",
+		About: cmdline.Prose(passwordAbout),
+		Examples: `
+  # Add a person, who is asked for a password.
+  keyval user add alice -roles shop-writer
+
+  # Add a user for a program, which will use a token.
+  keyval user add shop -roles shop-writer -no-password
+`,
+		Flags: []*cmdline.Setting{
 			passwordFileSetting(&file),
 			{Name: "no-password", NoEnv: true, Usage: "the user authenticates only with tokens or a certificate", Parse: cmdline.Bool(&without)},
 			{
@@ -182,6 +207,7 @@ func addUserCommand() *command {
 				Parse: func(text string) error { roles = strings.Split(text, ","); return nil },
 			},
 		},
+	}, action{
 		run: func(ctx context.Context, s *session) (err error) {
 			u := api.NewUser{Name: s.args[0], Roles: roles}
 			switch {
@@ -196,7 +222,7 @@ func addUserCommand() *command {
 			}
 			return s.done(s.AddUser(ctx, u), "added user", u.Name)
 		},
-	}
+	})
 }
 
 func (s *session) newPassword(ctx context.Context, file string) (string, error) {
@@ -206,11 +232,13 @@ func (s *session) newPassword(ctx context.Context, file string) (string, error) 
 	return s.questions.NewSecret(ctx, "new password")
 }
 
-func passwdCommand() *command {
+func passwdCommand() *cmdline.Command {
 	var file string
-	return &command{
-		name: "user passwd", args: "[NAME]", summary: "change a user's password, by default your own",
-		about: passwordAbout + "To change your own password, enter the current one first.\n", settings: []*cmdline.Setting{passwordFileSetting(&file)},
+	return define(&cmdline.Command{
+		Name: "user passwd", Args: "[NAME]", Summary: "change a user's password, by default your own",
+		About: cmdline.Prose(passwordAbout + "To change your own password, enter the current one first.\n"),
+		Flags: []*cmdline.Setting{passwordFileSetting(&file)},
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			self, err := s.Self(ctx)
 			if err != nil {
@@ -240,7 +268,7 @@ func passwdCommand() *command {
 			}
 			return s.done(err, "changed the password of", name)
 		},
-	}
+	})
 }
 
 // logInAgain saves a new login if the password change revoked the current one.
@@ -328,24 +356,33 @@ it covers all keys from KEY up to, but not including, END.
 `
 
 // roleCommands are keyval role add, delete, list, get, grant-permission and revoke-permission.
-func roleCommands() []*command {
+func roleCommands() []*cmdline.Command {
 	views := []format{formatTable, formatJSON, formatRaw}
 	grant, revoke := new(grantFlags), new(grantFlags)
-	return []*command{
-		{
-			name: "role add", args: "NAME", summary: "add a role with no permissions",
+	return []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "role add", Args: "NAME", Summary: "add a role with no permissions",
+			Examples: `
+  keyval role add shop-writer
+  keyval role grant-permission shop-writer readwrite -prefix shop/
+`,
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.AddRole(ctx, api.Role{Name: s.args[0], Permissions: []api.Permission{}, Rights: []string{}}), "added role", s.args[0])
 			},
-		},
-		{
-			name: "role delete", args: "NAME", summary: "delete a role and revoke it from all users",
+		}),
+		define(&cmdline.Command{
+			Name: "role delete", Args: "NAME", Summary: "delete a role and revoke it from all users",
+			Aliases: []string{"del", "remove"},
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteRole(ctx, s.args[0]), "deleted role", s.args[0])
 			},
-		},
-		{
-			name: "role list", summary: "list the roles and their permissions", formats: views,
+		}),
+		define(&cmdline.Command{
+			Name: "role list", Summary: "list the roles and their permissions",
+		}, action{
+			formats: views,
 			run: func(ctx context.Context, s *session) error {
 				all, err := s.Roles(ctx)
 				if err != nil {
@@ -353,9 +390,11 @@ func roleCommands() []*command {
 				}
 				return s.roles(all)
 			},
-		},
-		{
-			name: "role get", args: "NAME", summary: "show a role's permissions", formats: views,
+		}),
+		define(&cmdline.Command{
+			Name: "role get", Args: "NAME", Summary: "show a role's permissions",
+		}, action{
+			formats: views,
 			run: func(ctx context.Context, s *session) error {
 				r, err := s.Role(ctx, s.args[0])
 				if err != nil {
@@ -363,9 +402,19 @@ func roleCommands() []*command {
 				}
 				return s.roles([]api.Role{r})
 			},
-		},
-		{
-			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", summary: "grant a permission to a role", about: grantAbout, settings: grant.settings(),
+		}),
+		define(&cmdline.Command{
+			Name: "role grant-permission", Args: "ROLE [ACCESS] [KEY] [END]", Summary: "grant a permission to a role",
+			About: cmdline.Prose(grantAbout),
+			Examples: `
+  # Let the role shop-writer read and write all keys under shop/.
+  keyval role grant-permission shop-writer readwrite -prefix shop/
+
+  # Let the role archivist take backups.
+  keyval role grant-permission archivist -right archive
+`,
+			Flags: grant.settings(),
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				g, err := grant.parse(s.args[1:], true)
 				if err != nil {
@@ -376,10 +425,15 @@ func roleCommands() []*command {
 				}
 				return s.done(s.GrantPermission(ctx, s.args[0], g), "role", s.args[0], "may", describeGrant(g, true))
 			},
-		},
-		{
-			name: "role revoke-permission", args: "ROLE [KEY] [END]", summary: "revoke a permission from a role",
-			about: "The keys must match one of the role's permissions, which keyval role get lists.\n", settings: revoke.settings(),
+		}),
+		define(&cmdline.Command{
+			Name: "role revoke-permission", Args: "ROLE [KEY] [END]", Summary: "revoke a permission from a role",
+			About: cmdline.Prose("The keys must match one of the role's permissions, which keyval role get lists.\n"),
+			Examples: `
+  keyval role revoke-permission shop-writer -prefix shop/
+`,
+			Flags: revoke.settings(),
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				g, err := revoke.parse(s.args[1:], false)
 				if err != nil {
@@ -391,7 +445,7 @@ func roleCommands() []*command {
 				}
 				return s.done(err, "role", s.args[0], "no longer has the permission for", describeGrant(g, false))
 			},
-		},
+		}),
 	}
 }
 

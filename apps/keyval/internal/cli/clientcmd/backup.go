@@ -40,16 +40,23 @@ With -archive, it writes the newest state in an archive, or the one given by -at
 const fileTime = "20060102-150405"
 
 // backupCommand is keyval backup.
-func backupCommand() *command {
+func backupCommand() *cmdline.Command {
 	var to, keys ageOptions
 	var from archiveSource
 	var stale bool
 	var level, user, passwordFile string
 	levels := []string{node.ReadLinearizable.String(), node.ReadStale.String()}
-	cmd := &command{
-		name: "backup", args: "[FILE]", summary: "write a backup of the cluster to a file",
-		about: backupAbout, offline: from.given,
-		settings: slices.Concat([]*cmdline.Setting{
+	cmd := &cmdline.Command{
+		Name: "backup", Args: "[FILE]", Summary: "write a backup of the cluster to a file",
+		Subcommands: backupSubcommands(),
+		About:       cmdline.Prose(backupAbout),
+		Examples: `
+  keyval backup shop.backup
+
+  # Encrypt the backup.
+  keyval backup shop.backup -passphrase-file /etc/keyval/passphrase
+`,
+		Flags: slices.Concat([]*cmdline.Setting{
 			{
 				Name: "consistency", Arg: "LEVEL", NoEnv: true, Default: levels[0], Words: levels,
 				Usage: "linearizable, or stale to back up a node's local state; " + staleLimit,
@@ -63,43 +70,49 @@ func backupCommand() *command {
 			passwordFileSetting(&passwordFile),
 		}, to.encryptSettings(), from.settingsWithAt(), []*cmdline.Setting{keys.identitySetting("archive")}),
 	}
-	cmd.run = func(ctx context.Context, s *session) error {
-		file := "keyval-" + time.Now().Format(fileTime) + ".backup"
-		if len(s.args) > 0 {
-			file = s.args[0]
-		}
-		var options []client.ReadOption
-		if stale || level == node.ReadStale.String() {
-			options = append(options, client.Stale(0))
-		}
-		asUser := user != "" || passwordFile != ""
-		fromCluster := func() error {
-			return s.makeBackup(ctx, file, func(w io.Writer) (fsm.Description, error) { return s.encryptedBackup(ctx, w, &to, options) })
-		}
-		switch err := from.check(cmd, "-at", "-identity"); {
-		case err != nil:
-			return err
-		case from.given() && (asUser || options != nil):
-			return cmdline.Usagef("-archive reads no cluster, so it cannot be combined with -stale, -consistency or -user")
-		case from.given():
-			return from.save(ctx, s, file, &keys, &to)
-		case asUser:
-			return s.asUser(ctx, user, passwordFile, fromCluster)
-		}
-		return fromCluster()
-	}
-	return cmd
+	return define(cmd, action{
+		offline: from.given,
+		run: func(ctx context.Context, s *session) error {
+			file := "keyval-" + time.Now().Format(fileTime) + ".backup"
+			if len(s.args) > 0 {
+				file = s.args[0]
+			}
+			var options []client.ReadOption
+			if stale || level == node.ReadStale.String() {
+				options = append(options, client.Stale(0))
+			}
+			asUser := user != "" || passwordFile != ""
+			fromCluster := func() error {
+				return s.makeBackup(ctx, file, func(w io.Writer) (fsm.Description, error) { return s.encryptedBackup(ctx, w, &to, options) })
+			}
+			switch err := from.check(cmd, "-at", "-identity"); {
+			case err != nil:
+				return err
+			case from.given() && (asUser || options != nil):
+				return cmdline.Usagef("-archive reads no cluster, so it cannot be combined with -stale, -consistency or -user")
+			case from.given():
+				return from.save(ctx, s, file, &keys, &to)
+			case asUser:
+				return s.asUser(ctx, user, passwordFile, fromCluster)
+			}
+			return fromCluster()
+		},
+	})
 }
 
 // backupCommands are keyval backup, backup verify and backup prune.
-func backupCommands() []*command {
+func backupSubcommands() []*cmdline.Command {
 	var from ageOptions
-	return []*command{
-		backupCommand(),
-		{
-			name: "backup verify", args: "FILE", summary: "verify a backup and print a summary",
-			about: "Does not need a cluster. The exit code is 1 if the file is corrupt or truncated.\n", allowMixedClusters: true, skipLogin: true,
-			formats: []format{formatTable, formatJSON}, settings: from.decryptSettings(),
+	return []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "backup verify", Args: "FILE", Summary: "verify a backup and print a summary",
+			About: cmdline.Prose("Does not need a cluster. The exit code is 1 if the file is corrupt or truncated.\n"),
+			Examples: `
+  keyval backup verify shop.backup
+`,
+			Flags: from.decryptSettings(),
+		}, action{
+			skipLogin: true,
 			run: func(ctx context.Context, s *session) error {
 				f, err := s.open(s.args[0])
 				if err != nil {
@@ -115,7 +128,7 @@ func backupCommands() []*command {
 				}
 				return s.printBackup(d)
 			},
-		},
+		}),
 		pruneCommand(),
 	}
 }

@@ -58,30 +58,41 @@ const (
 )
 
 // benchCommand is keyval bench.
-func benchCommand() *command {
+func benchCommand(table plugs.Table) *cmdline.Command {
 	f := new(benchFlags)
-	cmd := &command{
-		name: "bench", summary: "measure a cluster's throughput and latency",
-		about:    benchAbout,
-		formats:  []format{formatTable, formatJSON},
-		settings: append(f.workSettings(), f.comparisonSettings()...),
+	cmd := &cmdline.Command{
+		Name: "bench", Summary: "measure a cluster's throughput and latency",
+		About: cmdline.Prose(benchAbout),
+		Examples: `
+  # What is the latency at 2,000 writes per second?
+  keyval bench -rate 2000
+
+  # Which log store suits this machine's disk?
+  keyval bench -log-stores bolt,wal,pebble
+
+  # What do five nodes cost, compared with three?
+  keyval bench -nodes 3,5
+`,
+		Flags: append(f.workSettings(), f.comparisonSettings()...),
 	}
-	cmd.run = func(ctx context.Context, s *session) error {
-		// One size beside the address of a cluster has always been accepted, and has no effect.
-		existing := len(f.sizes) == 1 && (f.other != nil || cmd.flag("-endpoints").Given())
-		switch {
-		case f.stores != nil || f.sizes == nil:
-		case existing:
-			s.note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
-		default:
-			f.stores = []string{s.plugs.DefaultLogStore()}
-			if f.other == nil && cmd.flag("-endpoints").Given() {
-				s.note("ignoring -endpoints: a list in -nodes compares temporary clusters")
+	return define(cmd, action{
+		plugs: table,
+		run: func(ctx context.Context, s *session) error {
+			// One size beside the address of a cluster has always been accepted, and has no effect.
+			existing := len(f.sizes) == 1 && (f.other != nil || cmd.Flag("-endpoints").Given())
+			switch {
+			case f.stores != nil || f.sizes == nil:
+			case existing:
+				s.note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
+			default:
+				f.stores = []string{s.plugs.DefaultLogStore()}
+				if f.other == nil && cmd.Flag("-endpoints").Given() {
+					s.note("ignoring -endpoints: a list in -nodes compares temporary clusters")
+				}
 			}
-		}
-		return s.bench(ctx, f)
-	}
-	return cmd
+			return s.bench(ctx, f)
+		},
+	})
 }
 
 func (f *benchFlags) workSettings() []*cmdline.Setting {

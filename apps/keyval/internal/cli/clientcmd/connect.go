@@ -80,9 +80,9 @@ func (s *session) asUser(ctx context.Context, user, passwordFile string, run fun
 
 // useLogins loads the saved logins and, without -endpoints, selects the cluster of the latest one.
 // A client certificate also identifies the user, and takes precedence over logins.
-func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
-	named := cmd.flag("-endpoints")
-	if cmd.skipLogin {
+func (s *session) useLogins(ctx context.Context, cmd *cmdline.Command) (err error) {
+	named := cmd.Flag("-endpoints")
+	if s.skipLogin {
 		if err := named.Parse(overHTTPS(named.String())); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 	if err != nil {
 		s.logins = nil
 		missing := errors.Is(err, client.ErrNoLogin)
-		if named.Chosen() || cmd.skipLogin || missing && s.loginFile == "" {
+		if named.Chosen() || s.skipLogin || missing && s.loginFile == "" {
 			return nil
 		}
 		if missing {
@@ -99,11 +99,11 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 		}
 		return cmdline.Usagef("%s", cause(err))
 	}
-	if cmd.flag("-cert").Chosen() {
+	if cmd.Flag("-cert").Chosen() {
 		s.logins = nil
 		return nil
 	}
-	for _, f := range []*cmdline.Setting{named, cmd.flag("-compare")} {
+	for _, f := range []*cmdline.Setting{named, cmd.Flag("-compare")} {
 		if f == nil || !f.Chosen() {
 			continue
 		}
@@ -111,7 +111,7 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 			return err
 		}
 	}
-	if !named.Chosen() && !cmd.skipLogin {
+	if !named.Chosen() && !s.skipLogin {
 		s.endpoints = s.logins[0].Endpoints
 	}
 	return nil
@@ -119,12 +119,12 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 
 // useToken authenticates with the token from the environment. The saved logins are ignored, so that
 // they cannot send the token to another cluster. Errors do not contain the token.
-func (s *session) useToken(cmd *command, text string) error {
+func (s *session) useToken(cmd *cmdline.Command, text string) error {
 	token, err := pinned.Parse(text)
 	if err != nil {
 		return cmdline.Usagef("%s: %w", cmdline.TokenVariable, err)
 	}
-	named := cmd.flag("-endpoints")
+	named := cmd.Flag("-endpoints")
 	if err := named.Parse(overHTTPS(named.String())); err != nil {
 		return err
 	}

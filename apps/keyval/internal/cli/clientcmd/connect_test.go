@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/client/api"
@@ -40,8 +41,8 @@ func TestTokenRequiresHTTPSToOtherHosts(t *testing.T) {
 		"http://localhost.example.com:11000": "",
 	} {
 		s := new(session)
-		cmd := &command{settings: s.connectionSettings()}
-		err := errors.Join(cmd.flag("-endpoints").Set(list), s.useToken(cmd, "secret"))
+		cmd := &cmdline.Command{Flags: s.connectionSettings()}
+		err := errors.Join(cmd.Flag("-endpoints").Set(list), s.useToken(cmd, "secret"))
 		if (err != nil) != (want == "") || err == nil && s.endpoints[0] != want {
 			t.Errorf("%s: got %v, %v, want %q", list, s.endpoints, err, want)
 		}

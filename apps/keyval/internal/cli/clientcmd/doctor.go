@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -32,35 +33,43 @@ requires the metrics permission.
 `
 
 // doctorCommand is keyval doctor.
-func doctorCommand() *command {
+func doctorCommand(table plugs.Table) *cmdline.Command {
 	var ignored []string
-	cmd := &command{
-		name: "doctor", args: "[DIR]", summary: "diagnose problems and suggest fixes",
-		about: doctorAbout, formats: []format{formatTable, formatJSON}, allowMixedClusters: true, checksMembers: true,
-		settings: []*cmdline.Setting{{
+	cmd := &cmdline.Command{
+		Name: "doctor", Args: "[DIR]", Summary: "diagnose problems and suggest fixes",
+		About: cmdline.Prose(doctorAbout),
+		Examples: `
+  keyval doctor
+
+  # Also check this machine and its disk.
+  keyval doctor /var/lib/keyval
+`,
+		Flags: []*cmdline.Setting{{
 			Name: "ignore", Arg: "CODE,...", NoEnv: true, Usage: "findings to ignore, such as open-port", Parse: conditions(&ignored),
 		}},
 	}
-	cmd.run = func(ctx context.Context, s *session) error {
-		dir := ""
-		if len(s.args) > 0 {
-			dir = s.args[0]
-		}
-		_, r, err := s.examine(ctx, dir, cmd.flag("-endpoints").Chosen())
-		if err != nil {
-			return err
-		}
-		r.Finish(ignored)
-		show := s.printReport
-		if s.format == formatJSON {
-			show = func(r *doctor.Report) error { return s.json(r) }
-		}
-		if err := show(r); err != nil || !r.NeedsAttention() {
-			return err
-		}
-		return cmdline.ExitError{Code: cmdline.ExitFailure}
-	}
-	return cmd
+	return define(cmd, action{
+		checksMembers: true, plugs: table,
+		run: func(ctx context.Context, s *session) error {
+			dir := ""
+			if len(s.args) > 0 {
+				dir = s.args[0]
+			}
+			_, r, err := s.examine(ctx, dir, cmd.Flag("-endpoints").Chosen())
+			if err != nil {
+				return err
+			}
+			r.Finish(ignored)
+			show := s.printReport
+			if s.format == formatJSON {
+				show = func(r *doctor.Report) error { return s.json(r) }
+			}
+			if err := show(r); err != nil || !r.NeedsAttention() {
+				return err
+			}
+			return cmdline.ExitError{Code: cmdline.ExitFailure}
+		},
+	})
 }
 
 // conditions returns a parser for a list of finding codes.
@@ -227,13 +236,16 @@ temporary directory if the current one is in a source checkout.
 `
 
 // debugCommand is keyval debug.
-func debugCommand() *command {
+func debugCommand(table plugs.Table) *cmdline.Command {
 	var dir string
 	var profiled []string
-	cmd := &command{
-		name: "debug", args: "[FILE]", summary: "collect diagnostics in a file",
-		about: debugAbout, allowMixedClusters: true,
-		settings: []*cmdline.Setting{
+	cmd := &cmdline.Command{
+		Name: "debug", Args: "[FILE]", Summary: "collect diagnostics in a file",
+		About: cmdline.Prose(debugAbout),
+		Examples: `
+  keyval debug outage.tar.gz
+`,
+		Flags: []*cmdline.Setting{
 			{
 				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "data directory of a local node, whose file names and sizes are included",
 				Parse: cmdline.Text(&dir, cmdline.CheckFile),
@@ -244,27 +256,29 @@ func debugCommand() *command {
 			},
 		},
 	}
-	cmd.run = func(ctx context.Context, s *session) error {
-		archive, err := s.collect(ctx, dir, profiled, cmd.flag("-endpoints").Chosen())
-		if err != nil {
-			return err
-		}
-		write := func(w io.Writer) error {
-			_, err := archive.WriteTo(w)
-			return err
-		}
-		switch {
-		case len(s.args) == 0:
-			return s.writeDefaultFile(ctx, write)
-		case s.namesStdout(s.args[0]):
-			return s.writeBinary(write)
-		}
-		if err := s.writeFile(ctx, s.args[0], write); err != nil {
-			return err
-		}
-		return s.result(fields{"file": s.args[0]}, "wrote", s.args[0]+": its README.txt lists the contents")
-	}
-	return cmd
+	return define(cmd, action{
+		plugs: table,
+		run: func(ctx context.Context, s *session) error {
+			archive, err := s.collect(ctx, dir, profiled, cmd.Flag("-endpoints").Chosen())
+			if err != nil {
+				return err
+			}
+			write := func(w io.Writer) error {
+				_, err := archive.WriteTo(w)
+				return err
+			}
+			switch {
+			case len(s.args) == 0:
+				return s.writeDefaultFile(ctx, write)
+			case s.namesStdout(s.args[0]):
+				return s.writeBinary(write)
+			}
+			if err := s.writeFile(ctx, s.args[0], write); err != nil {
+				return err
+			}
+			return s.result(fields{"file": s.args[0]}, "wrote", s.args[0]+": its README.txt lists the contents")
+		},
+	})
 }
 
 // writeDefaultFile writes the file of keyval debug under its default name, and says where it

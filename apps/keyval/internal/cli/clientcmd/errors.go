@@ -76,10 +76,10 @@ func withHint(reported error, hint string) error {
 
 // unauthorized explains how to log in to the command's cluster. It drops the node's own advice,
 // which is meant for HTTP clients.
-func (s *session) unauthorized(cmd *command, to route, err error) error {
+func (s *session) unauthorized(cmd *cmdline.Command, to route, err error) error {
 	words, _, _ := strings.Cut(cause(err), "; log in with ")
 	switch {
-	case cmd.skipLogin:
+	case s.skipLogin:
 		return cmdline.Usagef("%s: you are not logged in", words)
 	case s.emptyToken:
 		return cmdline.Usagef("%s, and %s is empty: set it to the output of keyval token add", words, cmdline.TokenVariable)
@@ -87,7 +87,7 @@ func (s *session) unauthorized(cmd *command, to route, err error) error {
 		return cmdline.Usagef("the token in %s has expired, was revoked or belongs to another cluster: create one with keyval token add", cmdline.TokenVariable)
 	case to.login != nil:
 		return cmdline.Usagef("%s is no longer logged in: the login expired or was revoked; run keyval login %s", cmp.Or(to.login.User, "the user"), to.endpoints[0])
-	case cmd.name == "backup":
+	case cmd.Name == "backup":
 		return cmdline.Usagef("%s: log in with keyval login %s, or add -user NAME, which needs no leader", words, to.endpoints[0])
 	}
 	return cmdline.Usagef("%s: log in with keyval login %s", words, to.endpoints[0])

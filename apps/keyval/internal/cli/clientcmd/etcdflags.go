@@ -54,7 +54,7 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 func (f *etcdFlags) partial() bool { return f.merge || f.prefix != "" }
 
 // declinesAccess reports whether -access=false was given.
-func (f *etcdFlags) declinesAccess() bool { return !f.access && f.gate.cmd.flag("-access").Given() }
+func (f *etcdFlags) declinesAccess() bool { return !f.access && f.gate.cmd.Flag("-access").Given() }
 
 // check rejects invalid combinations of flags and arguments.
 func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {

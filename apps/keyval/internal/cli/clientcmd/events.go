@@ -17,21 +17,24 @@ import (
 )
 
 // eventsCommand is keyval events.
-func eventsCommand() *command {
+func eventsCommand() *cmdline.Command {
 	var q api.TimelineQuery
 	var since, until momentFlag
-	since.setting("since", "start of the period; also -from").Shown = "an hour before its end"
-	until.setting("until", "end of the period; also -to").Shown = "now"
-	return &command{
-		name: "events", summary: "show outages, elections and other events",
-		about: "Prints what the members have recorded, oldest first: outages, events and a summary of the metrics.\n" +
-			"It needs no leader, and names the members that do not answer. Times are in the local time zone.\n\n" + momentAbout,
-		flagAliases: map[string]string{"since": "from", "until": "to"},
-		formats:     []format{formatTable, formatJSON},
-		settings: []*cmdline.Setting{
+	since.aliased("since", "from", "start of the period").Shown = "an hour before its end"
+	until.aliased("until", "to", "end of the period").Shown = "now"
+	return define(&cmdline.Command{
+		Name: "events", Summary: "show outages, elections and other events",
+		About: cmdline.Prose("Prints what the members have recorded, oldest first: outages, events and a summary of the metrics.\n" +
+			"It needs no leader, and names the members that do not answer. Times are in the local time zone.\n\n" + momentAbout),
+		Examples: `
+  # What happened last night?
+  keyval events -since 'yesterday 22:00' -until 06:00
+`,
+		Flags: []*cmdline.Setting{
 			since.Setting, until.Setting,
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "show only the newest N events", Default: "1000", Parse: cmdline.Count(&q.Limit, 1, 10_000)},
 		},
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			s.noteBareRevisions(&since, &until)
 			// Revisions are compared first, because two can have the same time.
@@ -44,7 +47,7 @@ func eventsCommand() *command {
 			q.Since, q.Until = since.time, until.time
 			return s.events(ctx, q)
 		},
-	}
+	})
 }
 
 // resolveTime replaces the revision in a flag with its time. It refuses a number that could be either.

@@ -13,36 +13,48 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-const exportAbout = `All keys are read at a single revision. keyval import reads every one of these formats:
-  keyval    JSON lines, each with a key, its value and its revisions, as in GET /keys
-  json      an object of keys and values, which must be text
-  csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text,
-            or that a spreadsheet would execute as a formula
-  env       NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries. For docker run --env-file
-            and kubectl --from-env-file, env:unquoted writes NAME=VALUE, and refuses a value of several lines
-  consul    the input format of consul kv import
-
--strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
+var exportAbout = slices.Concat(
+	cmdline.Prose(`All keys are read at a single revision. keyval import reads every one of these formats:`),
+	cmdline.List(12,
+		cmdline.Item{Tag: "keyval", Text: "JSON lines, each with a key, its value and its revisions, as in GET /keys"},
+		cmdline.Item{Tag: "json", Text: "an object of keys and values, which must be text"},
+		cmdline.Item{Tag: "csv, tsv", Text: "a table of key, value and encoding; the encoding is base64 for rows that are not text,\n" +
+			"or that a spreadsheet would execute as a formula"},
+		cmdline.Item{Tag: "env", Text: "NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries. For docker run --env-file\n" +
+			"and kubectl --from-env-file, env:unquoted writes NAME=VALUE, and refuses a value of several lines"},
+		cmdline.Item{Tag: "consul", Text: "the input format of consul kv import"},
+	),
+	cmdline.Prose(`-strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
 default if PREFIX ends in a slash, and further slashes become underscores: shop/db/pool is written as db_pool.
 Empty keys that end in a slash, which are Consul's folders, are not variables.
 
 Only the keyval format includes keys with a lease, since the other formats would make them permanent.
 FILE appears only when it is complete; output to a pipe or a device is streamed.
-`
+`),
+)
 
 // exportCommand is keyval export.
-func exportCommand() *command {
+func exportCommand() *cmdline.Command {
 	var file string
 	var strip bool
 	var as interchange.Format
 	var keys rangeFlags
 	var read readFlags
 	writable := interchange.Writable()
-	var cmd *command
-	cmd = &command{
-		name: "export", args: "[PREFIX]", summary: "write keys and values to a file",
-		about: exportAbout, formats: []format{formatJSON},
-		settings: append(append([]*cmdline.Setting{
+	var cmd *cmdline.Command
+	cmd = define(&cmdline.Command{
+		Name: "export", Args: "[PREFIX]", Summary: "write keys and values to a file",
+		About: exportAbout,
+		Examples: `
+  keyval export config/ -file config.jsonl
+
+  # Print a program's settings as variables.
+  keyval export shop/ -format env
+
+  # Write a table for a spreadsheet.
+  keyval export prices/ -format csv -file prices.csv
+`,
+		Flags: append(append([]*cmdline.Setting{
 			{
 				Name: "file", Arg: "FILE", NoEnv: true,
 				Usage: "write to a file", Shown: "standard output",
@@ -55,8 +67,10 @@ func exportCommand() *command {
 			},
 			{Name: "strip-prefix", NoEnv: true, Usage: "remove the prefix from each key", Parse: cmdline.Bool(&strip)},
 		}, keys.settings()...), read.settings()...),
+	}, action{
+		formats: []format{formatJSON},
 		run: func(ctx context.Context, s *session) error {
-			if cmd.flag("-o").Given() && as != interchange.FormatKeyval && as != interchange.FormatJSON {
+			if cmd.Flag("-o").Given() && as != interchange.FormatKeyval && as != interchange.FormatJSON {
 				return cmdline.Usagef("-o json and -format %s are mutually exclusive", as)
 			}
 			r, err := keys.keysOrAll(s, client.Prefix)
@@ -71,7 +85,7 @@ func exportCommand() *command {
 			if len(s.args) > 0 {
 				prefix = s.args[0]
 			}
-			if !cmd.flag("-strip-prefix").Given() {
+			if !cmd.Flag("-strip-prefix").Given() {
 				strip = isEnv(as) && strings.HasSuffix(prefix, "/")
 			}
 			nameOf := func(key string) (string, error) { return key, nil }
@@ -88,7 +102,7 @@ func exportCommand() *command {
 			}
 			return s.writeFile(ctx, file, export)
 		},
-	}
+	})
 	return cmd
 }
 

@@ -1,31 +1,6 @@
 package clientcmd
 
-import (
-	"fmt"
-	"strings"
-
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-)
-
-// Summary lists the commands by group, for the program's help.
-func Summary() string {
-	var b strings.Builder
-	for _, g := range groups() {
-		b.WriteString("\n" + g.name + ":\n")
-		reported := ""
-		for _, cmd := range g.commands {
-			group, _, below := strings.Cut(cmd.name, " ")
-			switch summary := g.brief[group]; {
-			case summary == "" || !below: // includes keyval members, which also has subcommands
-				b.WriteString(cmd.helpLine())
-			case group != reported:
-				b.WriteString(cmdline.HelpLine("  keyval "+group+" COMMAND", summary, helpColumn))
-				reported = group
-			}
-		}
-	}
-	return b.String()
-}
+import "github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 
 // ExitCodesHelp is the paragraph on the exit codes of the commands that connect to a cluster.
 const ExitCodesHelp = `
@@ -43,49 +18,6 @@ empty, a command fails rather than use a saved login.
 `
 
 // ConnectionHelp describes the flags, variables and exit codes that all these commands share.
-func ConnectionHelp() string {
-	text := "Connection flags:\n"
-	for _, s := range new(session).connectionSettings() {
-		text += s.Help()
-	}
-	return text + connectionAbout + ExitCodesHelp
-}
-
-// help returns the output of keyval NAME -h.
-func (cmd *command) help() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "keyval %s: %s.\n\nUsage:\n  keyval %s [flags] %s", cmd.name, cmd.summary, cmd.name, cmd.args)
-	text := strings.TrimRight(b.String(), " ") + "\n"
-	if cmd.about != "" {
-		text += "\n" + cmd.about
-	}
-	if example := examples[cmd.name]; example != "" {
-		text += "\nExamples:" + example
-	}
-	text += "\nFlags:\n"
-	for _, s := range cmd.settings[:len(cmd.settings)-len(new(session).connectionSettings())] {
-		text += s.Help()
-	}
-	return text + "\nSee keyval help client for -endpoints, -timeout, TLS, logins and exit codes.\n"
-}
-
-// helpColumn is the column where descriptions start.
-const helpColumn = 29
-
-// helpLine returns the command's line in the program's help.
-func (cmd *command) helpLine() string {
-	return cmdline.HelpLine("  "+strings.TrimSpace("keyval "+cmd.name+" "+cmd.args), cmd.summary, helpColumn)
-}
-
-// groupHelp lists the commands of a group, such as those of keyval lease.
-func groupHelp(group string) string {
-	text := "Usage:\n"
-	for _, g := range groups() {
-		for _, cmd := range g.commands {
-			if strings.HasPrefix(cmd.name, group+" ") {
-				text += cmd.helpLine()
-			}
-		}
-	}
-	return text + "keyval " + group + " COMMAND -h prints the help for a command.\n"
+func ConnectionHelp() cmdline.Help {
+	return append(cmdline.FlagSection("Connection flags", new(session).connectionSettings()), cmdline.Prose(connectionAbout+ExitCodesHelp)...)
 }

@@ -17,24 +17,6 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// withMessage adds the flag -m to a command that writes keys.
-func withMessage(cmd *command) *command {
-	var message string
-	cmd.settings = append(cmd.settings, &cmdline.Setting{
-		Name: "m", Arg: "TEXT", NoEnv: true,
-		Usage: "the reason for the change, which keyval history shows",
-		Parse: cmdline.Text(&message, api.CheckMessage),
-	})
-	run := cmd.run
-	cmd.run = func(ctx context.Context, s *session) error {
-		if message != "" {
-			ctx = client.WithMessage(ctx, message)
-		}
-		return run(ctx, s)
-	}
-	return cmd
-}
-
 // checkReadable refuses moments that this cluster would misread.
 func (s *session) checkReadable(ctx context.Context, moments ...*momentFlag) error {
 	s.noteBareRevisions(moments...)
@@ -160,20 +142,25 @@ type historyFlags struct {
 }
 
 // historyCommand is keyval history.
-func historyCommand() *command {
+func historyCommand() *cmdline.Command {
 	f := &historyFlags{}
-	return &command{
-		name: "history", args: "[KEY]", summary: "show who changed what, and when",
-		about:       historyAbout,
-		flagAliases: map[string]string{"since": "from", "until": "to"},
-		formats:     []format{formatTable, formatJSON},
-		settings: append([]*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "history", Args: "[KEY]", Summary: "show who changed what, and when",
+		About: cmdline.Prose(historyAbout),
+		Examples: `
+  keyval history config/db/pool
+
+  # Show what changed under config/ in the last two hours, with diffs.
+  keyval history -prefix config/ -since 2h -p
+`,
+		Flags: append([]*cmdline.Setting{
 			f.prefixFlag.setting(),
-			f.since.setting("since", "only changes after this time or revision; also -from"),
-			f.until.setting("until", "only changes up to this time or revision; also -to"),
+			f.since.aliased("since", "from", "only changes after this time or revision"),
+			f.until.aliased("until", "to", "only changes up to this time or revision"),
 			{Name: "p", NoEnv: true, Usage: "show a diff of each change", Parse: cmdline.Bool(&f.patch)},
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most N changes", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
 		}, f.levelSettings()...),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			keys, err := f.keys(s)
 			if err != nil {
@@ -194,7 +181,7 @@ func historyCommand() *command {
 			}
 			return s.history(ctx, keys, f, options)
 		},
-	}
+	})
 }
 
 func (s *session) history(ctx context.Context, keys client.Range, f *historyFlags, options []client.ReadOption) error {
@@ -347,20 +334,25 @@ as a unified diff, and binary values by their sizes.
 ` + momentAbout
 
 // diffCommand is keyval diff.
-func diffCommand() *command {
+func diffCommand() *cmdline.Command {
 	var prefix prefixFlag
 	var read readFlags
 	var from, to momentFlag
-	return &command{
-		name: "diff", args: "[KEY]", summary: "show changes since a time or revision",
-		about:       diffAbout,
-		flagAliases: map[string]string{"since": "from", "until": "to"},
-		formats:     []format{formatTable, formatJSON},
-		settings: append([]*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "diff", Args: "[KEY]", Summary: "show changes since a time or revision",
+		About: cmdline.Prose(diffAbout),
+		Examples: `
+  keyval diff -prefix config/ -since 2h
+
+  # Compare two revisions of one key.
+  keyval diff config/db/pool -since r120 -until r135
+`,
+		Flags: append([]*cmdline.Setting{
 			prefix.setting(),
-			from.setting("since", "the earlier time or revision, which is required; also -from"),
-			to.setting("until", "compare with this time or revision in the recent history, instead of now; also -to"),
+			from.aliased("since", "from", "the earlier time or revision, which is required"),
+			to.aliased("until", "to", "compare with this time or revision in the recent history, instead of now"),
 		}, read.levelSettings()...),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			keys, err := prefix.keys(s)
 			if err != nil {
@@ -389,7 +381,7 @@ func diffCommand() *command {
 			}
 			return err
 		},
-	}
+	})
 }
 
 // diffPageSize is the largest page that a node serves.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
@@ -15,22 +16,24 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const importAbout = `Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
-fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
-  keyval      objects with "key" and "value", as from keyval export, list -o json and GET /keys
-  json, yaml  an object of keys and values; nested names are joined, so {"db": {"pool": 20}} sets db/pool.
-              Numbers and booleans keep their text, and an array is one value, in JSON. For Traefik, json:index and
-              yaml:index store each element under its index, as in servers/0/url. JSON may have comments
-  csv, tsv    a table whose header names the columns key and value, or with two columns and no header;
-              options can follow, as in csv:no-header,semicolon,trim
-  env         NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it. env:unquoted
-              takes all that follows the equals sign, as docker run --env-file does
-  etcd        the output of etcdctl get --prefix "" -w json
-  consul      the output of consul kv export
-  redis       the output of redis-cli --csv HGETALL
-  properties  a Java properties file; it is detected only by its extension
-
-Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
+var importAbout = slices.Concat(
+	cmdline.Prose(`Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
+fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.`),
+	cmdline.List(14,
+		cmdline.Item{Tag: "keyval", Text: "objects with \"key\" and \"value\", as from keyval export, list -o json and GET /keys"},
+		cmdline.Item{Tag: "json, yaml", Text: "an object of keys and values; nested names are joined, so {\"db\": {\"pool\": 20}} sets db/pool.\n" +
+			"Numbers and booleans keep their text, and an array is one value, in JSON. For Traefik, json:index and\n" +
+			"yaml:index store each element under its index, as in servers/0/url. JSON may have comments"},
+		cmdline.Item{Tag: "csv, tsv", Text: "a table whose header names the columns key and value, or with two columns and no header;\n" +
+			"options can follow, as in csv:no-header,semicolon,trim"},
+		cmdline.Item{Tag: "env", Text: "NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it. env:unquoted\n" +
+			"takes all that follows the equals sign, as docker run --env-file does"},
+		cmdline.Item{Tag: "etcd", Text: "the output of etcdctl get --prefix \"\" -w json"},
+		cmdline.Item{Tag: "consul", Text: "the output of consul kv export"},
+		cmdline.Item{Tag: "redis", Text: "the output of redis-cli --csv HGETALL"},
+		cmdline.Item{Tag: "properties", Text: "a Java properties file; it is detected only by its extension"},
+	),
+	cmdline.Prose(`Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
 they would become permanent. If an import fails or is interrupted, run the same command again to finish it.
 
 With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
@@ -51,10 +54,11 @@ history needs -replace.
 An import from etcd first names each user and role that gains access, or whose access differs from etcd's.
 It adds missing users, roles and passwords, and removes none. With -merge or -prefix, a cluster that
 requires authentication gets them only with -access. With -access=false, no cluster does.
-`
+`),
+)
 
 // importCommand is keyval import.
-func importCommand() *command {
+func importCommand() *cmdline.Command {
 	var limit uint64
 	var from interchange.Options
 	var dry bool
@@ -73,11 +77,23 @@ func importCommand() *command {
 		},
 	}
 	encoding := encodingSetting(&from.Encoding)
-	var cmd *command
-	cmd = withMessage(&command{
-		name: "import", args: "[FILE]", summary: "import keys from a file or from etcd",
-		about: importAbout,
-		settings: append([]*cmdline.Setting{
+	var cmd *cmdline.Command
+	cmd = define(&cmdline.Command{
+		Name: "import", Args: "[FILE]", Summary: "import keys from a file or from etcd",
+		About: importAbout,
+		Examples: `
+  # See what a configuration file would change, and then apply it.
+  keyval import shop.yaml -prefix shop/ -dry-run
+  keyval import shop.yaml -prefix shop/ -m 'larger pool'
+
+  # See how a file would be read, and then import it.
+  keyval import prices.csv -dry-run
+  keyval import prices.csv
+
+  # Copy all data of a running etcd into an empty cluster.
+  keyval import -from-etcd http://etcd1:2379
+`,
+		Flags: append([]*cmdline.Setting{
 			{
 				Name: "prefix", Arg: "PREFIX", NoEnv: true,
 				Usage: "store the file's keys under this prefix; with -from-etcd, import only the keys that have it", Parse: cmdline.Text(&etcd.prefix, cmdline.AnyText),
@@ -89,8 +105,10 @@ func importCommand() *command {
 			},
 			size,
 		}, etcd.settings()...),
+	}, action{
+		message: true,
 		run: func(ctx context.Context, s *session) error {
-			if err := etcd.check(s.args, format, encoding, size, cmd.flag("-m")); err != nil {
+			if err := etcd.check(s.args, format, encoding, size, cmd.Flag("-m")); err != nil {
 				return err
 			}
 			if etcd.source.Given() {
@@ -101,7 +119,7 @@ func importCommand() *command {
 				name, from.Name = s.args[0], s.args[0]
 			}
 			i := &importer{session: s, name: name, from: from, batch: batch{to: s.Client, limit: int(limit), fixed: size.Given()}}
-			if cmd.flag("-prefix").Given() {
+			if cmd.Flag("-prefix").Given() {
 				return (&prefixImporter{importer: i, cmd: cmd, prefix: etcd.prefix, dryRun: dry}).run(ctx)
 			}
 			if dry {

@@ -30,7 +30,7 @@ const (
 // prefixImporter is one run of keyval import -prefix with a file.
 type prefixImporter struct {
 	*importer
-	cmd    *command
+	cmd    *cmdline.Command
 	prefix string
 	dryRun bool
 

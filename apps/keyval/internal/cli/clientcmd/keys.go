@@ -22,38 +22,49 @@ as keyval list does.
 ` + momentAbout
 
 // getCommand is keyval get.
-func getCommand() *command {
+func getCommand() *cmdline.Command {
 	var prefix prefixFlag
 	var f listFlags
-	cmd := &command{
-		name: "get", args: "[KEY]", summary: "print the value of a key",
-		about:   getAbout,
-		formats: []format{formatRaw, formatTable, formatJSON}, settings: append(f.pastSettings(), prefix.setting()),
+	cmd := &cmdline.Command{
+		Name: "get", Args: "[KEY]", Summary: "print the value of a key",
+		About: cmdline.Prose(getAbout),
+		Examples: `
+  keyval get config/db/host
+
+  # Print the value that the key had two hours ago.
+  keyval get config/db/host -at 2h
+
+  # Print all keys under config/db/.
+  keyval get -prefix config/db/
+`,
+		Flags: append(f.pastSettings(), prefix.setting()),
 	}
-	cmd.run = func(ctx context.Context, s *session) error {
-		keys, err := prefix.keys(s)
-		switch {
-		case err != nil:
-			return err
-		case prefix.flag.Given():
-			if !cmd.flag("-o").Given() {
-				s.format = formatTable
+	return define(cmd, action{
+		formats: []format{formatRaw, formatTable, formatJSON},
+		run: func(ctx context.Context, s *session) error {
+			keys, err := prefix.keys(s)
+			switch {
+			case err != nil:
+				return err
+			case prefix.flag.Given():
+				if !cmd.Flag("-o").Given() {
+					s.format = formatTable
+				}
+				return s.list(ctx, keys, &f)
+			case len(s.args) == 0:
+				return cmdline.Usagef("get needs KEY: use keyval get [flags] KEY")
 			}
-			return s.list(ctx, keys, &f)
-		case len(s.args) == 0:
-			return cmdline.Usagef("get needs KEY: use keyval get [flags] KEY")
-		}
-		options, err := s.readOptions(ctx, keys, &f.readFlags)
-		if err != nil {
-			return err
-		}
-		err = s.get(ctx, s.args[0], options)
-		if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
-			err = cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that time", cmdline.QuoteTruncated(s.args[0]))}
-		}
-		return s.explainMissingKey(ctx, err, f.consistency())
-	}
-	return cmd
+			options, err := s.readOptions(ctx, keys, &f.readFlags)
+			if err != nil {
+				return err
+			}
+			err = s.get(ctx, s.args[0], options)
+			if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
+				err = cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that time", cmdline.QuoteTruncated(s.args[0]))}
+			}
+			return s.explainMissingKey(ctx, err, f.consistency())
+		},
+	})
 }
 
 func (s *session) get(ctx context.Context, key string, options []client.ReadOption) error {
@@ -103,7 +114,7 @@ makes the key permanent. To keep a key alive for long, renew one lease: see keyv
 `
 
 // putCommand is keyval put.
-func putCommand() *command {
+func putCommand() *cmdline.Command {
 	var cond conditionFlags
 	var file, lease string
 	var ttl time.Duration
@@ -112,11 +123,22 @@ func putCommand() *command {
 		Usage: "delete the key when this lease expires or is revoked",
 		Parse: cmdline.Text(&lease, cmdline.AnyText),
 	}
-	return &command{
-		name: "put", args: "KEY [VALUE]", summary: "store a value under a key",
-		about:   putAbout,
-		formats: []format{formatTable, formatJSON, formatRaw},
-		settings: append([]*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "put", Args: "KEY [VALUE]", Summary: "store a value under a key",
+		About: cmdline.Prose(putAbout),
+		Examples: `
+  keyval put config/db/host db1.example.com
+
+  # Record why a value changed; keyval history shows the message.
+  keyval put config/db/pool 40 -m 'more connections for the sale'
+
+  # Store a key that is deleted after 30 seconds.
+  keyval put services/cart/host1 10.0.0.7:8080 -ttl 30s
+
+  # Write only if the key is unchanged since you read it at revision 12.
+  keyval put config/db/pool 50 -if-revision 12
+`,
+		Flags: append([]*cmdline.Setting{
 			{
 				Name: "file", Arg: "FILE", NoEnv: true,
 				Usage: "read the value from a file",
@@ -129,6 +151,8 @@ func putCommand() *command {
 				Parse: leaseTTL(&ttl),
 			},
 		}, cond.settings()...),
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw}, message: true,
 		run: func(ctx context.Context, s *session) error {
 			conditions, err := cond.conditions()
 			if err != nil {
@@ -156,7 +180,7 @@ func putCommand() *command {
 			}
 			return s.written(s.Put(ctx, s.args[0], value, options...))
 		},
-	}
+	})
 }
 
 // putWithTTL stores a key with a new lease, which it renews only until the write is answered.
@@ -253,14 +277,23 @@ leadership from its holder immediately, and the holder is named on standard erro
 `
 
 // delCommand is keyval del.
-func delCommand() *command {
+func delCommand() *cmdline.Command {
 	var keyRange rangeFlags
 	var cond conditionFlags
 	flags := cond.settings()[1:] // without -if-absent
-	return &command{
-		name: "del", args: "[KEY]", summary: "delete a key or a range of keys",
-		about:   delAbout,
-		formats: []format{formatTable, formatJSON, formatRaw}, settings: append(keyRange.settings(), flags...),
+	return define(&cmdline.Command{
+		Name: "del", Args: "[KEY]", Summary: "delete a key or a range of keys",
+		Aliases: []string{"delete"},
+		About:   cmdline.Prose(delAbout),
+		Examples: `
+  keyval del config/db/host
+
+  # Delete all keys under sessions/.
+  keyval del -prefix sessions/
+`,
+		Flags: append(keyRange.settings(), flags...),
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw}, message: true,
 		run: func(ctx context.Context, s *session) error {
 			keys, named, err := keyRange.keysOr(s, client.Key)
 			if err != nil {
@@ -297,7 +330,7 @@ func delCommand() *command {
 			}
 			return s.explainMissingKey(ctx, s.deleted(done, err), client.Linearizable())
 		},
-	}
+	})
 }
 
 // holders returns the clients that would lose a lock or leadership if keys were deleted. Call it
@@ -355,18 +388,28 @@ type listFlags struct {
 }
 
 // listCommand is keyval list.
-func listCommand() *command {
+func listCommand() *cmdline.Command {
 	f := &listFlags{}
 	settings := append(f.rangeFlags.settings(), []*cmdline.Setting{
 		{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most N keys", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
 		{Name: "keys-only", NoEnv: true, Usage: "omit the values", Parse: cmdline.Bool(&f.keysOnly)},
 		{Name: "count", NoEnv: true, Usage: "print only the number of keys", Parse: cmdline.Bool(&f.count)},
 	}...)
-	return &command{
-		name: "list", args: "[PREFIX]", summary: "list the keys that begin with PREFIX",
-		about:    listAbout,
-		formats:  []format{formatTable, formatJSON, formatRaw},
-		settings: append(settings, f.pastSettings()...),
+	return define(&cmdline.Command{
+		Name: "list", Args: "[PREFIX]", Summary: "list the keys that begin with PREFIX",
+		About: cmdline.Prose(listAbout),
+		Examples: `
+  keyval list config/
+
+  # Count the keys under sessions/.
+  keyval list sessions/ -count
+
+  # List the configuration as it was yesterday evening.
+  keyval list config/ -at 'yesterday 17:00'
+`,
+		Flags: append(settings, f.pastSettings()...),
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw},
 		run: func(ctx context.Context, s *session) error {
 			keys, err := f.keysOrAll(s, client.Prefix)
 			if err != nil {
@@ -374,7 +417,7 @@ func listCommand() *command {
 			}
 			return s.list(ctx, keys, f)
 		},
-	}
+	})
 }
 
 func (s *session) list(ctx context.Context, keys client.Range, f *listFlags) error {
@@ -618,13 +661,13 @@ var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "r
 // adviseOnRead adds a hint to the error of a read: about -timeout if it was only slow, or about stale
 // reads if it lacked a quorum and such a read would work. asked is the client's error, and reported is
 // the error for the user.
-func (s *session) adviseOnRead(ctx context.Context, cmd *command, asked, reported error) error {
-	level := cmd.flag("-consistency")
+func (s *session) adviseOnRead(ctx context.Context, cmd *cmdline.Command, asked, reported error) error {
+	level := cmd.Flag("-consistency")
 	given := func(name string) bool {
-		f := cmd.flag(name)
+		f := cmd.Flag(name)
 		return f != nil && f.Given()
 	}
-	if level == nil || cmd.name == "bench" || given("-min-revision") || !errors.Is(asked, client.ErrUnavailable) {
+	if level == nil || cmd.Name == "bench" || given("-min-revision") || !errors.Is(asked, client.ErrUnavailable) {
 		return reported
 	}
 	stale := level.String() == node.ReadStale.String() || given("-stale") || given("-max-stale")

@@ -11,33 +11,57 @@ import (
 )
 
 // leaseCommands are keyval lease grant, keep, revoke and list.
-func leaseCommands() []*command {
-	return []*command{
-		{
-			name: "lease grant", args: "TTL", summary: "grant a lease and print its ID",
-			about: `TTL is a duration such as 30s or 10m, or a number of seconds. Keys stored with -lease ID are deleted
+func leaseCommands() []*cmdline.Command {
+	return []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "lease grant", Args: "TTL", Summary: "grant a lease and print its ID",
+			About: cmdline.Prose(`TTL is a duration such as 30s or 10m, or a number of seconds. Keys stored with -lease ID are deleted
 when the lease expires, because it was not renewed within TTL, or is revoked with keyval lease revoke.
+`),
+			Examples: `
+  # Register a service for as long as keyval lease keep runs.
+  lease=$(keyval lease grant 30s) || exit
+  keyval put services/cart/host1 10.0.0.7:8080 -lease "$lease"
+  keyval lease keep "$lease"
 `,
-			formats: []format{formatRaw, formatJSON}, run: grantLease,
-		},
-		{
-			name: "lease keep", args: "ID", summary: "renew a lease until Ctrl-C",
-			about: `After Ctrl-C, the lease lasts for one more TTL. Exit code 1 means that the lease may be lost: no node
+		}, action{
+			formats: []format{formatRaw, formatJSON},
+			run:     grantLease,
+		}),
+		define(&cmdline.Command{
+			Name: "lease keep", Args: "ID", Summary: "renew a lease until Ctrl-C",
+			About: cmdline.Prose(`After Ctrl-C, the lease lasts for one more TTL. Exit code 1 means that the lease may be lost: no node
 was reachable for most of its TTL, or it was revoked.
+`),
+			Examples: `
+  lease=$(keyval lease grant 30s)
+  keyval lease keep "$lease"
 `,
-			run: keepLease,
-		},
-		{
-			name: "lease revoke", args: "ID", summary: "revoke a lease and delete its keys",
+		}, action{run: keepLease}),
+		define(&cmdline.Command{
+			Name: "lease revoke", Args: "ID", Summary: "revoke a lease and delete its keys",
+			Examples: `
+  # Delete a service's keys now, before their lease expires.
+  keyval lease revoke "$lease"
+`,
+		}, action{
 			formats: []format{formatTable, formatJSON, formatRaw},
 			run: func(ctx context.Context, s *session) error {
 				return s.deleted(s.RevokeLease(ctx, s.args[0]))
 			},
-		},
-		{
-			name: "lease list", args: "[ID]", summary: "list all leases, or the keys of one",
-			formats: []format{formatTable, formatJSON, formatRaw}, run: listLeases,
-		},
+		}),
+		define(&cmdline.Command{
+			Name: "lease list", Args: "[ID]", Summary: "list all leases, or the keys of one",
+			Examples: `
+  keyval lease list
+
+  # Show the keys that one lease keeps alive.
+  keyval lease list "$lease"
+`,
+		}, action{
+			formats: []format{formatTable, formatJSON, formatRaw},
+			run:     listLeases,
+		}),
 	}
 }
 

@@ -27,24 +27,34 @@ If it has to wait, it names the holder on standard error. Signals are forwarded 
 If the lock may be lost because no node is reachable for most of -ttl, COMMAND and all processes it
 started get SIGTERM, and then SIGKILL before another client can acquire the lock. Processes that are
 still running when COMMAND exits are also terminated, and have 10 seconds to exit.
-` + fencingHelp
-
-const fencingHelp = `
-COMMAND gets these environment variables:
-  KEYVAL_FENCING_TOKEN       a number higher than that of every earlier holder. A shared resource
-                             can reject a token lower than the highest it has seen
-  KEYVAL_FENCING_KEY         the key that represents this holder. While it exists, its
-                             create_revision equals the token, which a keyval transaction can check
 `
 
+var fencingHelp = cmdline.Section("COMMAND gets these environment variables", cmdline.List(cmdline.CommandColumn,
+	cmdline.Item{Tag: "KEYVAL_FENCING_TOKEN", Text: "a number higher than that of every earlier holder. A shared resource\n" +
+		"can reject a token lower than the highest it has seen"},
+	cmdline.Item{Tag: "KEYVAL_FENCING_KEY", Text: "the key that represents this holder. While it exists, its\n" +
+		"create_revision equals the token, which a keyval transaction can check"},
+))
+
 // lockCommand is keyval lock.
-func lockCommand() *command {
+func lockCommand() *cmdline.Command {
 	var ttl time.Duration
 	var wait waitFlag
-	return &command{
-		name: "lock", args: "NAME COMMAND [ARG]...", summary: "run a command while holding a lock",
-		about:       lockAbout,
-		settings:    []*cmdline.Setting{ttlSetting(&ttl), wait.setting("0 does not wait", cmdline.DurationOrNone)},
+	return define(&cmdline.Command{
+		Name: "lock", Args: "NAME COMMAND [ARG]...", Summary: "run a command while holding a lock",
+		About: slices.Concat(cmdline.Prose(lockAbout), fencingHelp),
+		Examples: `
+  # Run a migration on only one machine at a time.
+  keyval lock db-migration ./migrate.sh
+
+  # Skip the job if another machine is running it now.
+  keyval lock -wait 0 sync-mirror ./sync.sh
+
+  # To run a daily job only once, claim the day. A lock does not ensure that.
+  keyval put -if-absent -ttl 2d report/$(date +%F) $(hostname) && ./report.sh
+`,
+		Flags: []*cmdline.Setting{ttlSetting(&ttl), wait.setting("0 does not wait", cmdline.DurationOrNone)},
+	}, action{
 		runsCommand: func([]string) bool { return true },
 		run: func(ctx context.Context, s *session) error {
 			command, err := findCommand(s.args[1:])
@@ -68,7 +78,7 @@ func lockCommand() *command {
 			defer lock.Release() //nolint:errcheck // on failure the lease expires
 			return s.runHolding(ctx, lock, command)
 		},
-	}
+	})
 }
 
 func ttlSetting(to *time.Duration) *cmdline.Setting {
@@ -198,25 +208,32 @@ const electAbout = `With only NAME, prints the leader whenever it changes, until
 
 With a VALUE, such as an address, campaigns for leadership, prints a line once elected, and leads until
 Ctrl-C. Observers see VALUE. With -- COMMAND, runs COMMAND while it leads, like keyval lock.
-` + fencingHelp
+`
 
 // electCommand is keyval elect.
-func electCommand() *command {
+func electCommand() *cmdline.Command {
 	var ttl time.Duration
 	var wait waitFlag
 	var once bool
-	return &command{
-		name: "elect", args: "NAME [VALUE] [--] [COMMAND]...", summary: "campaign in an election, or observe it",
-		about:   electAbout,
-		formats: []format{formatTable, formatJSON, formatRaw},
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "elect", Args: "NAME [VALUE] [--] [COMMAND]...", Summary: "campaign in an election, or observe it",
+		About: slices.Concat(cmdline.Prose(electAbout), fencingHelp),
+		Examples: `
+  # Run the scheduler on whichever machine is elected.
+  keyval elect scheduler host1:8080 -- ./scheduler
+
+  # Print the current leader.
+  keyval elect -once scheduler
+`,
+		Flags: []*cmdline.Setting{
 			{
 				Name: "once", NoEnv: true, Parse: cmdline.Bool(&once),
 				Usage: "print the current leader and exit; the exit code is 3 if there is none",
 			},
 			ttlSetting(&ttl), wait.setting("allow time for the election itself", cmdline.Duration),
 		},
-		runsCommand: func(args []string) bool { return slices.Contains(args, "--") },
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw}, runsCommand: func(args []string) bool { return slices.Contains(args, "--") },
 		run: func(ctx context.Context, s *session) error {
 			value, command, err := s.candidate(s.args[1:])
 			switch {
@@ -239,7 +256,7 @@ func electCommand() *command {
 			}
 			return s.lead(ctx, l, value)
 		},
-	}
+	})
 }
 
 // candidate parses the arguments after the name: a value, a command after "--", both, or neither.

@@ -42,12 +42,18 @@ type loginFlags struct {
 }
 
 // loginCommand is keyval login.
-func loginCommand() *command {
+func loginCommand() *cmdline.Command {
 	f := new(loginFlags)
-	return &command{
-		name: "login", args: "[ADDR,...]", summary: "log in to a cluster", about: loginAbout,
-		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, skipLogin: true,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "login", Args: "[ADDR,...]", Summary: "log in to a cluster",
+		About: cmdline.Prose(loginAbout),
+		Examples: `
+  keyval login -user alice https://node0:11000
+
+  # As the first user of a cluster that was started with -secure.
+  keyval login -token-file ~/node0/security/root.token https://node0:11000
+`,
+		Flags: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user name", Shown: "prompt", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
 			passwordFileSetting(&f.passwordFile),
 			{
@@ -64,13 +70,15 @@ func loginCommand() *command {
 			},
 			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the default first", Parse: cmdline.Bool(&f.list)},
 		},
+	}, action{
+		skipLogin: true,
 		run: func(ctx context.Context, s *session) error {
 			if f.list {
 				return s.listLogins()
 			}
 			return s.logIn(ctx, f)
 		},
-	}
+	})
 }
 
 func fingerprint(to *string) func(string) error {
@@ -302,12 +310,12 @@ func date(t *time.Time) string {
 }
 
 // logoutCommand is keyval logout.
-func logoutCommand() *command {
-	return &command{
-		name: "logout", summary: "log out and revoke the login's token",
-		about: "Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
-			"with -token-file stays valid: revoke it with keyval token revoke.\n",
-		allowMixedClusters: true,
+func logoutCommand() *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "logout", Summary: "log out and revoke the login's token",
+		About: cmdline.Prose("Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
+			"with -token-file stays valid: revoke it with keyval token revoke.\n"),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			l := logins.Find(s.logins, s.endpoints)
 			if l == nil {
@@ -323,7 +331,7 @@ func logoutCommand() *command {
 			}
 			return s.line("logged out of " + l.Endpoints[0])
 		},
-	}
+	})
 }
 
 // codeNoLogin is the error code for logging out with a token that did not come from a login.
@@ -359,11 +367,13 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 }
 
 // whoamiCommand is keyval whoami.
-func whoamiCommand() *command {
-	return &command{
-		name: "whoami", summary: "show the current user and cluster", formats: []format{formatTable, formatJSON, formatRaw},
-		run: func(ctx context.Context, s *session) error { return s.whoami(ctx) },
-	}
+func whoamiCommand() *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "whoami", Summary: "show the current user and cluster",
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw},
+		run:     func(ctx context.Context, s *session) error { return s.whoami(ctx) },
+	})
 }
 
 func (s *session) whoami(ctx context.Context) error {

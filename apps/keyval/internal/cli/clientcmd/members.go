@@ -25,18 +25,24 @@ demote or remove. Add -h to a command for details.
 `
 
 // membersCommand is keyval members.
-func membersCommand() *command {
+func membersCommand() *cmdline.Command {
 	var remove, lead string
 	var force bool
-	return &command{
-		name: "members", summary: "list the members of the cluster",
-		about:         membersAbout,
-		checksMembers: true,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "members", Summary: "list the members of the cluster",
+		Aliases: []string{"member"}, Subcommands: memberCommands(),
+		Brief: "transfer leadership; drain, promote, demote or remove a member",
+		About: cmdline.Prose(membersAbout),
+		Examples: `
+  keyval members -endpoints node0:11000
+`,
+		Flags: []*cmdline.Setting{
 			{Name: "remove", Arg: "NODE", NoEnv: true, Usage: "same as keyval members remove NODE", Parse: cmdline.Text(&remove, cmdline.CheckID)},
 			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkSuccessor)},
 			{Name: "force", NoEnv: true, Usage: "with -remove, proceed even if too few other members respond", Parse: cmdline.Bool(&force)},
 		},
+	}, action{
+		checksMembers: true,
 		run: func(ctx context.Context, s *session) error {
 			switch {
 			case remove != "" && lead != "":
@@ -50,7 +56,7 @@ func membersCommand() *command {
 			}
 			return listMembers(ctx, s)
 		},
-	}
+	})
 }
 
 // memberState is a member with the state that it reports.
@@ -89,6 +95,8 @@ func listMembers(ctx context.Context, s *session) error {
 		return err
 	}
 	if len(s.endpoints) > 1 { // Members answers even if they belong to different clusters
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
 		if _, err := s.Settings(ctx); errors.Is(err, client.ErrSeveralClusters) {
 			return err
 		}
@@ -145,14 +153,31 @@ func roleOf(m api.Member) string {
 }
 
 // memberCommands are keyval members list, and the commands that change a member.
-func memberCommands() []*command {
+func memberCommands() []*cmdline.Command {
 	var force bool
 	formats := []format{formatTable, formatJSON}
-	return []*command{
-		{name: "members list", summary: "list the members of the cluster", about: membersAbout, checksMembers: true, run: listMembers},
-		{
-			name: "members lead", args: "[NODE]", summary: "transfer leadership to NODE, or to any other member", formats: formats,
-			about: "No write is lost, and clients that retry see no failures. Leadership cannot be\ntransferred to a drained member.\n",
+	drain := changeCommand("drain", "keep a member from being the leader", drainAbout, api.MemberChange{Drained: new(true)})
+	drain.Examples = `
+  # Keep node1 from leading while its machine is serviced.
+  keyval members drain node1
+  keyval members undrain node1
+`
+	return []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "members list", Summary: "list the members of the cluster",
+			About: cmdline.Prose(membersAbout),
+		}, action{
+			checksMembers: true,
+			run:           listMembers,
+		}),
+		define(&cmdline.Command{
+			Name: "members lead", Args: "[NODE]", Summary: "transfer leadership to NODE, or to any other member",
+			About: cmdline.Prose("No write is lost, and clients that retry see no failures. Leadership cannot be\ntransferred to a drained member.\n"),
+			Examples: `
+  keyval members lead node2
+`,
+		}, action{
+			formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				if len(s.args) == 0 {
 					return s.moveLeadership(ctx, anyOther)
@@ -162,23 +187,29 @@ func memberCommands() []*command {
 				}
 				return s.moveLeadership(ctx, s.args[0])
 			},
-		},
-		changeCommand("drain", "keep a member from being the leader", drainAbout, api.MemberChange{Drained: new(true)}),
+		}),
+		drain,
 		changeCommand("undrain", "let a drained member be the leader again", "The member becomes leader when it is next elected, or with keyval members lead NODE.\n",
 			api.MemberChange{Drained: new(false)}),
 		changeCommand("promote", "make a nonvoter a voter", "The member must be running and keeping up with the leader.\n", api.MemberChange{Votes: new(true)}),
 		changeCommand("demote", "make a voter a nonvoter", demoteAbout, api.MemberChange{Votes: new(false)}),
-		{
-			name: "members remove", args: "NODE", summary: "remove a member from the cluster", formats: formats,
-			about:    "The node shuts down by itself. It can join again after keyval rejoin DIR.\n",
-			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "remove the member even if too few other members respond", Parse: cmdline.Bool(&force)}},
+		define(&cmdline.Command{
+			Name: "members remove", Args: "NODE", Summary: "remove a member from the cluster",
+			Aliases: []string{"delete", "del"},
+			About:   cmdline.Prose("The node shuts down by itself. It can join again after keyval rejoin DIR.\n"),
+			Examples: `
+  keyval members remove node2
+`,
+			Flags: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "remove the member even if too few other members respond", Parse: cmdline.Bool(&force)}},
+		}, action{
+			formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				if err := cmdline.CheckID(s.args[0]); err != nil {
 					return badNode(s.args[0], err)
 				}
 				return s.removeMember(ctx, s.args[0], force)
 			},
-		},
+		}),
 	}
 }
 
@@ -194,9 +225,11 @@ of the other voters respond.
 )
 
 // changeCommand returns keyval members NAME NODE, which applies a change to a member.
-func changeCommand(name, summary, about string, to api.MemberChange) *command {
-	return &command{
-		name: "members " + name, args: "NODE", summary: summary, about: about, formats: []format{formatTable, formatJSON},
+func changeCommand(name, summary, about string, to api.MemberChange) *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "members " + name, Args: "NODE", Summary: summary,
+		About: cmdline.Prose(about),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			if err := cmdline.CheckID(s.args[0]); err != nil {
 				return badNode(s.args[0], err)
@@ -210,7 +243,7 @@ func changeCommand(name, summary, about string, to api.MemberChange) *command {
 			}
 			return s.line(m.ID, changed(m, to))
 		},
-	}
+	})
 }
 
 // changed describes the state of m after the change.

@@ -41,6 +41,12 @@ func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
 	return f.Setting
 }
 
+// aliased is like setting, for a flag with a second name.
+func (f *momentFlag) aliased(name, alias, usage string) *cmdline.Setting {
+	f.setting(name, usage+"; also -"+alias).Alias = alias
+	return f.Setting
+}
+
 // parse sets the moment. Tz is the variable from which the location of now was loaded. Errors leave
 // out the text, which the caller prints.
 func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {

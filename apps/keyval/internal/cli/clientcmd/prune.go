@@ -29,14 +29,18 @@ Backups that are ahead of FILE remain too, and do not count toward -keep.
 const defaultBackups = "keyval-[0-9]*.backup"
 
 // pruneCommand is keyval backup prune.
-func pruneCommand() *command {
+func pruneCommand() *cmdline.Command {
 	var from ageOptions
 	var keep int
 	var pattern string
-	return &command{
-		name: "backup prune", args: "FILE", summary: "delete old backups of the same cluster",
-		about: pruneAbout, allowMixedClusters: true, skipLogin: true,
-		settings: append([]*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "backup prune", Args: "FILE", Summary: "delete old backups of the same cluster",
+		About: cmdline.Prose(pruneAbout),
+		Examples: `
+  # Keep today's backup and the six before it.
+  keyval backup prune /backups/keyval-20270301.backup -keep 7
+`,
+		Flags: append([]*cmdline.Setting{
 			{Name: "keep", Arg: "N", NoEnv: true, Default: "14", Usage: "how many backups of the cluster to keep", Parse: cmdline.Count(&keep, 0, math.MaxInt32)},
 			{
 				Name: "match", Arg: "PATTERN", NoEnv: true, Default: defaultBackups, Usage: "names of the files to consider, as in a shell",
@@ -49,8 +53,10 @@ func pruneCommand() *command {
 				},
 			},
 		}, from.decryptSettings()...),
-		run: func(ctx context.Context, s *session) error { return s.prune(ctx, s.args[0], pattern, keep, &from) },
-	}
+	}, action{
+		skipLogin: true,
+		run:       func(ctx context.Context, s *session) error { return s.prune(ctx, s.args[0], pattern, keep, &from) },
+	})
 }
 
 // A storedBackup is a file that was verified.

@@ -15,15 +15,20 @@ import (
 )
 
 // usageCommand is keyval usage.
-func usageCommand() *command {
+func usageCommand() *cmdline.Command {
 	var limit uint64
-	return &command{
-		name: "usage", args: "[PREFIX]", summary: "show the largest and the busiest prefixes",
-		about: `Like du, it shows one level below PREFIX. Kubernetes' keys are grouped by resource. Sizes are exact.
+	return define(&cmdline.Command{
+		Name: "usage", Args: "[PREFIX]", Summary: "show the largest and the busiest prefixes",
+		About: cmdline.Prose(`Like du, it shows one level below PREFIX. Kubernetes' keys are grouped by resource. Sizes are exact.
 Rates cover the last minute, and ~ marks estimates from a sample or a shorter time. It needs no leader.
+`),
+		Examples: `
+  # Find the largest prefix, and then look inside it.
+  keyval usage
+  keyval usage jobs/
 `,
-		formats:  []format{formatTable, formatJSON},
-		settings: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: cmdline.Count(&limit, 1, math.MaxInt64)}},
+		Flags: []*cmdline.Setting{{Name: "limit", Arg: "N", Default: "20", NoEnv: true, Usage: "how many to show, at most 500", Parse: cmdline.Count(&limit, 1, math.MaxInt64)}},
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			r, err := s.Usage(ctx, append(s.args, "")[0], int(min(limit, math.MaxInt32)))
 			switch {
@@ -36,7 +41,7 @@ Rates cover the last minute, and ~ marks estimates from a sample or a shorter ti
 			}
 			return s.table(usageRows(r)...)
 		},
-	}
+	})
 }
 
 func usageRows(r api.UsageReport) [][]string {
@@ -87,21 +92,30 @@ func usageRows(r api.UsageReport) [][]string {
 }
 
 // quotaCommands are keyval quota set, list and remove.
-func quotaCommands() []*command {
+func quotaCommands() []*cmdline.Command {
 	var limits api.QuotaLimits
 	formats := []format{formatTable, formatJSON}
-	all := []*command{
-		{
-			name: "quota set", args: "PREFIX [SIZE]", summary: "limit the size or the number of a prefix's keys",
-			about: `SIZE is in bytes, or has a unit as in 512MiB. The limits replace all previous ones of the prefix, so repeat
+	all := []*cmdline.Command{
+		define(&cmdline.Command{
+			Name: "quota set", Args: "PREFIX [SIZE]", Summary: "limit the size or the number of a prefix's keys",
+			About: cmdline.Prose(`SIZE is in bytes, or has a unit as in 512MiB. The limits replace all previous ones of the prefix, so repeat
 a limit that you want to keep. Quotas may nest, and a write must fit all of them. Deletions always work, and updates get a small allowance.
+`),
+			Examples: `
+  keyval quota set logs/ 512MiB
+
+  # Limit both the size and the number of keys.
+  keyval quota set jobs/ 64MiB -keys 10000
 `,
-			formats:  formats,
-			settings: []*cmdline.Setting{{Name: "keys", Arg: "N", NoEnv: true, Usage: "the maximum number of keys", Parse: cmdline.Count(&limits.MaxKeys, 1, 1<<60-1)}},
-			run:      func(ctx context.Context, s *session) error { return s.setQuota(ctx, limits) },
-		},
-		{
-			name: "quota list", summary: "list the quotas of prefixes, and their usage", formats: formats,
+			Flags: []*cmdline.Setting{{Name: "keys", Arg: "N", NoEnv: true, Usage: "the maximum number of keys", Parse: cmdline.Count(&limits.MaxKeys, 1, 1<<60-1)}},
+		}, action{
+			formats: formats,
+			run:     func(ctx context.Context, s *session) error { return s.setQuota(ctx, limits) },
+		}),
+		define(&cmdline.Command{
+			Name: "quota list", Summary: "list the quotas of prefixes, and their usage",
+		}, action{
+			formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				quotas, err := s.Quotas(ctx)
 				if err != nil {
@@ -109,16 +123,21 @@ a limit that you want to keep. Quotas may nest, and a write must fit all of them
 				}
 				return s.showQuotas(quotas...)
 			},
-		},
-		{
-			name: "quota remove", args: "PREFIX", summary: "remove the quota of a prefix",
+		}),
+		define(&cmdline.Command{
+			Name: "quota remove", Args: "PREFIX", Summary: "remove the quota of a prefix",
+			Aliases: []string{"delete", "del"},
+			Examples: `
+  keyval quota remove logs/
+`,
+		}, action{
 			run: func(ctx context.Context, s *session) error {
 				if err := s.RemoveQuota(ctx, s.args[0]); err != nil || s.format != formatJSON {
 					return err
 				}
 				return s.line("removed the quota of", s.args[0])
 			},
-		},
+		}),
 	}
 	return all
 }

@@ -26,7 +26,7 @@ import (
 // state fits, says what will be lost, asks, saves the old state, and uploads the new one.
 type gate struct {
 	*session
-	cmd         *command
+	cmd         *cmdline.Command
 	age         ageOptions // also encrypts the saved state
 	yes, noSave bool
 	saveTo      string
@@ -171,7 +171,7 @@ func (g *gate) ask(ctx context.Context, r *replacement) error {
 		return err
 	}
 	_, _ = fmt.Fprintf(g.stderr, "cluster      %s\n%s", clusterName(target.ClusterID, members), summary)
-	warning := "this " + g.cmd.name + " replaces all keys, their history, the leases and the settings"
+	warning := "this " + g.cmd.Name + " replaces all keys, their history, the leases and the settings"
 	if r.options.Access {
 		warning += ", and all users, roles and tokens"
 	}
@@ -222,7 +222,7 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 	for _, f := range new(session).connectionSettings() {
 		repeated = append(repeated, f.Name)
 	}
-	for _, f := range g.cmd.settings {
+	for _, f := range g.cmd.Flags {
 		switch {
 		case f.Name == "login" && r.undoLogin != nil:
 			words = append(words, "-login", shellword.Quote(fullName(file+undoLoginSuffix)))
@@ -235,7 +235,7 @@ func (g *gate) undoCommand(r *replacement, file string) string {
 
 func (g *gate) createSaveFile() (*os.File, error) {
 	if g.saveTo == "" {
-		return os.CreateTemp(".", "keyval-before-"+g.cmd.name+"-"+time.Now().Format(fileTime)+"-*.backup")
+		return os.CreateTemp(".", "keyval-before-"+g.cmd.Name+"-"+time.Now().Format(fileTime)+"-*.backup")
 	}
 	f, err := os.OpenFile(g.saveTo, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

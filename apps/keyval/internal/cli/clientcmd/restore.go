@@ -53,18 +53,25 @@ type restorer struct {
 }
 
 // restoreCommand is keyval restore.
-func restoreCommand() *command {
+func restoreCommand() *cmdline.Command {
 	r := &restorer{}
-	r.cmd = &command{
-		name: "restore", args: "[FILE]", summary: "restore a backup, or a state from an archive",
-		about: restoreAbout,
-		settings: slices.Concat([]*cmdline.Setting{
+	r.cmd = define(&cmdline.Command{
+		Name: "restore", Args: "[FILE]", Summary: "restore a backup, or a state from an archive",
+		About: cmdline.Prose(restoreAbout),
+		Examples: `
+  # See what would change, and then restore.
+  keyval restore shop.backup -dry-run
+  keyval restore shop.backup
+
+  # Restore a point in time from an archive.
+  keyval restore -archive s3://backups/prod -at 'yesterday 17:42'
+`,
+		Flags: slices.Concat([]*cmdline.Setting{
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; check that the cluster would accept the backup, and count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&r.dryRun)},
 			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&r.options.Access)},
 			{Name: "exact", NoEnv: true, Usage: "keep none of the cluster's settings and quotas, even if the backup lacks them; undoes a restore or an import", Parse: cmdline.Bool(&r.options.Exact)},
 		}, r.settings(), r.from.settingsWithAt(), r.age.decryptSettings()),
-		run: r.run,
-	}
+	}, action{run: r.run})
 	return r.cmd
 }
 

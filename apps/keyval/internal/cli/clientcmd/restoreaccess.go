@@ -139,7 +139,7 @@ func (r *restorer) prepareUndo(ctx context.Context, self api.Self, now client.Ac
 	r.note("warning: this restore ends your login. Afterwards, log in with a password from the backup, or use one of its logins or token files if this cluster has the same CA. "+
 		"If you have none, set a password on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key %s", shellword.Quote(self.Name))
 	switch {
-	case r.backup.ExpandedBytes > maxPreviewBytes || r.cmd.flag("-cert").Chosen(): // -cert ignores logins
+	case r.backup.ExpandedBytes > maxPreviewBytes || r.cmd.Flag("-cert").Chosen(): // -cert ignores logins
 		r.note("warning: to undo this restore, you must first log in that way, as a user who is root both now and in the backup")
 	case r.dryRun:
 		r.note("if the restore saves the present state, %v also gains a login for the undo, which is valid for a day", accessdiff.User(self.Name))

@@ -56,17 +56,28 @@ Such a revert is atomic up to max_operations keys and 4MiB, and warns if it is l
 var errNoRevertTarget = cmdline.Usagef("revert needs -to WHEN, such as -to 2h or -to r123, or -change REV")
 
 // revertCommand is keyval revert.
-func revertCommand() *command {
+func revertCommand() *cmdline.Command {
 	var f targetFlags
 	var archived archiveReverter
 	var change uint64
 	to, o := &archived.from.at, &archived.RevertOptions
 	to.strict = true
-	cmd := &command{
-		name: "revert", args: "[KEY]", summary: "revert keys to an earlier time or revision",
-		about:   revertAbout,
-		formats: []format{formatTable, formatJSON},
-		settings: slices.Concat(f.settings(), []*cmdline.Setting{
+	cmd := &cmdline.Command{
+		Name: "revert", Args: "[KEY]", Summary: "revert keys to an earlier time or revision",
+		About: cmdline.Prose(revertAbout),
+		Examples: `
+  keyval revert config/db/pool -to r120
+
+  # Revert revision 76 alone, and keep all later changes.
+  keyval revert -change r76 -m 'wrong database'
+
+  # Preview a revert of config/ to its state of 15 minutes ago.
+  keyval revert -prefix config/ -to 15m -dry-run
+
+  # Preview the return of a deleted Kubernetes namespace.
+  keyval revert -archive s3://backups/prod -namespace shop -to 3d -dry-run
+`,
+		Flags: slices.Concat(f.settings(), []*cmdline.Setting{
 			to.setting("to", "the time or revision to revert to; required without -change"),
 			{Name: "change", Arg: "REV", NoEnv: true, Usage: "revert only this revision, such as r123", Parse: revisionNumber(&change)},
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
@@ -79,56 +90,58 @@ func revertCommand() *command {
 		}, archived.settings()),
 	}
 	archived.cmd = cmd
-	cmd.run = func(ctx context.Context, s *session) error {
-		if cmd.flag("-change").Given() {
-			return changeReverter{s, cmd, &f, change}.run(ctx, o.DryRun)
-		}
-		if archived.from.given() {
-			return archived.run(ctx, s, &f)
-		}
-		if err := archived.from.check(cmd, "-namespace", "-identity"); err != nil {
-			return err
-		}
-		keys, err := f.target(s, cmd.name)
-		if err != nil {
-			return err
-		}
-		if !to.given() {
-			return errNoRevertTarget
-		}
-		if err := s.checkReadable(ctx, to); err != nil {
-			return err
-		}
-		if !to.time.IsZero() && to.String() != zonedTime(to.time) {
-			s.note("%s is %s", shellword.Quote(to.String()), zonedTime(to.time))
-		}
-		done, err := s.Revert(ctx, keys, to.Moment, *o)
-		switch differing := done.Written + done.Deleted + done.Skipped; {
-		case err != nil:
-		case differing == 0 && !done.Incomplete && s.meantFolder(ctx):
-			return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
-		case differing == 0 && done.Incomplete:
-			s.suggestPrefix(ctx)
-		case differing == 0:
-		case o.DryRun:
-			then := client.Revision(done.To)
-			if done.ToLast != 0 {
-				then = to.Moment
+	return define(cmd, action{
+		message: true,
+		run: func(ctx context.Context, s *session) error {
+			if cmd.Flag("-change").Given() {
+				return changeReverter{s, cmd, &f, change}.run(ctx, o.DryRun)
 			}
-			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
-			_, err = s.printDiff(ctx, keys, then, examined, describeRevert)
-		case done.Skipped > 0 && !o.Partial:
-			s.note("warning: skipped %s with a lease, now or then: -dry-run lists them, and keyval get -at shows their earlier values", keyCount(done.Skipped))
-		}
-		if err != nil {
-			return revertFailure(err)
-		}
-		if done.Incomplete {
-			s.note("warning: %s", missingDeletions)
-		}
-		return s.reverted(cmd, done, to.time)
-	}
-	return withMessage(cmd)
+			if archived.from.given() {
+				return archived.run(ctx, s, &f)
+			}
+			if err := archived.from.check(cmd, "-namespace", "-identity"); err != nil {
+				return err
+			}
+			keys, err := f.target(s, cmd.Name)
+			if err != nil {
+				return err
+			}
+			if !to.given() {
+				return errNoRevertTarget
+			}
+			if err := s.checkReadable(ctx, to); err != nil {
+				return err
+			}
+			if !to.time.IsZero() && to.String() != zonedTime(to.time) {
+				s.note("%s is %s", shellword.Quote(to.String()), zonedTime(to.time))
+			}
+			done, err := s.Revert(ctx, keys, to.Moment, *o)
+			switch differing := done.Written + done.Deleted + done.Skipped; {
+			case err != nil:
+			case differing == 0 && !done.Incomplete && s.meantFolder(ctx):
+				return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
+			case differing == 0 && done.Incomplete:
+				s.suggestPrefix(ctx)
+			case differing == 0:
+			case o.DryRun:
+				then := client.Revision(done.To)
+				if done.ToLast != 0 {
+					then = to.Moment
+				}
+				examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
+				_, err = s.printDiff(ctx, keys, then, examined, describeRevert)
+			case done.Skipped > 0 && !o.Partial:
+				s.note("warning: skipped %s with a lease, now or then: -dry-run lists them, and keyval get -at shows their earlier values", keyCount(done.Skipped))
+			}
+			if err != nil {
+				return revertFailure(err)
+			}
+			if done.Incomplete {
+				s.note("warning: %s", missingDeletions)
+			}
+			return s.reverted(cmd, done, to.time)
+		},
+	})
 }
 
 // describeRevert describes what a revert does to a key.
@@ -143,7 +156,7 @@ func describeRevert(d *api.Difference) string {
 }
 
 // reverted prints the result of a revert or of its dry run. at is its target, if that is a time.
-func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error {
+func (s *session) reverted(cmd *cmdline.Command, done api.Reverted, at time.Time) error {
 	if s.format == formatJSON {
 		return s.json(done)
 	}
@@ -175,19 +188,19 @@ func revertCounts(done api.Reverted) string {
 }
 
 // applyCommand returns the command line that carries out a dry run.
-func (s *session) applyCommand(cmd *command, target string, done api.Reverted) string {
+func (s *session) applyCommand(cmd *cmdline.Command, target string, done api.Reverted) string {
 	except := []string{"to", "dry-run", "expect"}
-	if done.Skipped == 0 && !done.Incomplete && !cmd.flag("-archive").Given() { // it must not skip what the history forgets meanwhile
+	if done.Skipped == 0 && !done.Incomplete && !cmd.Flag("-archive").Given() { // it must not skip what the history forgets meanwhile
 		except = append(except, "partial")
 	}
-	words := append([]string{"keyval", cmd.name}, cmd.givenFlags(except...)...)
+	words := append([]string{"keyval", cmd.Name}, givenFlags(cmd, except...)...)
 	words = append(words, fmt.Sprintf("-to %s -expect %d", target, done.Revision))
 	return strings.Join(append(words, argumentWords(s.args)...), " ")
 }
 
 // givenFlags returns the flags that were given, apart from some, as words for a shell.
-func (cmd *command) givenFlags(except ...string) (words []string) {
-	for _, f := range cmd.settings {
+func givenFlags(cmd *cmdline.Command, except ...string) (words []string) {
+	for _, f := range cmd.Flags {
 		if f.Given() && !slices.Contains(except, f.Name) {
 			words = append(words, flagText(f))
 		}
@@ -197,12 +210,12 @@ func (cmd *command) givenFlags(except ...string) (words []string) {
 
 // connectionFlags returns the flags that make another command reach the same cluster. They include
 // those from the environment, which may have been set for this command alone.
-func (s *session) connectionFlags(cmd *command) (words []string) {
-	if !cmd.flag("-endpoints").Chosen() {
+func (s *session) connectionFlags(cmd *cmdline.Command) (words []string) {
+	if !cmd.Flag("-endpoints").Chosen() {
 		words = append(words, s.endpointsFlag())
 	}
 	for _, setting := range new(session).connectionSettings() {
-		if f := cmd.flag("-" + setting.Name); f.Chosen() {
+		if f := cmd.Flag("-" + setting.Name); f.Chosen() {
 			words = append(words, flagText(f))
 		}
 	}
@@ -260,13 +273,19 @@ and names the members that have not finished. Existing backups and exports still
 `
 
 // purgeCommand is keyval purge.
-func purgeCommand() *command {
+func purgeCommand() *cmdline.Command {
 	var f targetFlags
 	var yes bool
-	return &command{
-		name: "purge", args: "[KEY]", summary: "permanently remove earlier versions of keys",
-		about:   purgeAbout,
-		formats: []format{formatTable, formatJSON}, settings: append(f.settings(), yesSetting(&yes)),
+	return define(&cmdline.Command{
+		Name: "purge", Args: "[KEY]", Summary: "permanently remove earlier versions of keys",
+		About: cmdline.Prose(purgeAbout),
+		Examples: `
+  # Replace a leaked password, and then remove its earlier versions.
+  keyval put config/db/password -file new-password.txt
+  keyval purge config/db/password
+`,
+		Flags: append(f.settings(), yesSetting(&yes)),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			keys, err := f.target(s, "purge")
 			if err != nil {
@@ -294,7 +313,7 @@ func purgeCommand() *command {
 			}
 			return s.line("purged", done.Versions, "versions")
 		},
-	}
+	})
 }
 
 // remaining returns the part of the warning about the current values that a purge leaves.

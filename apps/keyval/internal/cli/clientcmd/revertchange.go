@@ -18,19 +18,19 @@ import (
 // changeReverter is one run of keyval revert -change.
 type changeReverter struct {
 	*session
-	cmd      *command
+	cmd      *cmdline.Command
 	target   *targetFlags
 	revision uint64
 }
 
 func (r changeReverter) run(ctx context.Context, dryRun bool) error {
 	for _, name := range []string{"-to", "-expect", "-partial", "-archive", "-namespace", "-identity", "-timeline"} {
-		if r.cmd.flag(name).Given() {
+		if r.cmd.Flag(name).Given() {
 			return cmdline.Usagef("-change cannot be combined with %s", name)
 		}
 	}
 	r.target.all = r.target.all || len(r.args) == 0 && !r.target.flag.Given()
-	keys, err := r.target.target(r.session, r.cmd.name)
+	keys, err := r.target.target(r.session, r.cmd.Name)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 		return err
 	}
 	more := fmt.Sprintf("-to r%d -dry-run", r.revision-1)
-	if r.target.all && !r.cmd.flag("-all").Given() {
+	if r.target.all && !r.cmd.Flag("-all").Given() {
 		scope := "-all"
 		knowsKeys := len(done.Later) > 0 || errors.Is(err, errTooLargeForTransaction) || refused.Code == "too_many_operations"
 		if folder := commonFolder(done.Keys); knowsKeys && folder != "" {
@@ -156,7 +156,7 @@ func laterChanges(later []api.Change) string {
 
 // command returns this command's line, with more flags and without some.
 func (r changeReverter) command(more string, except ...string) string {
-	words := append([]string{"keyval", r.cmd.name}, r.cmd.givenFlags(append(except, "dry-run")...)...)
+	words := append([]string{"keyval", r.cmd.Name}, givenFlags(r.cmd, append(except, "dry-run")...)...)
 	if more != "" {
 		words = append(words, more)
 	}

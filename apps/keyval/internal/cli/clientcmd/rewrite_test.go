@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -45,7 +46,7 @@ func TestIsConflictNeedsKnownOutcome(t *testing.T) {
 
 func TestUndoNamesTheClusterOfALogin(t *testing.T) {
 	s := new(session)
-	cmd := &command{settings: s.connectionSettings()}
+	cmd := &cmdline.Command{Flags: s.connectionSettings()}
 	s.endpoints = []string{"https://staging:11000"}
 	if got, want := strings.Join(s.connectionFlags(cmd), " "), "-endpoints https://staging:11000"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -53,8 +54,8 @@ func TestUndoNamesTheClusterOfALogin(t *testing.T) {
 }
 
 func TestUndoHasTheFullNameOfAFileFromTheEnvironment(t *testing.T) {
-	cmd := &command{settings: new(session).connectionSettings()}
-	login := cmd.flag("-login")
+	cmd := &cmdline.Command{Flags: new(session).connectionSettings()}
+	login := cmd.Flag("-login")
 	if err := login.Resolve(func(string) string { return "staging.login" }); err != nil {
 		t.Fatal(err)
 	}

@@ -28,22 +28,29 @@ on standard error and continues.
 `
 
 // secureCommand is keyval secure.
-func secureCommand() *command {
+func secureCommand() *cmdline.Command {
 	var off, prepare, yes bool
-	return &command{
-		name: "secure", summary: "enable TLS and authentication on a running cluster", about: secureAbout,
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "secure", Summary: "enable TLS and authentication on a running cluster",
+		About: cmdline.Prose(secureAbout),
+		Examples: `
+  # Accept both, move the clients to https://, then refuse plain text.
+  keyval secure -prepare
+  keyval secure
+`,
+		Flags: []*cmdline.Setting{
 			{Name: "off", NoEnv: true, Usage: "disable TLS and authentication again", Parse: cmdline.Bool(&off)},
 			{Name: "prepare", NoEnv: true, Usage: "stop when nodes accept both plain text and TLS, so that you can move clients over", Parse: cmdline.Bool(&prepare)},
 			yesSetting(&yes),
 		},
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			if off {
 				return s.unsecure(ctx, prepare, yes)
 			}
 			return s.secure(ctx, prepare, yes)
 		},
-	}
+	})
 }
 
 // secureWarning describes how the command changes what clients need. It returns "" if they need no

@@ -22,20 +22,18 @@ import (
 const settingsAbout = `Settings apply to all members, and change without a restart. Sizes and durations can have a unit, as
 in 4MiB or 12h. keyval settings NAME shows one setting. The forms keyval settings list, get NAME and
 set NAME=VALUE work too.
-
-Settings:
 `
 
-func settingsHelp() string {
-	var b strings.Builder
+func settingsHelp() cmdline.Help {
+	var items []cmdline.Item
 	for _, of := range setting.All() {
 		usage, initial := strings.ReplaceAll(of.Usage, "{max}", typedSetting(of.Name, of.Max)), typedSetting(of.Name, cmp.Or(of.Founding, of.Default))
 		if of.OtherDefault != "" {
 			initial += ", or " + of.OtherDefault
 		}
-		b.WriteString(cmdline.HelpLine("  "+of.Name, usage+" (default: "+initial+")", helpColumn))
+		items = append(items, cmdline.Item{Tag: of.Name, Text: usage, Default: initial})
 	}
-	return b.String()
+	return cmdline.Section("Settings", cmdline.List(cmdline.CommandColumn, items...))
 }
 
 // typedSetting returns a value as a user would type it.
@@ -47,10 +45,18 @@ func typedSetting(name string, value uint64) string {
 }
 
 // settingsCommand is keyval settings.
-func settingsCommand() *command {
-	return &command{
-		name: "settings", args: "[NAME[=VALUE]]...", summary: "show or change the cluster's settings",
-		about: settingsAbout + settingsHelp(), formats: []format{formatTable, formatJSON},
+func settingsCommand() *cmdline.Command {
+	return define(&cmdline.Command{
+		Name: "settings", Args: "[NAME[=VALUE]]...", Summary: "show or change the cluster's settings",
+		Aliases: []string{"setting"},
+		About:   slices.Concat(cmdline.Prose(settingsAbout), settingsHelp()),
+		Examples: `
+  keyval settings
+
+  # Allow larger values, and remove members that are down for 12 hours.
+  keyval settings max_value_bytes=4MiB remove_silent_after_seconds=12h
+`,
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			shown, changes, err := parseSettingsArgs(s.args)
 			if err != nil {
@@ -76,7 +82,7 @@ func settingsCommand() *command {
 			}
 			return s.showSettings(ctx, known, shown)
 		},
-	}
+	})
 }
 
 // parseSettingsArgs returns the settings to show and the arguments that change settings. The first

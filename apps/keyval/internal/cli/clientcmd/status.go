@@ -19,38 +19,48 @@ import (
 )
 
 // statusCommand is keyval status.
-func statusCommand() *command {
+func statusCommand() *cmdline.Command {
 	var allMembers bool
-	return &command{
-		name: "status", summary: "show the status of nodes",
-		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer or is\n" +
-			"starting, if nodes belong to different clusters, or if two have different states at the same log index.\n",
-		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, checksMembers: true,
-		settings: []*cmdline.Setting{{
+	return define(&cmdline.Command{
+		Name: "status", Summary: "show the status of nodes",
+		About: cmdline.Prose("Queries each node in -endpoints separately. The exit code is 1 if a node does not answer or is\n" +
+			"starting, if nodes belong to different clusters, or if two have different states at the same log index.\n"),
+		Examples: `
+  # Ask every member of the cluster.
+  keyval status -all
+`,
+		Flags: []*cmdline.Setting{{
 			Name: "all", NoEnv: true,
 			Usage: "query all members of the cluster at their advertised HTTP addresses",
 			Parse: cmdline.Bool(&allMembers),
 		}},
+	}, action{
+		checksMembers: true,
 		run: func(ctx context.Context, s *session) error {
 			if !allMembers {
 				return s.status(ctx, s.endpoints, nil)
 			}
-			members, err := s.Members(ctx)
-			// Each call goes to the next endpoint, and only a node of another cluster may refuse the login.
-			for tried := 1; tried < len(s.endpoints) && errors.Is(err, client.ErrUnauthorized); tried++ {
-				members, err = s.Members(ctx)
-			}
-			if err != nil {
-				return err
-			}
-			members.Members = sortedMembers(members.Members)
-			var asked []string
-			for _, m := range members.Members {
-				asked = append(asked, memberURL(members, m))
-			}
-			return s.status(ctx, asked, members.Members)
+			return s.statusOfMembers(ctx)
 		},
+	})
+}
+
+// statusOfMembers is keyval status -all.
+func (s *session) statusOfMembers(ctx context.Context) error {
+	members, err := s.Members(ctx)
+	// Each call goes to the next endpoint, and only a node of another cluster may refuse the login.
+	for tried := 1; tried < len(s.endpoints) && errors.Is(err, client.ErrUnauthorized); tried++ {
+		members, err = s.Members(ctx)
 	}
+	if err != nil {
+		return err
+	}
+	members.Members = sortedMembers(members.Members)
+	var asked []string
+	for _, m := range members.Members {
+		asked = append(asked, memberURL(members, m))
+	}
+	return s.status(ctx, asked, members.Members)
 }
 
 // statusTimeout is short because a working node answers at once. A frozen or powered-off machine

@@ -125,17 +125,14 @@ func TestStatusOfANodeThatRefusesTheLogin(t *testing.T) {
 		"/cluster": api.Cluster{ClusterID: "new", Members: []api.Member{{ID: "n2", HTTPAddr: other}}},
 	})
 	s := &session{endpoints: []string{"http://" + own, "http://" + other}, stdout: bufio.NewWriter(io.Discard)}
-	cmd := statusCommand()
-	err := cmd.flag("-all").Parse("true")
-	if err == nil {
-		s.Client, err = client.New(s.endpoints, client.Options{})
-	}
+	var err error
+	s.Client, err = client.New(s.endpoints, client.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	for range s.endpoints { // each is asked first once
-		if err := cmd.run(t.Context(), s); err == nil || !strings.Contains(err.Error(), "n2 refuses credentials that other nodes accept") {
+		if err := s.statusOfMembers(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 refuses credentials that other nodes accept") {
 			t.Errorf("got %v, want that n2 refuses the credentials", err)
 		}
 	}

@@ -18,21 +18,21 @@ import (
 )
 
 // tokenCommands are keyval token add, list, revoke, join and new.
-func tokenCommands() []*command {
-	return []*command{
+func tokenCommands() []*cmdline.Command {
+	return []*cmdline.Command{
 		addTokenCommand(), listTokensCommand(),
-		{
-			name: "token revoke", args: "ID", summary: "revoke a token",
-			about: "Tokens that were created with a login, or with an API token of a user with the role root, stay valid.\n" +
-				"So it names the user's tokens that were created while the revoked one was valid.\n",
-			run: func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) },
-		},
+		define(&cmdline.Command{
+			Name: "token revoke", Args: "ID", Summary: "revoke a token",
+			About: cmdline.Prose("Tokens that were created with a login, or with an API token of a user with the role root, stay valid.\n" +
+				"So it names the user's tokens that were created while the revoked one was valid.\n"),
+		}, action{run: func(ctx context.Context, s *session) error { return s.revokeToken(ctx, s.args[0]) }}),
 		joinTokenCommand(),
-		{
-			name: "token new", summary: "print a new token for nodes that bootstrap a cluster together",
-			about: "Unlike keyval token join, it does not need a cluster. Pass the same token file to each node, with -secure,\n" +
-				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
-			formats: []format{formatRaw, formatJSON}, allowMixedClusters: true, skipLogin: true,
+		define(&cmdline.Command{
+			Name: "token new", Summary: "print a new token for nodes that bootstrap a cluster together",
+			About: cmdline.Prose("Unlike keyval token join, it does not need a cluster. Pass the same token file to each node, with -secure,\n" +
+				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n"),
+		}, action{
+			formats: []format{formatRaw, formatJSON}, skipLogin: true,
 			run: func(_ context.Context, s *session) error {
 				t, err := authority.NewToken()
 				if err != nil {
@@ -40,24 +40,30 @@ func tokenCommands() []*command {
 				}
 				return s.result(fields{"secret": t.String()}, t)
 			},
-		},
+		}),
 	}
 }
 
 const longestToken = 10 * 365 * 24 * time.Hour
 
-func addTokenCommand() *command {
+func addTokenCommand() *cmdline.Command {
 	var user string
 	var ttl time.Duration
-	return &command{
-		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
-		about: "NAME is a label for your own reference. The token is shown only once.\n" +
-			"An API token cannot create tokens, unless its user has the role root.\n",
-		formats: []format{formatRaw, formatJSON},
-		settings: []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "token add", Args: "[NAME]", Summary: "create and print a token for a program",
+		About: cmdline.Prose("NAME is a label for your own reference. The token is shown only once.\n" +
+			"An API token cannot create tokens, unless its user has the role root.\n"),
+		Examples: `
+  # Create a token for the user shop, labeled frontend, for 30 days.
+  keyval token add frontend -user shop -ttl 30d > frontend.token
+  keyval login -token-file frontend.token https://node0:11000
+`,
+		Flags: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},
 			{Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the token is valid", Shown: "until it is revoked", Parse: cmdline.Duration(&ttl, time.Second, longestToken)},
 		},
+	}, action{
+		formats: []format{formatRaw, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			asked := api.NewToken{User: user, TTL: uint64(ttl / time.Second)}
 			if len(s.args) > 0 {
@@ -65,26 +71,27 @@ func addTokenCommand() *command {
 			}
 			return s.makeToken(ctx, asked)
 		},
-	}
+	})
 }
 
-func joinTokenCommand() *command {
+func joinTokenCommand() *cmdline.Command {
 	var ttl time.Duration
-	return &command{
-		name: "token join", summary: "create and print a token for joining nodes",
-		about: `Anyone who has the token can join as a node and read all data. On the joining machine, run:
-
-  keyval -id node1 -join node0:11000 -join-token-file FILE DIR
-`,
-		formats: []format{formatRaw, formatJSON},
-		settings: []*cmdline.Setting{{
+	return define(&cmdline.Command{
+		Name: "token join", Summary: "create and print a token for joining nodes",
+		About: slices.Concat(
+			cmdline.Prose("Anyone who has the token can join as a node and read all data. On the joining machine, run:"),
+			cmdline.Example("  keyval -id node1 -join node0:11000 -join-token-file FILE DIR"),
+		),
+		Flags: []*cmdline.Setting{{
 			Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long nodes can join with the token", Default: "1h",
 			Parse: cmdline.Duration(&ttl, time.Second, longestToken),
 		}},
+	}, action{
+		formats: []format{formatRaw, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			return s.makeToken(ctx, api.NewToken{Kind: api.TokenJoin, TTL: uint64(ttl / time.Second)})
 		},
-	}
+	})
 }
 
 // makeToken creates and prints a token. If the cluster has its own CA, the token includes the
@@ -163,11 +170,13 @@ func tokenNumber(id string) uint64 {
 
 func validAt(t api.Token, at time.Time) bool { return t.Ends == nil || at.Before(*t.Ends) }
 
-func listTokensCommand() *command {
+func listTokensCommand() *cmdline.Command {
 	var all bool
-	return &command{
-		name: "token list", summary: "list your tokens, without their secrets", formats: []format{formatTable, formatJSON, formatRaw},
-		settings: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list the tokens of all users", Parse: cmdline.Bool(&all)}},
+	return define(&cmdline.Command{
+		Name: "token list", Summary: "list your tokens, without their secrets",
+		Flags: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list the tokens of all users", Parse: cmdline.Bool(&all)}},
+	}, action{
+		formats: []format{formatTable, formatJSON, formatRaw},
 		run: func(ctx context.Context, s *session) error {
 			tokens, err := s.Tokens(ctx, all)
 			if err != nil {
@@ -181,5 +190,5 @@ func listTokensCommand() *command {
 			}
 			return show(s, tokens, func(t api.Token) string { return t.ID }, rows)
 		},
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
@@ -15,24 +16,31 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-const txnAbout = `Reads a transaction from FILE, or from standard input, in the format of POST /txn:
-
+var txnAbout = slices.Concat(
+	cmdline.Prose("Reads a transaction from FILE, or from standard input, in the format of POST /txn:"),
+	cmdline.Example(`
   {"compare": [{"key": "seats", "target": "value", "op": "=", "value": "2"}],
    "success": [{"op": "put", "key": "seats", "value": "1"}],
    "failure": [{"op": "get", "key": "seats"}]}
-
-If all comparisons hold, the success operations run, and otherwise the failure operations: atomically
+`),
+	cmdline.Prose(`If all comparisons hold, the success operations run, and otherwise the failure operations: atomically
 and at one revision. The output is JSON. The exit code is 3 if a comparison fails.
-`
+`),
+)
 
 // txnCommand is keyval txn.
-func txnCommand() *command {
+func txnCommand() *cmdline.Command {
 	var encoding interchange.Encoding
-	return &command{
-		name: "txn", args: "[FILE]", summary: "compare and change several keys atomically",
-		about:    txnAbout,
-		formats:  []format{formatJSON},
-		settings: []*cmdline.Setting{encodingSetting(&encoding)},
+	return define(&cmdline.Command{
+		Name: "txn", Args: "[FILE]", Summary: "compare and change several keys atomically",
+		About: txnAbout,
+		Examples: `
+  # Run the transaction above, which was saved as book-seat.json.
+  keyval txn book-seat.json
+`,
+		Flags: []*cmdline.Setting{encodingSetting(&encoding)},
+	}, action{
+		formats: []format{formatJSON}, message: true,
 		run: func(ctx context.Context, s *session) error {
 			request, err := s.readTxn(encoding)
 			if err != nil {
@@ -47,7 +55,7 @@ func txnCommand() *command {
 			}
 			return cmdline.ExitError{Code: exitNotMet} // the output explains it
 		},
-	}
+	})
 }
 
 func (s *session) readTxn(encoding interchange.Encoding) (request api.TxnRequest, err error) {

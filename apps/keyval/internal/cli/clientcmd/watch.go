@@ -25,18 +25,27 @@ continues with their changes.
 ` + momentAbout
 
 // watchCommand is keyval watch.
-func watchCommand() *command {
+func watchCommand() *cmdline.Command {
 	var keys rangeFlags
 	var since watchStart
 	var limit uint64
-	return &command{
-		name: "watch", args: "[KEY]", summary: "print changes as they happen",
-		about:   watchAbout,
-		formats: []format{formatTable, formatJSON},
-		settings: append(keys.settings(), []*cmdline.Setting{
+	return define(&cmdline.Command{
+		Name: "watch", Args: "[KEY]", Summary: "print changes as they happen",
+		About: cmdline.Prose(watchAbout),
+		Examples: `
+  keyval watch -prefix config/
+
+  # Wait for the next change of one key, and then exit.
+  keyval watch config/db/host -limit 1
+
+  # Resume after revision 120, without missing a change.
+  keyval watch -prefix config/ -since r120
+`,
+		Flags: append(keys.settings(), []*cmdline.Setting{
 			since.setting(),
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "exit after N changes", Parse: cmdline.Count(&limit, 1, math.MaxInt64)},
 		}...),
+	}, action{
 		run: func(ctx context.Context, s *session) error {
 			r, err := keys.keysOrAll(s, client.Key)
 			if err != nil {
@@ -49,7 +58,7 @@ func watchCommand() *command {
 			s.suggestPrefix(ctx)
 			return s.watch(ctx, r, id, limit)
 		},
-	}
+	})
 }
 
 // watchStart is the flag -since of keyval watch: an event ID, a revision or a time.

@@ -12,15 +12,15 @@ import (
 
 // warnOfWildcard warns if the command's KEY or PREFIX ends in * and selects no key. It asks only about
 // the keys that the command names, because the user may not be allowed to read others.
-func (s *session) warnOfWildcard(ctx context.Context, cmd *command) {
+func (s *session) warnOfWildcard(ctx context.Context, cmd *cmdline.Command) {
 	text, keys, flag := "", client.Prefix, "-prefix "
-	switch prefix := cmd.flag("-prefix"); {
+	switch prefix := cmd.Flag("-prefix"); {
 	case prefix != nil && prefix.Given() && !prefix.IsBoolFlag():
 		text = prefix.String()
 	case len(s.args) == 0:
-	case cmd.args == "[KEY]":
+	case cmd.Args == "[KEY]":
 		text, keys = s.args[0], client.Key
-	case strings.Contains(cmd.args, "PREFIX"):
+	case strings.Contains(cmd.Args, "PREFIX"):
 		text, flag = s.args[0], "the argument "
 	}
 	if !strings.HasSuffix(text, "*") {

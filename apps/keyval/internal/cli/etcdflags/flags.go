@@ -1,6 +1,9 @@
 package etcdflags
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 )
 
@@ -9,6 +12,7 @@ type flag struct {
 	name  string
 	arg   string // placeholder for the value in the help; empty for a boolean flag
 	usage string
+	shown string // the default, for the help
 }
 
 type group struct {
@@ -19,92 +23,93 @@ type group struct {
 // groups lists the supported flags in the order of the help.
 var groups = []group{
 	{"Member", []flag{
-		{"name", "NAME", "the node's name, as in --initial-cluster (default: default)"},
-		{"data-dir", "DIR", "the data directory (default: NAME.etcd)"},
-		{"listen-client-urls", "URL,...", "where to serve clients and the other nodes (default: http://localhost:2379)"},
-		{"listen-client-http-urls", "URL,...", "additional URLs to serve them on"},
-		{"advertise-client-urls", "URL,...", "client URLs to advertise: the first that other machines can reach is used"},
-		{"host-whitelist", "HOST,...", "additional host names that browsers may use over plain HTTP, or * for any"},
-		{"listen-peer-urls", "URL,...", "where to listen for Raft (default: http://localhost:2380)"},
-		{"initial-advertise-peer-urls", "URL,...", "the peer URL to advertise to the other nodes"},
+		{"name", "NAME", "the node's name, as in --initial-cluster", "default"},
+		{"data-dir", "DIR", "the data directory", "NAME.etcd"},
+		{"listen-client-urls", "URL,...", "where to serve clients and the other nodes", "http://localhost:2379"},
+		{"listen-client-http-urls", "URL,...", "additional URLs to serve them on", ""},
+		{"advertise-client-urls", "URL,...", "client URLs to advertise: the first that other machines can reach is used", ""},
+		{"host-whitelist", "HOST,...", "additional host names that browsers may use over plain HTTP, or * for any", ""},
+		{"listen-peer-urls", "URL,...", "where to listen for Raft", "http://localhost:2380"},
+		{"initial-advertise-peer-urls", "URL,...", "the peer URL to advertise to the other nodes", ""},
 	}},
 	{"Cluster", []flag{
-		{"initial-cluster", "NAME=URL,...", "all nodes with their peer URLs (default: only this node)"},
-		{"initial-cluster-state", "STATE", "new to form a cluster of these nodes, or existing to join one (default: new)"},
-		{"initial-cluster-token", "TOKEN", "only nodes with the same token form a cluster (default: etcd-cluster)"},
-		{"force-new-cluster", "", "continue with this node's data and without the other members, once"},
+		{"initial-cluster", "NAME=URL,...", "all nodes with their peer URLs", "only this node"},
+		{"initial-cluster-state", "STATE", "new to form a cluster of these nodes, or existing to join one", "new"},
+		{"initial-cluster-token", "TOKEN", "only nodes with the same token form a cluster", "etcd-cluster"},
+		{"force-new-cluster", "", "continue with this node's data and without the other members, once", ""},
 	}},
 	{"Certificates", []flag{
-		{"cert-file", "FILE", "the certificate for https:// at the client URLs"},
-		{"key-file", "FILE", "its private key"},
-		{"trusted-ca-file", "FILE", "accept only clients with a certificate from this authority"},
-		{"client-cert-auth", "", "take the name in a client certificate as the user; needs --trusted-ca-file"},
-		{"auto-tls", "", "generate a certificate that clients cannot verify"},
-		{"peer-cert-file", "FILE", "the certificate for https:// at the peer URLs"},
-		{"peer-key-file", "FILE", "its private key"},
-		{"peer-trusted-ca-file", "FILE", "the authority that issued all nodes' certificates"},
-		{"peer-client-cert-auth", "", "nodes always check each other's certificates"},
-		{"peer-auto-tls", "", "encrypt with generated certificates that cannot be verified"},
-		{"tls-min-version", "VERSION", "TLS1.2 or TLS1.3, for clients; nodes use TLS1.3"},
-		{"cipher-suites", "NAME,...", "the cipher suites that clients may use with TLS1.2"},
+		{"cert-file", "FILE", "the certificate for https:// at the client URLs", ""},
+		{"key-file", "FILE", "its private key", ""},
+		{"trusted-ca-file", "FILE", "accept only clients with a certificate from this authority", ""},
+		{"client-cert-auth", "", "take the name in a client certificate as the user; needs --trusted-ca-file", ""},
+		{"auto-tls", "", "generate a certificate that clients cannot verify", ""},
+		{"peer-cert-file", "FILE", "the certificate for https:// at the peer URLs", ""},
+		{"peer-key-file", "FILE", "its private key", ""},
+		{"peer-trusted-ca-file", "FILE", "the authority that issued all nodes' certificates", ""},
+		{"peer-client-cert-auth", "", "nodes always check each other's certificates", ""},
+		{"peer-auto-tls", "", "encrypt with generated certificates that cannot be verified", ""},
+		{"tls-min-version", "VERSION", "TLS1.2 or TLS1.3, for clients; nodes use TLS1.3", ""},
+		{"cipher-suites", "NAME,...", "the cipher suites that clients may use with TLS1.2", ""},
 	}},
 	{"Limits", []flag{
-		{"quota-backend-bytes", "N", "the total size of keys and values at which writes that add data are refused; raises that of an existing cluster, but never lowers it (default: 4 GiB)"},
-		{"max-request-bytes", "N", "the maximum size of a value in a new cluster, up to 32 MiB (default: 1572864)"},
-		{"max-txn-ops", "N", "the maximum number of operations in a transaction in a new cluster, up to 1048576 (default: 128)"},
-		{"auto-compaction-mode", "MODE", "periodic or revision (default: periodic)"},
-		{"auto-compaction-retention", "N", "how many hours to keep old revisions, or a duration; in revision mode, how many revisions"},
+		{"quota-backend-bytes", "N", "the total size of keys and values at which writes that add data are refused; raises that of an existing cluster, but never lowers it", "4 GiB"},
+		{"max-request-bytes", "N", "the maximum size of a value in a new cluster, up to 32 MiB", "1572864"},
+		{"max-txn-ops", "N", "the maximum number of operations in a transaction in a new cluster, up to 1048576", "128"},
+		{"auto-compaction-mode", "MODE", "periodic or revision", "periodic"},
+		{"auto-compaction-retention", "N", "how many hours to keep old revisions, or a duration; in revision mode, how many revisions", ""},
 	}},
 	{"Timing", []flag{
-		{"election-timeout", "MS", "how long a follower waits for the leader before it starts an election (default: 1000)"},
-		{"snapshot-count", "N", "log entries between snapshots, if below keyval's default"},
-		{"watch-progress-notify-interval", "TIME", "how often idle watches get a progress notification (default: 10m)"},
-		{"auth-token-ttl", "SECONDS", "how long a client's token lasts without use; 0 means 300 (default: no limit)"},
-		{"grpc-keepalive-min-time", "TIME", "how often a client may ping over plain text (default: 5s)"},
-		{"grpc-keepalive-interval", "TIME", "how long a client may be silent before it gets a ping (default: 2h)"},
-		{"grpc-keepalive-timeout", "TIME", "how long it may take to answer (default: 20s)"},
+		{"election-timeout", "MS", "how long a follower waits for the leader before it starts an election", "1000"},
+		{"snapshot-count", "N", "log entries between snapshots, if below keyval's default", ""},
+		{"watch-progress-notify-interval", "TIME", "how often idle watches get a progress notification", "10m"},
+		{"auth-token-ttl", "SECONDS", "how long a client's token lasts without use; 0 means 300", "no limit"},
+		{"grpc-keepalive-min-time", "TIME", "how often a client may ping over plain text", "5s"},
+		{"grpc-keepalive-interval", "TIME", "how long a client may be silent before it gets a ping", "2h"},
+		{"grpc-keepalive-timeout", "TIME", "how long it may take to answer", "20s"},
 	}},
 	{"Logs and metrics", []flag{
-		{"log-level", "LEVEL", "debug, info, warn or error (default: info)"},
-		{"log-format", "FORMAT", "json or console (default: json)"},
-		{"log-outputs", "WHERE,...", "stderr, stdout or files (default: stderr)"},
-		{"listen-metrics-urls", "URL,...", "where to serve /metrics, /health, /livez and /readyz"},
-		{"metrics", "LEVEL", "basic, or extensive to add the latency of calls to etcd's metrics (default: basic)"},
-		{"enable-pprof", "", "also serve /debug/pprof there"},
+		{"log-level", "LEVEL", "debug, info, warn or error", "info"},
+		{"log-format", "FORMAT", "json or console", "json"},
+		{"log-outputs", "WHERE,...", "stderr, stdout or files", "stderr"},
+		{"listen-metrics-urls", "URL,...", "where to serve /metrics, /health, /livez and /readyz", ""},
+		{"metrics", "LEVEL", "basic, or extensive to add the latency of calls to etcd's metrics", "basic"},
+		{"enable-pprof", "", "also serve /debug/pprof there", ""},
 	}},
 	{"Other", []flag{
-		{"config-file", "FILE", "a YAML file of flags, which replaces all other flags"},
-		{"version", "", "print the etcd version whose API is served"},
+		{"config-file", "FILE", "a YAML file of flags, which replaces all other flags", ""},
+		{"version", "", "print the etcd version whose API is served", ""},
 	}},
 }
 
-const helpHead = `keyval etcd runs a node with etcd's flags. So does this program when it is named etcd.
+// HelpFlag is the entry of -h, as etcd spells it.
+var HelpFlag = cmdline.Item{Tag: "-h, --help", Text: cmdline.HelpFlag.Text}
 
-Usage:
-  keyval etcd [flags]
-  keyval etcd check [flags]   say whether keyval can replace the member with these flags
-
-A flag that is not given is read from the environment variable ETCD_ plus its name, such as
+// Help returns the help of keyval etcd.
+func Help() cmdline.Help {
+	h := slices.Concat(
+		cmdline.Prose("keyval etcd runs a node with etcd's flags. So does this program when it is named etcd."),
+		cmdline.Section("Usage", cmdline.List(30,
+			cmdline.Item{Tag: "keyval etcd [flags]"},
+			cmdline.Item{Tag: "keyval etcd check [flags]", Text: "say whether keyval can replace the member with these flags"},
+		)),
+		cmdline.Prose(`A flag that is not given is read from the environment variable ETCD_ plus its name, such as
 ETCD_DATA_DIR. Other etcd flags are accepted and logged if they are safe to ignore.
 For settings that etcd lacks, such as the log store, use the flags of keyval serve, before the word
 etcd or in the environment: keyval -log-store wal etcd --name node1.
-`
-
-// Help returns the text that keyval etcd -h prints.
-func Help() string {
-	const column = 34
-	text := helpHead
-	for _, g := range groups {
-		text += "\n" + g.name + ":\n"
+`),
+	)
+	for i, g := range groups {
+		var items []cmdline.Item
 		for _, f := range g.flags {
-			left := "  --" + f.name
-			if f.arg != "" {
-				left += " " + f.arg
-			}
-			text += cmdline.HelpLine(left, f.usage, column)
+			items = append(items, cmdline.Item{Tag: strings.TrimSpace("--" + f.name + " " + f.arg), Text: f.usage, Default: f.shown})
 		}
+		if i == len(groups)-1 {
+			items = append(items, HelpFlag)
+		}
+		h = append(h, cmdline.Section(g.name, cmdline.FlagList(34, items...))...)
 	}
-	return text + cmdline.HelpLine("  -h, --help", "print this text", column)
+	return h
 }
 
 // These flags are safe to ignore: keyval always does what they ask for, or has no equivalent

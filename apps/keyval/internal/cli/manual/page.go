@@ -5,21 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual/helptext"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 )
 
 // A Page is keyval(1).
 type Page struct {
-	Version  string
-	Overview string // the program's help text
-	Commands []Command
-	Common   string // describes flags that the commands' help texts only name
-}
-
-// A Command is a section of the page.
-type Command struct {
-	Name string
-	Help string // its help text; consecutive commands with the same text share a section
+	Version string
+	Program *cmdline.Command
+	Common  cmdline.Help // describes flags that the commands' help texts only name
 }
 
 // Roff returns the page in roff format, for man.
@@ -28,7 +21,7 @@ func (p Page) Roff() string {
 	fmt.Fprintf(&b, ".TH KEYVAL 1 \"\" \"keyval %s\" \"User Commands\"\n", escape(p.Version))
 	b.WriteString(".nh\n.ad l\n") // do not hyphenate variable names
 	b.WriteString(".SH NAME\nkeyval \\- a replicated key\\-value store\n.SH DESCRIPTION\n")
-	overview := helptext.Parse(p.Overview)
+	overview := p.Program.Help()
 	write(&b, overview)
 	b.WriteString(".SH COMMANDS\n")
 	helps := p.helps()
@@ -39,37 +32,41 @@ func (p Page) Roff() string {
 	}
 	b.WriteString(".SH COMMON FLAGS\nCommands that connect to a cluster also accept these flags.\n")
 	writeBlock(&b, all)
-	write(&b, helptext.Parse(p.Common))
+	write(&b, p.Common)
 	return b.String()
 }
 
 type help struct {
 	name   string
-	blocks []helptext.Block
+	blocks cmdline.Help
 }
 
-// helps returns the parsed help of each command, skipping consecutive duplicates.
+// helps returns the help of each command that has its own.
 func (p Page) helps() (all []help) {
-	before := ""
-	for _, c := range p.Commands {
-		if c.Help != before {
-			all = append(all, help{c.Name, helptext.Parse(c.Help)})
+	for _, cmd := range p.Program.Subcommands {
+		if cmd.Hidden || cmd.Name == "help" {
+			continue
 		}
-		before = c.Help
+		all = append(all, help{"keyval " + cmd.Name, cmd.Help()})
+		for _, sub := range cmd.Subcommands {
+			if !sub.Hidden && !cmd.SharesHelp(sub) {
+				all = append(all, help{"keyval " + sub.Name, sub.Help()})
+			}
+		}
 	}
 	return all
 }
 
 // commonOf returns what need not be repeated for each command: paragraphs of the overview, and
 // flags that most commands have. It also returns those flags as a block.
-func commonOf(overview []helptext.Block, helps []help) (common map[helptext.Item]bool, flags helptext.Block) {
-	common, flags.Kind = map[helptext.Item]bool{}, helptext.Items
+func commonOf(overview cmdline.Help, helps []help) (common map[cmdline.Item]bool, flags cmdline.Block) {
+	common, flags.Kind = map[cmdline.Item]bool{}, cmdline.KindFlags
 	for _, b := range overview {
-		if b.Kind == helptext.Paragraph {
-			common[helptext.Item{Text: b.Text}] = true
+		if b.Kind == cmdline.KindParagraph {
+			common[cmdline.Item{Text: b.Text}] = true
 		}
 	}
-	times := map[helptext.Item]int{}
+	times := map[cmdline.Item]int{}
 	for _, h := range helps {
 		for _, b := range h.blocks {
 			for _, it := range b.Items {
@@ -84,38 +81,38 @@ func commonOf(overview []helptext.Block, helps []help) (common map[helptext.Item
 }
 
 // without removes common items, and headings that are left empty.
-func without(blocks []helptext.Block, common map[helptext.Item]bool) (left []helptext.Block) {
+func without(blocks cmdline.Help, common map[cmdline.Item]bool) (left cmdline.Help) {
 	for i, b := range blocks {
-		if b.Kind == helptext.Paragraph && common[helptext.Item{Text: b.Text}] {
+		if b.Kind == cmdline.KindParagraph && common[cmdline.Item{Text: b.Text}] {
 			continue
 		}
-		b.Items = slices.DeleteFunc(slices.Clone(b.Items), func(it helptext.Item) bool { return common[it] })
-		if b.Kind != helptext.Items || len(b.Items) > 0 {
+		b.Items = slices.DeleteFunc(slices.Clone(b.Items), func(it cmdline.Item) bool { return common[it] })
+		if b.Items == nil || len(b.Items) > 0 {
 			left = append(left, b)
-		} else if i > 0 && blocks[i-1].Kind == helptext.Heading {
+		} else if i > 0 && blocks[i-1].Kind == cmdline.KindHeading {
 			left = left[:len(left)-1]
 		}
 	}
 	return left
 }
 
-func write(to *strings.Builder, blocks []helptext.Block) {
+func write(to *strings.Builder, blocks cmdline.Help) {
 	for _, b := range blocks {
 		writeBlock(to, b)
 	}
 }
 
-func writeBlock(to *strings.Builder, b helptext.Block) {
+func writeBlock(to *strings.Builder, b cmdline.Block) {
 	switch b.Kind {
-	case helptext.Heading:
+	case cmdline.KindHeading:
 		fmt.Fprintf(to, ".PP\n\\fB%s\\fR\n", escape(b.Text))
-	case helptext.Paragraph:
-		fmt.Fprintf(to, ".PP\n%s\n", escape(b.Text))
-	case helptext.Example:
-		fmt.Fprintf(to, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(strings.Join(b.Lines, "\n")))
-	case helptext.Items:
+	case cmdline.KindParagraph:
+		fmt.Fprintf(to, ".PP\n%s\n", escape(cmdline.OneLine(b.Text)))
+	case cmdline.KindExample:
+		fmt.Fprintf(to, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(b.Text))
+	case cmdline.KindList, cmdline.KindFlags, cmdline.KindScripts:
 		for _, it := range b.Items {
-			fmt.Fprintf(to, ".TP\n\\fB%s\\fR\n%s\n", escape(it.Tag), escape(it.Text))
+			fmt.Fprintf(to, ".TP\n\\fB%s\\fR\n%s\n", escape(it.Tag), escape(cmdline.OneLine(it.Description())))
 		}
 	}
 }

@@ -1,44 +1,14 @@
 package manual_test
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual"
 )
-
-const overview = `keyval keeps keys.
-
-Nodes:
-  keyval [flags] DIR         run a node
-                             whose data is in DIR
-
-Exit codes: 0 done,
-1 failed.
-`
-
-const get = `keyval get: print a value.
-
-Usage:
-  keyval get [flags] KEY
-
-.profile\n stays as it is.
-
-Flags:
-  -o FORMAT                how to print it
-  -timeout TIME            how long to try
-                           (default: 10s)
-
-Exit codes: 0 done,
-1 failed.
-`
-
-const put = `keyval put: store a value.
-
-Flags:
-  -timeout TIME            how long to try
-                           (default: 10s)
-`
 
 const want = `.TH KEYVAL 1 "" "keyval v1.0.0\-rc" "User Commands"
 .nh
@@ -85,9 +55,20 @@ how long to try (default: 10s)
 `
 
 func TestPage(t *testing.T) {
-	page := manual.Page{Version: "v1.0.0-rc", Overview: overview, Commands: []manual.Command{
-		{Name: "keyval get", Help: get}, {Name: "keyval put", Help: put}, {Name: "keyval put twice", Help: put},
+	const exitCodes = "Exit codes: 0 done,\n1 failed."
+	timeout := &cmdline.Setting{Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to try", Default: "10s"}
+	get := &cmdline.Command{
+		Name: "get", Args: "KEY", Summary: "print a value", About: cmdline.Prose(`.profile\n stays as it is.`), Footer: exitCodes,
+		Flags: []*cmdline.Setting{{Name: "o", Arg: "FORMAT", NoEnv: true, Usage: "how to print it"}, timeout},
+	}
+	get.Run = func(context.Context, *cmdline.Call) error { return nil }
+	put := &cmdline.Command{Name: "put", Subcommands: []*cmdline.Command{{Name: "put twice"}}, Layout: func() cmdline.Help {
+		return append(cmdline.Prose("keyval put: store a value."), cmdline.FlagSection("Flags", []*cmdline.Setting{timeout})...)
 	}}
+	page := manual.Page{Version: "v1.0.0-rc", Program: &cmdline.Command{Subcommands: []*cmdline.Command{get, put}, Layout: func() cmdline.Help {
+		node := cmdline.Item{Tag: "keyval [flags] DIR", Text: "run a node\nwhose data is in DIR"}
+		return slices.Concat(cmdline.Prose("keyval keeps keys."), cmdline.Section("Nodes", cmdline.List(cmdline.CommandColumn, node)), cmdline.Prose(exitCodes))
+	}}}
 	got, wanted := strings.Split(page.Roff(), "\n"), strings.Split(want, "\n")
 	for i := range max(len(got), len(wanted)) {
 		if i >= len(got) || i >= len(wanted) || got[i] != wanted[i] {

@@ -3,6 +3,7 @@ package offline
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
@@ -24,15 +23,15 @@ import (
 
 // backupCommand is keyval log backup. It checks no permissions, because a user who can read the
 // directory can already read every key in it.
-func (p program) backupCommand(c *cli.Context, t target) error {
-	file := c.String("file")
+func (p program) backupCommand(_ context.Context, cmd *cmdline.Command, t target) error {
+	file := cmd.Flag("-file").String()
 	if file == "" || file == "-" {
 		return cmdline.Usagef("log backup needs the name of a new file: use keyval log backup -file FILE DIR")
 	}
 	until := uint64(wholeLog)
-	if c.IsSet("until") {
-		if err := cmdline.Count(&until, 1, wholeLog)(c.String("until")); err != nil {
-			return cmdline.Usagef("-until %s: %w: keyval log inspect -entries lists the entries", c.String("until"), err)
+	if cmd.Flag("-until").Given() {
+		if err := cmdline.Count(&until, 1, wholeLog)(cmd.Flag("-until").String()); err != nil {
+			return cmdline.Usagef("-until %s: %w: keyval log inspect -entries lists the entries", cmd.Flag("-until").String(), err)
 		}
 	}
 	open := func(path string) (*datadir.Dir, error) { return datadir.OpenDamaged(path, true) }

@@ -46,9 +46,7 @@ func keyvalWith(table plugs.Table, args ...string) outcome {
 func run(ctx context.Context, table plugs.Table, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
 	p := cmdline.Process{Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }}
-	app := p.NewApp()
-	app.Commands = Commands(p, table)
-	code := p.Run(ctx, app, append([]string{"keyval"}, args...))
+	code := p.Run(ctx, &cmdline.Command{Subcommands: Commands(p, table)}, append([]string{"keyval"}, args...), &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

@@ -1,13 +1,13 @@
 package offline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"text/tabwriter"
 
 	"github.com/hashicorp/raft"
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
@@ -65,11 +65,11 @@ type snapshotView struct {
 }
 
 // inspectCommand is keyval log inspect.
-func (p program) inspectCommand(c *cli.Context, t target) (err error) {
+func (p program) inspectCommand(_ context.Context, cmd *cmdline.Command, t target) (err error) {
 	var selected entryRange
-	if c.IsSet("entries") {
-		if selected, err = parseRange(c.String("entries")); err != nil {
-			return cmdline.Usagef("-entries %q: %w", c.String("entries"), err)
+	if cmd.Flag("-entries").Given() {
+		if selected, err = parseRange(cmd.Flag("-entries").String()); err != nil {
+			return cmdline.Usagef("-entries %q: %w", cmd.Flag("-entries").String(), err)
 		}
 	}
 	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.inspectDir(dir, t.store, selected) })

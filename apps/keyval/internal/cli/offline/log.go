@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
@@ -27,35 +27,17 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-const logHelp = `keyval log works on the data directory of a stopped node, with any log store.
+const logIntro = "keyval log works on the data directory of a stopped node, with any log store."
 
-Usage:
-  keyval log inspect [flags] DIR              show its contents
-  keyval log verify [flags] DIR               check all data; exit code 1 if it is damaged
-  keyval log backup [flags] -file FILE DIR    write a backup, without a quorum or a login
-  keyval log migrate [flags] -to NAME[:ARG] DIR
-                                              move the log to another log store
-  keyval log migrate -prune DIR               remove logs left by migrations
+var logUsage = cmdline.Section("Usage", cmdline.List(46,
+	cmdline.Item{Tag: "keyval log inspect [flags] DIR", Text: "show its contents"},
+	cmdline.Item{Tag: "keyval log verify [flags] DIR", Text: "check all data; exit code 1 if it is damaged"},
+	cmdline.Item{Tag: "keyval log backup [flags] -file FILE DIR", Text: "write a backup, without a quorum or a login"},
+	cmdline.Item{Tag: "keyval log migrate [flags] -to NAME[:ARG] DIR", Text: "move the log to another log store"},
+	cmdline.Item{Tag: "keyval log migrate -prune DIR", Text: "remove logs left by migrations"},
+))
 
-Flags for inspect:
-  -entries FROM:TO         also print these log entries, decoded; either bound can be
-                           omitted, as in FROM: or :TO
-  -json                    same as -o json
-
-Flags for backup:
-  -file FILE               the new file, which only you can read; it is not encrypted
-  -until ENTRY             stop after this log entry, as for the data from before a restore
-
-Flags for migrate:
-  -to NAME[:ARG]           the log store to move to: %s
-  -prune                   remove the old log, which is kept by default
-
-Common flags:
-  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
-  -o FORMAT                output format: table or json
-  -h, -help                print this text
-
-inspect, verify and backup do not change the directory. migrate copies the log, compares the
+const logAbout = `inspect, verify and backup do not change the directory. migrate copies the log, compares the
 copy entry by entry, and only then makes it the node's log. If it is interrupted, even by kill -9,
 the node is unchanged, and running the same command again resumes the migration. Run it as the
 owner of DIR. Afterwards, update the node's -log-store or KEYVAL_LOG_STORE, if it has one.
@@ -70,9 +52,9 @@ keyval restore -endpoints localhost:11000 FILE.
 
 // Commands returns the commands that work on a stopped node's data directory, for a program with
 // the backends in table.
-func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
+func Commands(p cmdline.Process, table plugs.Table) []*cmdline.Command {
 	program := program{Process: p, plugs: table}
-	return []*cli.Command{program.logCommand(), program.recoverCommand(), program.rejoinCommand()}
+	return []*cmdline.Command{program.logCommand(), program.recoverCommand(), program.rejoinCommand()}
 }
 
 // program is the process and the backends that the commands run with.
@@ -87,14 +69,75 @@ type program struct {
 var errNoSuchStore = errors.New("which this binary does not have")
 
 // logCommand is keyval log.
-func (p program) logCommand() *cli.Command {
-	commands := []*cli.Command{
-		p.dirCommand("log inspect", program.inspectCommand, &cli.StringFlag{Name: "entries"}, &cli.BoolFlag{Name: "json"}),
-		p.dirCommand("log verify", program.verifyCommand),
-		p.dirCommand("log backup", program.backupCommand, &cli.StringFlag{Name: "file"}, &cli.StringFlag{Name: "until"}),
-		p.dirCommand("log migrate", program.migrateCommand, &cli.StringFlag{Name: "to"}, &cli.BoolFlag{Name: "prune"}),
+func (p program) logCommand() *cmdline.Command {
+	inspect := []*cmdline.Setting{
+		textFlag("entries", "FROM:TO", "also print these log entries, decoded; either bound can be omitted, as in FROM: or :TO"),
+		boolFlag("json", "same as -o json"),
 	}
-	return p.Group("log", "inspect, verify, back up or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
+	backup := []*cmdline.Setting{
+		textFlag("file", "FILE", "the new file, which only you can read; it is not encrypted"),
+		textFlag("until", "ENTRY", "stop after this log entry, as for the data from before a restore"),
+	}
+	migration := []*cmdline.Setting{
+		textFlag("to", "NAME[:ARG]", "the log store to move to: "+p.durableNames()),
+		boolFlag("prune", "remove the old log, which is kept by default"),
+	}
+	return &cmdline.Command{
+		Name: "log", Args: "DIR", Brief: "inspect, verify or migrate a stopped node's log",
+		Subcommands: []*cmdline.Command{
+			p.dirCommand("log inspect", program.inspectCommand, inspect...),
+			p.dirCommand("log verify", program.verifyCommand),
+			p.dirCommand("log backup", program.backupCommand, backup...),
+			p.dirCommand("log migrate", program.migrateCommand, migration...),
+		},
+		Layout: func() cmdline.Help {
+			return slices.Concat(
+				cmdline.Prose(logIntro),
+				logUsage,
+				cmdline.FlagSection("Flags for inspect", inspect),
+				cmdline.FlagSection("Flags for backup", backup),
+				cmdline.FlagSection("Flags for migrate", migration),
+				cmdline.FlagSection("Common flags", dirFlags(), cmdline.HelpFlag),
+				cmdline.Prose(logAbout),
+			)
+		},
+	}
+}
+
+// textFlag returns a flag whose command checks the value.
+func textFlag(name, arg, usage string) *cmdline.Setting {
+	return &cmdline.Setting{Name: name, Arg: arg, Usage: usage, NoEnv: true, Parse: cmdline.AnyText}
+}
+
+// boolFlag returns a flag for [isOn].
+func boolFlag(name, usage string) *cmdline.Setting {
+	return &cmdline.Setting{Name: name, Usage: usage, NoEnv: true, Parse: cmdline.Bool(new(bool))}
+}
+
+// isOn reports whether a boolean flag, which may be nil, is true.
+func isOn(f *cmdline.Setting) bool {
+	if f == nil {
+		return false
+	}
+	on, _ := strconv.ParseBool(f.String()) // it is empty unless the flag was given
+	return on
+}
+
+// dirFlags returns the flags that all commands of this package have.
+func dirFlags() []*cmdline.Setting {
+	formats := []string{"table", "json"}
+	return []*cmdline.Setting{
+		textFlag("log-store", "NAME[:ARG]", "settings for the existing log store, if it needs any"),
+		{Name: "o", Arg: "FORMAT", NoEnv: true, Usage: "output format: table or json", Words: formats, Parse: cmdline.OneOf(new(string), formats...)},
+	}
+}
+
+// peerHelp returns the entries of the flags of [tlsflags.Flags]. ca says when -ca is needed.
+func peerHelp(ca string) []cmdline.Item {
+	return []cmdline.Item{
+		{Tag: "-ca FILE", Text: "CA of the nodes' certificates, " + ca},
+		{Tag: "-cert FILE, -key FILE", Text: "client certificate, for nodes that require one"},
+	}
 }
 
 // A target is the data directory that a command works on.
@@ -151,31 +194,26 @@ func (p program) warn(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Stderr, "keyval: warning: "+format+"\n", args...) // the line is only informational
 }
 
-// dirCommand returns a command that takes a data directory, -log-store, -o and the given flags.
-func (p program) dirCommand(name string, run func(program, *cli.Context, target) error, flags ...cli.Flag) *cli.Command {
-	var format string
-	o := &cmdline.Setting{Name: "o", Arg: "FORMAT", NoEnv: true, Default: "table", Words: []string{"table", "json"}, Parse: cmdline.OneOf(&format, "table", "json")}
-	return &cli.Command{
-		Name:  strings.TrimPrefix(name, "log "),
-		Flags: append(flags, &cli.StringFlag{Name: "log-store"}, o.Flag()),
-		Action: func(c *cli.Context) (err error) {
-			var t target
-			if t.path, err = p.stoppedDir(c, name); err != nil {
-				return err
-			}
-			if t.store, err = p.plugFlag(c, "log-store"); err != nil {
-				return err
-			}
-			if err := o.Resolve(p.Getenv); err != nil {
-				return err
-			}
-			p := p
-			if format == "json" || c.Bool("json") {
-				p.json, p.Stdout = p.Stdout, io.Discard
-			}
-			return run(p, c, t)
-		},
+// dirCommand returns a command that takes a data directory, the given flags, and [dirFlags].
+func (p program) dirCommand(name string, run func(program, context.Context, *cmdline.Command, target) error, flags ...*cmdline.Setting) *cmdline.Command {
+	cmd := &cmdline.Command{Name: name, Args: "DIR", ReadArgs: cmdline.OneArg("data directory"), Flags: slices.Concat(flags, dirFlags())}
+	cmd.Run = func(ctx context.Context, c *cmdline.Call) (err error) {
+		var t target
+		if t.path, err = p.DataDir(c.Args); err != nil {
+			return err
+		}
+		if t.path == "" {
+			return cmdline.Usagef("no data directory: use keyval %s [flags] DIR", name)
+		}
+		if t.store, err = p.plugFlag(cmd.Flag("-log-store")); err != nil {
+			return err
+		}
+		if cmd.Flag("-o").String() == "json" || isOn(cmd.Flag("-json")) {
+			p.json, p.Stdout = p.Stdout, io.Discard
+		}
+		return run(p, ctx, cmd, t)
 	}
+	return cmd
 }
 
 // printJSON prints a command's result on one line, if the output is JSON.
@@ -186,26 +224,10 @@ func (p program) printJSON(result any) error {
 	return safejson.NewEncoder(p.json).Encode(result)
 }
 
-// stoppedDir returns the data directory argument of the named command, and applies the flags after it.
-func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
-	args, err := cmdline.OneArg(c, "data directory")
-	if err != nil {
-		return "", err
-	}
-	dir, err := p.DataDir(args)
-	if err != nil {
-		return "", err
-	}
-	if dir == "" {
-		return "", cmdline.Usagef("no data directory: use keyval %s [flags] DIR", name)
-	}
-	return dir, nil
-}
-
 // plugFlag parses a flag that names a durable log store.
-func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
-	text := c.String(name)
-	if !c.IsSet(name) {
+func (p program) plugFlag(f *cmdline.Setting) (plugs.Choice, error) {
+	name, text := f.Name, f.String()
+	if !f.Given() {
 		return plugs.Choice{}, nil
 	}
 	var to plugs.Choice

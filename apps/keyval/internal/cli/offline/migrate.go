@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
@@ -21,12 +19,12 @@ import (
 )
 
 // migrateCommand is keyval log migrate.
-func (p program) migrateCommand(c *cli.Context, t target) error {
-	to, err := p.plugFlag(c, "to")
+func (p program) migrateCommand(ctx context.Context, cmd *cmdline.Command, t target) error {
+	to, err := p.plugFlag(cmd.Flag("-to"))
 	if err != nil {
 		return err
 	}
-	prune := c.Bool("prune")
+	prune := isOn(cmd.Flag("-prune"))
 	if to.Name == "" && !prune {
 		return cmdline.Usagef("no target log store: use keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
 	}
@@ -34,7 +32,7 @@ func (p program) migrateCommand(c *cli.Context, t target) error {
 		from := dir.Marker().LogStore
 		if to.Name != "" {
 			m := &migration{program: p, dir: dir, to: to, given: t.store}
-			if err := m.run(c.Context); err != nil {
+			if err := m.run(ctx); err != nil {
 				return err
 			}
 		}

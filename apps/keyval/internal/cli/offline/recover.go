@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
@@ -35,43 +34,34 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-const recoverHelp = `keyval recover creates a new cluster from one surviving node, when so many nodes are
+func recoverHelp(dryRun *cmdline.Setting) cmdline.Help {
+	common := cmdline.Items(dirFlags()...)
+	return slices.Concat(
+		cmdline.Prose(`keyval recover creates a new cluster from one surviving node, when so many nodes are
 permanently lost that there is no quorum.
-
-Usage:
-  keyval recover -dry-run DIR   show what the node has, and what would be lost
-  keyval recover DIR            recover, as the owner of DIR; the node must be stopped
-
-Flags:
-  -dry-run                 change nothing
-  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
-  -ca FILE                 CA of the nodes' certificates, if they serve HTTPS
-  -cert FILE, -key FILE    client certificate, for nodes that require one
-  -o FORMAT                output format: table or json
-  -h, -help                print this text
-
-Begin with -dry-run. It names the archives that may have writes which this node lacks,
+`),
+		cmdline.Section("Usage", cmdline.List(32,
+			cmdline.Item{Tag: "keyval recover -dry-run DIR", Text: "show what the node has, and what would be lost"},
+			cmdline.Item{Tag: "keyval recover DIR", Text: "recover, as the owner of DIR; the node must be stopped"},
+		)),
+		cmdline.Section("Flags", cmdline.FlagList(cmdline.FlagColumn, slices.Concat(
+			cmdline.Items(dryRun), common[:1], peerHelp("if they serve HTTPS"), common[1:], []cmdline.Item{cmdline.HelpFlag},
+		)...)),
+		cmdline.Prose(`Begin with -dry-run. It names the archives that may have writes which this node lacks,
 and says how to get those back.
 
 If several nodes survive, recover only the one whose newest entry has the highest term,
 and among those the highest index. Start it. On each of the others, run keyval rejoin.
 To save a node's data without recovering, use keyval log backup.
-`
+`),
+	)
+}
 
 // recoverCommand is keyval recover.
-func (p program) recoverCommand() *cli.Command {
+func (p program) recoverCommand() *cmdline.Command {
 	secure := new(tlsflags.Flags)
-	settings := secure.Settings()
-	flags := []cli.Flag{&cli.BoolFlag{Name: "dry-run"}}
-	for _, s := range settings {
-		flags = append(flags, s.Flag())
-	}
-	cmd := p.dirCommand("recover", func(p program, c *cli.Context, t target) error {
-		for _, s := range settings {
-			if err := s.Resolve(p.Getenv); err != nil {
-				return err
-			}
-		}
+	dryRun := boolFlag("dry-run", "change nothing")
+	cmd := p.dirCommand("recover", func(p program, ctx context.Context, _ *cmdline.Command, t target) error {
 		peers, err := peersOver(secure)
 		if err != nil {
 			return err
@@ -82,14 +72,14 @@ func (p program) recoverCommand() *cli.Command {
 		if err := askAsNode(peers, t.path); err != nil {
 			return err
 		}
-		do := func(dir *datadir.Dir) error { return p.recoverNode(c, dir, t.store, peers) }
-		if c.Bool("dry-run") {
+		do := func(dir *datadir.Dir) error { return p.recoverNode(ctx, dir, t.store, peers, isOn(dryRun)) }
+		if isOn(dryRun) {
 			return t.use(datadir.OpenForReading, do)
 		}
 		return p.change(t, do)
-	}, flags...)
-	cmd.Usage, cmd.HideHelp = "restore service from one node after losing the quorum", true
-	cmd.OnUsageError = p.ExplainUsage("keyval recover -h", recoverHelp)
+	}, append([]*cmdline.Setting{dryRun}, secure.Settings()...)...)
+	cmd.Summary = "recover from one node after losing the quorum"
+	cmd.Layout = func() cmdline.Help { return recoverHelp(dryRun) }
 	return cmd
 }
 
@@ -115,7 +105,7 @@ type recovery struct {
 	DryRun       bool      `json:"dry_run"`
 }
 
-func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choice, peers *membership.Client) error {
+func (p program) recoverNode(ctx context.Context, dir *datadir.Dir, given plugs.Choice, peers *membership.Client, dryRun bool) error {
 	m := dir.Marker()
 	if !m.Member {
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
@@ -130,7 +120,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 		return fmt.Errorf("%s is unchanged: %w", dir.Path(), explainUnreadable(err, dir.Path()))
 	}
 	if lost != nil || remains.Index == 0 {
-		if err := refuseIfLogSurvives(c.Context, peers, dir, remains); err != nil {
+		if err := refuseIfLogSurvives(ctx, peers, dir, remains); err != nil {
 			return err
 		}
 	}
@@ -144,7 +134,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	}
 	self := remains.Members[at]
 	others := slices.Delete(slices.Clone(remains.Members), at, at+1)
-	running, err := refuseIfAlive(c.Context, peers, m, self, others)
+	running, err := refuseIfAlive(ctx, peers, m, self, others)
 	if err != nil {
 		return err
 	}
@@ -152,7 +142,7 @@ func (p program) recoverNode(c *cli.Context, dir *datadir.Dir, given plugs.Choic
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %w", dir.Path(), err)
 	}
-	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, MembersAhead: membersAhead(remains, running), DryRun: c.Bool("dry-run")}
+	result := recovery{storedView: viewStored(m, remains), Role: self.Role, OtherMembers: []string{}, MembersAhead: membersAhead(remains, running), DryRun: dryRun}
 	for _, other := range others {
 		result.OtherMembers = append(result.OtherMembers, other.ID)
 	}

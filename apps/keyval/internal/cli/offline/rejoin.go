@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
@@ -18,30 +18,27 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-const rejoinHelp = `keyval rejoin sets a stopped node's data aside, so that its next start joins a cluster as a
+func rejoinHelp(cmd *cmdline.Command) cmdline.Help {
+	own := cmdline.Items(cmd.Flag("-join"), cmd.Flag("-yes"), cmd.Flag("-join-token-file"), cmd.Flag("-plain"))
+	own[0].Env = "" // it is the node's variable, which keyval serve -h lists
+	return slices.Concat(
+		cmdline.Prose(`keyval rejoin sets a stopped node's data aside, so that its next start joins a cluster as a
 new member. Use it for a node that was removed, is damaged, or belongs to another cluster. With
 -join, DIR may be empty or missing, as for a node that has lost its files.
-
-Usage:
-  keyval rejoin [flags] DIR     as the owner of DIR
-
-Flags:
-  -join ADDR,...           HTTP addresses of the cluster to join, if the node's last ones will not do
-  -yes                     do not ask if DIR may hold writes that the cluster lacks; scripts need it then
-  -join-token-file FILE    token from keyval token join, if the node lacks its secured cluster's CA key
-  -plain                   join a cluster without TLS, although this node used it before
-  -ca FILE                 CA of the nodes' certificates, if the node's own files will not do
-  -cert FILE, -key FILE    client certificate, for nodes that require one
-  -token-file FILE         a user's token, for a cluster that requires a login but is not secured
-  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
-  -o FORMAT                output format: table or json
-  -h, -help                print this text
-
-It changes nothing unless it reaches a leader that has a quorum without this node. It moves the
+`),
+		cmdline.Section("Usage", cmdline.List(32,
+			cmdline.Item{Tag: "keyval rejoin [flags] DIR", Text: "as the owner of DIR"},
+		)),
+		cmdline.Section("Flags", cmdline.FlagList(cmdline.FlagColumn, slices.Concat(
+			own, peerHelp("if the node's own files will not do"), cmdline.Items(cmd.Flag("-token-file")), cmdline.Items(dirFlags()...), []cmdline.Item{cmdline.HelpFlag},
+		)...)),
+		cmdline.Prose(`It changes nothing unless it reaches a leader that has a quorum without this node. It moves the
 files to a new folder in set-aside, and deletes none; keyval log backup reads that folder. If it
 is interrupted, run it again or start the node. Start the node with its usual flags: it joins that
 cluster, and never founds one.
-`
+`),
+	)
+}
 
 // rejoinOptions are the flags of keyval rejoin.
 type rejoinOptions struct {
@@ -52,16 +49,16 @@ type rejoinOptions struct {
 
 func (o *rejoinOptions) settings() []*cmdline.Setting {
 	return append(o.secure.Settings(),
-		&cmdline.Setting{Name: "join", Arg: "ADDR,...", Parse: o.parseJoin},
-		&cmdline.Setting{Name: "yes", NoEnv: true, Parse: cmdline.Bool(&o.yes)},
-		&cmdline.Setting{Name: "plain", NoEnv: true, Parse: cmdline.Bool(&o.Plain)},
-		&cmdline.Setting{Name: "join-token-file", Arg: "FILE", NoEnv: true, Parse: func(name string) (err error) {
+		&cmdline.Setting{Name: "join", Arg: "ADDR,...", Usage: "HTTP addresses of the cluster to join, if the node's last ones will not do", Parse: o.parseJoin},
+		&cmdline.Setting{Name: "yes", NoEnv: true, Usage: "do not ask if DIR may hold writes that the cluster lacks; scripts need it then", Parse: cmdline.Bool(&o.yes)},
+		&cmdline.Setting{Name: "plain", NoEnv: true, Usage: "join a cluster without TLS, although this node used it before", Parse: cmdline.Bool(&o.Plain)},
+		&cmdline.Setting{Name: "join-token-file", Arg: "FILE", NoEnv: true, Usage: "token from keyval token join, if the node lacks its secured cluster's CA key", Parse: func(name string) (err error) {
 			if o.Token, err = readToken(name); err == nil && o.Token.Authority == "" {
 				err = errors.New("the CA fingerprint is missing: use the complete output of keyval token join")
 			}
 			return err
 		}},
-		&cmdline.Setting{Name: "token-file", Arg: "FILE", NoEnv: true, Parse: func(name string) error {
+		&cmdline.Setting{Name: "token-file", Arg: "FILE", NoEnv: true, Usage: "a user's token, for a cluster that requires a login but is not secured", Parse: func(name string) error {
 			t, err := readToken(name)
 			o.UserToken = t.Secret
 			return err
@@ -100,27 +97,19 @@ func (p program) tokenFromEnv() pinned.Token {
 }
 
 // rejoinCommand is keyval rejoin.
-func (p program) rejoinCommand() *cli.Command {
+func (p program) rejoinCommand() *cmdline.Command {
 	o := new(rejoinOptions)
-	settings := o.settings()
-	var flags []cli.Flag
-	for _, s := range settings {
-		flags = append(flags, s.Flag())
-	}
-	cmd := p.dirCommand("rejoin", func(p program, c *cli.Context, t target) (err error) {
-		o.Token = p.tokenFromEnv()
-		for _, s := range settings {
-			if err := s.Resolve(p.Getenv); err != nil {
-				return err
-			}
+	cmd := p.dirCommand("rejoin", func(p program, ctx context.Context, cmd *cmdline.Command, t target) (err error) {
+		if !cmd.Flag("-join-token-file").Given() {
+			o.Token = p.tokenFromEnv()
 		}
 		if o.TLS, err = o.secure.Config(); err != nil {
 			return err
 		}
-		return p.rejoin(c.Context, t, o)
-	}, flags...)
-	cmd.Usage, cmd.HideHelp = "set a node's data aside, and join again as a new member", true
-	cmd.OnUsageError = p.ExplainUsage("keyval rejoin -h", rejoinHelp)
+		return p.rejoin(ctx, t, o)
+	}, o.settings()...)
+	cmd.Summary = "set a node's data aside, and join as a new member"
+	cmd.Layout = func() cmdline.Help { return rejoinHelp(cmd) }
 	return cmd
 }
 

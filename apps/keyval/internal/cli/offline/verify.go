@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
-	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
@@ -42,8 +41,8 @@ func withoutRemedy(err error) string {
 
 // verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
 // exit code tells whether any of them is damage.
-func (p program) verifyCommand(c *cli.Context, t target) error {
-	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.verifyDir(c.Context, dir, t.store) })
+func (p program) verifyCommand(ctx context.Context, _ *cmdline.Command, t target) error {
+	return t.use(datadir.OpenForReading, func(dir *datadir.Dir) error { return p.verifyDir(ctx, dir, t.store) })
 }
 
 // verification is the JSON output of keyval log verify.

@@ -3,46 +3,42 @@ package reference
 import (
 	"fmt"
 	"go/ast"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual/helptext"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
 )
 
-// findCommands starts from the sections of the manual page, which the program derives from its table
-// of commands. The usage of a command names further subcommands, which may share its help text.
+// findCommands lists the commands that have their own help.
 func (g *generator) findCommands() {
 	var all []string
-	for line := range strings.Lines(g.run("__manual")) {
-		if name, ok := strings.CutPrefix(line, ".SS keyval "); ok {
-			all = append(all, strings.ReplaceAll(strings.TrimSpace(name), `\-`, "-"))
+	for _, cmd := range g.program.Subcommands {
+		if cmd.Hidden || cmd.Name == "help" {
+			continue
 		}
-	}
-	for _, name := range slices.Clone(all) {
-		g.commands = append(g.commands, name)
-		help := g.run(append(strings.Fields(name), "-h")...)
-		for _, m := range regexp.MustCompile(`(?m)^  keyval (`+name+` [a-z]+) \[flags\]`).FindAllStringSubmatch(help, -1) {
-			if slices.Contains(all, m[1]) {
-				continue
-			}
-			all = append(all, m[1])
-			if g.run(append(strings.Fields(m[1]), "-h")...) != help {
-				g.commands = append(g.commands, m[1])
+		all, g.commands = append(all, cmd.Name), append(g.commands, cmd.Name)
+		for _, sub := range cmd.Subcommands {
+			if all = append(all, sub.Name); !cmd.SharesHelp(sub) {
+				g.commands = append(g.commands, sub.Name)
 			}
 		}
 	}
 	g.prose = newProse(all)
 }
 
-func (g *generator) helpOf(command string) []helptext.Block {
-	return helptext.Parse(g.run(append(strings.Fields(command), "-h")...))
+func (g *generator) helpOf(command string) cmdline.Help {
+	cmd := g.program
+	for word := range strings.FieldsSeq(command) {
+		cmd = cmd.Subcommand(word)
+	}
+	return cmd.Help()
 }
 
 // usageAndFlags splits the help of a command that runs a node. Its flags have their own page.
-func (g *generator) usageAndFlags(command string) (usage, flags []helptext.Block) {
+func (g *generator) usageAndFlags(command string) (usage, flags cmdline.Help) {
 	for blocks := g.helpOf(command); len(blocks) > 0; blocks = blocks[1:] {
-		if len(blocks) > 1 && isFlags(blocks[1]) {
+		if len(blocks) > 1 && blocks[1].Kind == cmdline.KindFlags {
 			flags, blocks = append(flags, blocks[:2]...), blocks[1:]
 		} else {
 			usage = append(usage, blocks[0])
@@ -88,7 +84,7 @@ func (g *generator) flags(src *source) {
 	p.printf("Further down are the flags that [connect a command to a cluster](#connection-flags), and [etcd's flags](#etcds-flags).")
 	_, flags := g.usageAndFlags("serve")
 	p.help(flags[:len(flags)-2], "##", nil) // the last group has only -h
-	p.help(helptext.Parse(g.run("help", "client")), "##", nil)
+	p.help(clientcmd.ConnectionHelp(), "##", nil)
 
 	p.printf("## etcd's flags\n\n[`keyval etcd`](commands/etcd.md) accepts these flags. " +
 		"Each has an environment variable, such as `ETCD_DATA_DIR` for `--data-dir`.")
@@ -115,63 +111,56 @@ func (g *generator) flags(src *source) {
 	p.table([]string{"flag", "accepted value", "what to do"}, rows)
 }
 
-func isFlags(b helptext.Block) bool {
-	return b.Kind == helptext.Items && strings.HasPrefix(b.Items[0].Tag, "-")
-}
-
 // help adds a help text. Its headings get the given level, or are bold if level is empty. target
 // returns what an item links to, and may be nil.
-func (p *page) help(blocks []helptext.Block, level string, target func(tag string) string) {
+func (p *page) help(blocks cmdline.Help, level string, target func(tag string) string) {
 	for i := 0; i < len(blocks); i++ {
 		switch b := blocks[i]; {
-		case b.Kind == helptext.Heading && level != "":
+		case b.Kind == cmdline.KindHeading && level != "":
 			p.printf("%s %s", level, strings.TrimSuffix(b.Text, ":"))
-		case b.Kind == helptext.Heading && strings.Count(b.Text, " ") < 5:
+		case b.Kind == cmdline.KindHeading && strings.Count(b.Text, " ") < 5:
 			p.printf("**%s**", strings.TrimSuffix(b.Text, ":"))
-		case b.Kind == helptext.Example:
-			text, language := strings.Join(b.Lines, "\n"), "sh"
+		case b.Kind == cmdline.KindExample:
+			text, language := b.Text, "sh"
 			if i > 0 && blocks[i-1].Text == "Usage:" || !strings.Contains(text, "keyval ") {
 				language = "text"
 			}
-			for ; i+1 < len(blocks) && blocks[i+1].Kind == helptext.Example; i++ {
-				text += "\n\n" + strings.Join(blocks[i+1].Lines, "\n")
+			for ; i+1 < len(blocks) && blocks[i+1].Kind == cmdline.KindExample; i++ {
+				text += "\n\n" + blocks[i+1].Text
 			}
 			p.printf("```%s\n%s\n```", language, text)
-		case isFlags(b):
+		case b.Kind == cmdline.KindFlags:
 			p.flagTable(b.Items)
-		case b.Kind == helptext.Items && strings.Contains(b.Items[0].Text, " >"): // shell commands
+		case b.Kind == cmdline.KindScripts:
 			var lines []string
 			for _, it := range b.Items {
 				lines = append(lines, fmt.Sprintf("%-6s %s", it.Tag, it.Text))
 			}
 			p.printf("```text\n%s\n```", strings.Join(lines, "\n"))
-		case b.Kind == helptext.Items:
+		case b.Kind == cmdline.KindList:
 			p.itemTable(b.Items, target)
 		default:
 			const topic = "`keyval help client`"
-			p.printf("%s", strings.ReplaceAll(p.text(b.Text), topic, "["+topic+"]("+p.up+"flags.md#connection-flags)"))
+			p.printf("%s", strings.ReplaceAll(p.text(cmdline.OneLine(b.Text)), topic, "["+topic+"]("+p.up+"flags.md#connection-flags)"))
 		}
 	}
 }
 
-// flagText matches the description of a flag, its default and its environment variable.
-var flagText = regexp.MustCompile(`^(.*?)(?: \(default: (.*)\))?(?: \[(\w+)\])?$`)
-
-func (p *page) flagTable(items []helptext.Item) {
+func (p *page) flagTable(items []cmdline.Item) {
 	var rows [][]string
 	for _, it := range items {
-		if m := flagText.FindStringSubmatch(it.Text); !strings.HasPrefix(it.Tag, "-h,") {
+		if !strings.HasPrefix(it.Tag, "-h,") {
 			name := code(it.Tag)
-			if m[3] != "" {
-				name += "<br>" + code(m[3])
+			if it.Env != "" {
+				name += "<br>" + code(it.Env)
 			}
-			rows = append(rows, []string{name, p.text(m[2]), p.text(m[1])})
+			rows = append(rows, []string{name, p.text(it.Default), p.text(cmdline.OneLine(it.Text))})
 		}
 	}
 	p.table([]string{"flag", "default", "description"}, rows)
 }
 
-func (p *page) itemTable(items []helptext.Item, target func(tag string) string) {
+func (p *page) itemTable(items []cmdline.Item, target func(tag string) string) {
 	head := "name"
 	var rows [][]string
 	for _, it := range items {
@@ -182,7 +171,7 @@ func (p *page) itemTable(items []helptext.Item, target func(tag string) string) 
 		if target != nil && target(it.Tag) != "" {
 			name = fmt.Sprintf("[%s](%s)", name, target(it.Tag))
 		}
-		rows = append(rows, []string{name, p.text(it.Text)})
+		rows = append(rows, []string{name, p.text(cmdline.OneLine(it.Description()))})
 	}
 	p.table([]string{head, "description"}, rows)
 }

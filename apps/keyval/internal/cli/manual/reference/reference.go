@@ -3,7 +3,7 @@
 //
 // To change a page, change its source:
 //
-//   - commands and flags: the help texts;
+//   - commands and flags: their [cmdline.Command];
 //   - settings and the HTTP API: core/httpapi/openapi.json;
 //   - findings: [doctor.Conditions];
 //   - error codes and exit codes: the comments of their constants.
@@ -20,7 +20,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual/helptext"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
 )
 
@@ -35,17 +35,17 @@ const startMarker = "<!-- Generated from the program by `make reference`. Edit o
 // A generator collects pages, and the errors that it meets.
 type generator struct {
 	repo     fs.FS
-	run      func(args ...string) string
+	program  *cmdline.Command
 	commands []string // those that have their own help text, such as "lease" and "lease grant"
 	prose    *prose
 	pages    map[string]*page
 	errs     []error
 }
 
-// Pages returns the text of every generated page by its path in repo. run returns what keyval prints.
+// Pages returns the text of every generated page by its path in repo.
 // It is an error if something lacks a description.
-func Pages(repo fs.FS, run func(args ...string) string) (map[string]string, error) {
-	g := &generator{repo: repo, run: run, pages: map[string]*page{}}
+func Pages(repo fs.FS, program *cmdline.Command) (map[string]string, error) {
+	g := &generator{repo: repo, program: program, pages: map[string]*page{}}
 	g.findCommands()
 	spec, source := g.readSpec(), g.readSource()
 	g.commandPages()
@@ -124,7 +124,7 @@ func (g *generator) index() {
 	}
 
 	p.printf("## Commands")
-	p.help(helptext.Parse(g.run("-h"))[1:], "###", func(tag string) string {
+	p.help(g.program.Help()[1:], "###", func(tag string) string {
 		if words := strings.Fields(tag); len(words) > 1 && slices.Contains(g.commands, words[1]) {
 			return "commands/" + words[1] + ".md"
 		}

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
-	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual/reference"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated pages of docs/reference")
@@ -20,13 +20,7 @@ var update = flag.Bool("update", false, "rewrite the generated pages of docs/ref
 func TestReference(t *testing.T) {
 	const top = "../../../../../.."
 	repo := os.DirFS(top)
-	pages, err := reference.Pages(repo, func(args ...string) string {
-		var stdout, stderr strings.Builder
-		if code := app.Run(t.Context(), app.Builtin(), append([]string{"keyval"}, args...), &stdout, &stderr); code != 0 {
-			t.Fatalf("keyval %s: exit code %d: %s", strings.Join(args, " "), code, &stderr)
-		}
-		return stdout.String()
-	})
+	pages, err := reference.Pages(repo, cli.Commands(plugs.Builtin()))
 	if err != nil {
 		t.Fatal(err)
 	}
