@@ -27,7 +27,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-const testVersion = "(test)"
+const testVersion = "(devel)"
 
 func newProgram(table plugs.Table, stdout, stderr io.Writer) program {
 	process := cmdline.Process{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Getenv: os.Getenv, Environ: os.Environ, Version: testVersion}
