@@ -51,13 +51,10 @@ pin-check: ## check that the pin of HEAD is current, and go install and go get f
 	@sh tools/scripts/pin.sh -check
 	cd tools && GOWORK=off $(MODULES) install
 
-# Commits that keyval must stay compatible with: the first release, and later commits whose
-# exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3 4ff60f14 b694278f 31fbb36b
-# Each was checked against its predecessors, so checking the newest covers all.
-RELEASED ?= $(lastword $(RELEASES))
+# The last release.
+RELEASED ?= 514f6b48
 
-promises: tools-promises ## check compatibility with earlier releases
+promises: tools-promises ## check that what the last release's manual shows still works
 	@sh tools/scripts/promises.sh '$(GO)' "$$CLONE/bin/tools/promises" $(RELEASED)
 
 VULNDB ?= https://vuln.go.dev

@@ -1,46 +1,66 @@
 #!/bin/sh
-# usage: promises.sh GO TOOLS COMMIT...
+# usage: promises.sh GO TOOLS COMMIT
 #
-# Fails, and says what is missing, unless programs, scripts and command lines that were
-# written for these commits still work: exported Go, the HTTP API, commands and flags.
+# Fails, and says what is missing, unless programs, scripts and command lines that follow
+# the manual of a release still work: its Go packages and examples, the HTTP API, commands and flags.
 set -eu
 
-go=$1 tools=$2
-shift 2
-package=github.com/forkbikash/keyval/apps/keyval
-old=$(mktemp -d)
-trap 'rm -rf "$old"' EXIT
+go=$1 tools=$2 commit=$3
+root=github.com/forkbikash/keyval
+work=$(mktemp -d)
+old=$work/release
+trap 'rm -rf "$work"' EXIT
 broken=0
 
-# These are the newest versions that the program writes and reads, so they increase.
-allowed='\(command.Version\|datadir.Format\): value changed'
+# The packages that the manual shows. All others may change.
+documented='
+client client/api client/recipes
+apps/keyval/app apps/keyval/plugs bench core/httpapi core/node
+logstore logstore/certify logstore/logstoretest
+rafttransport rafttransport/certify rafttransport/transporttest
+storage/boltstore storage/guard storage/memstore storage/pebblestore storage/walstore storage/wrapped
+transport/checksum transport/grpctransport transport/guard transport/tcp'
+
+# These changes to them are intended. Each line is an extended regular expression for a line of apidiff.
+grep -v '^#' >"$work/intended" <<'END'
 # The zero value names no level, so that the default can differ from stale.
-allowed="$allowed\|node.Read\(Stale\|Leader\|Linearizable\|Strong\): value changed"
-# This is a main package for tests, which no program can import. It is now in apps/keyval/robustness/program.
-allowed="$allowed\|apps/keyval/process/faultystores: removed"
+^core/node: Read(Stale|Leader|Linearizable|Strong): value changed
+# A wrapper embeds the node, and so has every method that the API needs.
+^core/httpapi: .*(Node|Feed)\.[A-Za-z]+: added
+# The manual shows none of these.
+^core/httpapi: \(\*Handler\)\.(CallerOf|ForwardWrite|MayEnforce|ReadBarrier|WatchGroup|Watches): removed
+^core/httpapi: (AnswerError|ErrCertificate|Feed|Node\.Leases): removed
+^core/node: (Registry\.MinVersion|Status\.Source): removed
+# These were deprecated.
+^client/api: HiddenFigures: removed
+^apps/keyval/plugs: Table\.ComesAlong: removed
+^core/httpapi: (AfterLeave|ErrStranger|HaveReopened|KeepPlace): removed
+^core/node: (\(\*Node\)\.RevisionAt|\(\*StoredState\)\.Refound|Configured|HistoryRoom|ReadRemains|Remains): removed
+^(logstore|rafttransport)/[a-z]+: (Kept|Lacks|Rule\.(OfRaft|Relies|Says)|Verdict\.Keeps): removed
+^storage/guard: TakeOff: removed
+END
 
 # These accept every request that they accepted before: a body of any bytes, and a number in a query.
-cat >"$old/compatible" <<'END'
+cat >"$work/compatible" <<'END'
 PUT /key/{key} added a schema to the media type `application/octet-stream` of the request body
 POST /stream added a schema to the media type `application/vnd.keyval.stream` of the request body
 GET /watch for the `query` request parameter `since`, the `type` was changed from `string` to `string, integer`
 END
 
-# A type that moved to another module leaves an alias, which is the same type for its
-# users. apidiff compares where types are declared, so a line that reports only that is
-# ignored. The moved type itself is compared with its old form in its new module.
-aliased() {
-	awk '{
-		line = $0
-		gsub(/github\.com\/forkbikash\/keyval\/[a-z\/]*\./, "")
-		gsub(/\*Watch\)/, "*Detector)") # stall.Watch is an alias of it
-		if (match($0, / changed from .*/)) {
-			change = substr($0, RSTART + 14)
-			half = (length(change) - 4) / 2
-			if (substr(change, 1, half) " to " substr(change, 1, half) == change) next
-		}
-		print line
-	}'
+fail() {
+	echo "$1" >&2
+	broken=1
+}
+
+compare_packages() {
+	for package in $documented; do
+		(cd "$old" && "$tools/apidiff" -w "$work/api" "$root/$package")
+		"$tools/apidiff" -incompatible "$work/api" "$root/$package" >"$work/one"
+		sed "s|^- |$package: |" "$work/one"
+	done >"$work/changes"
+	if grep -vEf "$work/intended" "$work/changes"; then
+		fail "these changes break programs that use the packages"
+	fi
 }
 
 # Prints each flag and subcommand at any depth below a command, as a command line.
@@ -59,30 +79,77 @@ command_lines() ( # PROGRAM [COMMAND...]
 	done
 )
 
-"$go" build -o "$old/now" "$package"
-command_lines "$old/now" >"$old/has"
-for commit in "$@"; do
-	echo "since $commit"
-	git clone --quiet --shared --no-checkout . "$old/$commit"
-	git -C "$old/$commit" checkout --quiet --detach "$commit"
-
-	for module in $(sh tools/scripts/released.sh "$old/$commit"); do
-		path=$(sed -n "s/^module //p" "$module/go.mod")
-		(cd "$old/$commit/$module" && "$tools/apidiff" -m -w "$old/api" "$path") 2>"$old/said" || { cat "$old/said" >&2; exit 1; }
-		(cd "$module" && "$tools/apidiff" -m -incompatible "$old/api" "$path") 2>"$old/said" >"$old/changes" || { cat "$old/said" >&2; exit 1; }
-		if aliased <"$old/changes" | grep -v "$allowed"; then
-			echo "$path: these changes break programs that use it" >&2
-			broken=1
-		fi
-	done
-
-	"$tools/oasdiff" breaking --fail-on WARN --err-ignore "$old/compatible" "$old/$commit/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
-
-	(cd "$old/$commit" && "$go" build -o "$old/then" "$package")
-	command_lines "$old/then" >"$old/had"
-	if grep -vxFf "$old/has" "$old/had"; then
-		echo "these commands or flags were removed, which breaks scripts" >&2
-		broken=1
+compare_commands() {
+	"$go" build -o "$work/now" "$root/apps/keyval"
+	(cd "$old" && "$go" build -o "$work/then" "$root/apps/keyval")
+	command_lines "$work/now" >"$work/has"
+	command_lines "$work/then" >"$work/had"
+	if grep -vxFf "$work/has" "$work/had"; then
+		fail "these commands or flags were removed, which breaks scripts"
 	fi
-done
+}
+
+# Writes a workspace with today's modules and the release's examples.
+write_workspace() {
+	sed "s| \./| $PWD/|; s|^	\./examples/|	$old/examples/|; s|^	\./|	$PWD/|" go.work >"$work/go.work"
+	[ ! -f go.work.sum ] || cp go.work.sum "$work"
+	sed -n "s|^	\($root/[^ ]*\) \(v[^ ]*\) => \./|\1@\2 |p" "$old/go.work" | while read -r pin dir; do
+		[ ! -d "$dir" ] || "$go" work edit -replace "$pin=$PWD/$dir" "$work/go.work"
+	done
+}
+
+# Writes the program of the manual's section on embedding, with a test that calls it.
+write_embedding() { # DIR
+	mkdir "$1"
+	awk -v dir="$1" '
+		/^## / { section = $0 }
+		/^```/ { file = "" }
+		file { print >file }
+		/^```go/ && section == "## Embed a node" { file = dir "/block" ++n ".go"; print "package embed" >file }
+	' "$old/docs/custom-backends.md"
+	cat >"$1/embed_test.go" <<'END'
+package embed
+
+import (
+	"net"
+	"testing"
+)
+
+func TestShop(t *testing.T) {
+	var addrs [2]string
+	var listeners [2]net.Listener
+	for i := range addrs {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		addrs[i], listeners[i] = l.Addr().String(), l
+	}
+	for _, l := range listeners {
+		l.Close()
+	}
+	dir := t.TempDir()
+	for range 2 { // the second run restarts the node
+		if err := runShop(t.Context(), dir, addrs[0], addrs[1]); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+END
+}
+
+test_examples() {
+	write_workspace
+	write_embedding "$old/examples/custom-transport/embed" # that module requires the program
+	for module in "$old"/examples/*/go.mod; do
+		GOWORK=$work/go.work "$go" test -C "${module%/go.mod}" -count=1 ./... || fail "an example of $commit no longer works"
+	done
+}
+
+git clone --quiet --shared --no-checkout . "$old"
+git -C "$old" checkout --quiet --detach "$commit"
+compare_packages
+"$tools/oasdiff" breaking --fail-on WARN --err-ignore "$work/compatible" "$old/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
+compare_commands
+test_examples
 exit $broken
