@@ -80,9 +80,12 @@ func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
 	c.awaitFormat(command.Version)
 	c.nodes[0].awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, `"archives"`) // reports need the new format
 	sample()
-	if got := c.keyval("events"); !strings.Contains(got, fmt.Sprint("format rose from ", c.Format)) {
-		t.Errorf("the timeline lacks the end of the upgrade:\n%s", got)
-	}
+	await(t, "the end of the upgrade in the timeline", func() error { // it comes once all members have reported
+		if got := c.keyval("events"); !strings.Contains(got, fmt.Sprint("format rose from ", c.Format)) {
+			return errors.New(got)
+		}
+		return nil
+	})
 	if r := run(t, "purge", endpoints, "-prefix", "upgrade"); !strings.Contains(r.stderr, "the archive "+dir+" still holds the purged versions until") {
 		t.Errorf("a purge does not name the archive: %s", r.stderr)
 	}
