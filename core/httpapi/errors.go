@@ -387,7 +387,7 @@ const (
 
 	codeTooManyAttempts = "too_many_attempts" // 429: too many wrong passwords were sent for this name, or from this address
 
-	codeUpgradeFirst = "upgrade_first" // 503: a member runs a release that lacks the feature, or holds an older format with -max-format; a new cluster also returns this briefly
+	codeUpgradeFirst = "upgrade_first" // 503: a member runs a release that lacks the feature, or holds an older format with -max-format
 )
 
 // howToLogIn ends the detail of each 401.
