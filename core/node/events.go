@@ -76,7 +76,7 @@ func (n *Node) CheckLeader() error {
 	if c.Leader == "" && !c.At.IsZero() && time.Since(c.At) > leaderlessAfter {
 		return fmt.Errorf("%w for %v", ErrNoLeader, time.Since(c.At).Round(time.Second))
 	}
-	if age, known := n.age(); c.Leader != "" && known && age > maxLeaderless {
+	if age := n.ageBound(n.age()); c.Leader != "" && age > maxLeaderless {
 		return fmt.Errorf("%w: it is %v behind the leader, and keyval members shows its progress", ErrTooStale, age.Round(time.Second))
 	}
 	return nil
