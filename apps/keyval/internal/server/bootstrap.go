@@ -139,6 +139,9 @@ func greet(ctx context.Context, peers *membership.Client, addr string, g bootstr
 // [membership.ErrClusterGone] if keyval recover has replaced that cluster, or if the founder lost its
 // disk before any node had joined.
 func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequest) error {
+	if err := s.peers.CheckFormat(ctx, addr); err != nil {
+		return err
+	}
 	err := s.peers.Join(ctx, addr, r)
 	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.clusterID) {
 		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.clusterID)

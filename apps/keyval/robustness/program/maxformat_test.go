@@ -174,7 +174,9 @@ func TestClusterOfOldFormat(t *testing.T) {
 	}
 	await(t, "the refusal", func() error { return hasLogged(joiner.process, "first upgrade or remove") })
 	kill9(joiner)
-	c.members(members...)
+	if got, err := first.cluster(); err != nil || len(got.Members) != len(members) {
+		t.Fatalf("got the members %+v, %v, want that %s was not admitted", got.Members, err, joiner.id)
+	}
 
 	// The member that holds the format stays down.
 	kill9(members...)

@@ -15,9 +15,9 @@ import (
 // isOld reports whether a format is known, and older than this release writes.
 func isOld(format uint32) bool { return format != 0 && format < command.OldestWritten }
 
-// checkFormat returns an error if the cluster at addr writes an old format. Only an old program is a
+// CheckFormat returns an error if the cluster at addr writes an old format. Only an old program is a
 // [Refusal], because a cluster of a recent release also has an old format for its first moments.
-func (c *Client) checkFormat(ctx context.Context, addr string) error {
+func (c *Client) CheckFormat(ctx context.Context, addr string) error {
 	s, err := c.Status(ctx, addr)
 	if err != nil {
 		return nil //nolint:nilerr // the join reports what is wrong with addr

@@ -24,18 +24,17 @@ func statusOf(t *testing.T, id string, s api.Status) (addr string) {
 	return peer(t, says(http.StatusOK, "application/json", id, string(body)))
 }
 
-func TestJoinNeedsCurrentFormat(t *testing.T) {
+func TestCheckFormat(t *testing.T) {
 	for name, tt := range map[string]struct {
-		status                   api.Status
-		announce, fails, refused bool
+		status         api.Status
+		fails, refused bool
 	}{
 		"a current cluster":     {status: api.Status{CommandVersion: newFormat, MinVersion: newFormat, CaughtUp: true}},
 		"an old program":        {status: api.Status{CommandVersion: oldFormat, MinVersion: oldFormat}, fails: true, refused: true},
 		"an old format":         {status: api.Status{CommandVersion: newFormat, MinVersion: oldFormat, CaughtUp: true}, fails: true},
 		"a member that replays": {status: api.Status{CommandVersion: newFormat, MinVersion: 1}},
-		"an announcement":       {status: api.Status{CommandVersion: oldFormat, MinVersion: oldFormat}, announce: true},
 	} {
-		err := quietClient().Join(t.Context(), statusOf(t, "b", tt.status), node.JoinRequest{Announce: tt.announce})
+		err := quietClient().CheckFormat(t.Context(), statusOf(t, "b", tt.status))
 		if (err != nil) != tt.fails || errors.As(err, new(*Refusal)) != tt.refused {
 			t.Errorf("%s: got %v, want an error: %t, a refusal: %t", name, err, tt.fails, tt.refused)
 		}

@@ -99,11 +99,6 @@ func badClusterID(id string) string {
 // Join asks the node at addr to admit the node that r describes. A follower forwards it to the
 // leader. Unless r is an announcement, Join returns once the new node votes.
 func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) error {
-	if !r.Announce {
-		if err := c.checkFormat(ctx, addr); err != nil {
-			return err
-		}
-	}
 	for {
 		err := c.join(ctx, addr, r)
 		var refused *Refusal
