@@ -1,6 +1,6 @@
 // @ts-check
 // The timeline view: incidents in words, charts and events on one time axis, and the keys that changed in a selected time.
-import { messageOf, Problem } from './api.js'
+import { messageOf } from './api.js'
 import { brush, momentLength } from './brush.js'
 import { shortName } from './bytes.js'
 import { changeList, isNarrow } from './changes.js'
