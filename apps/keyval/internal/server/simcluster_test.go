@@ -216,10 +216,10 @@ func (n simNode) status() api.Status {
 	if n.active(0) && n.diskFull && n.self == 2 {
 		s.Usage.FreeBytes = new(uint64(1 << 20))
 	}
-	for _, w := range shortages(s.Usage) {
+	s.Usage.WarningDetails = slices.Concat(shortages(s.Usage), n.cluster().WarningDetails)
+	for _, w := range s.Usage.WarningDetails {
 		s.Usage.Warnings = append(s.Usage.Warnings, w.String())
 	}
-	s.Usage.Warnings = slices.Concat(s.Usage.Warnings, n.cluster().Warnings)
 	return s
 }
 
@@ -273,7 +273,8 @@ func (n simNode) cluster() api.Cluster {
 			m.LastContactMS = new(n.now().Milliseconds() + 1)
 		}
 		if leader == n.self && n.cutOff(n.self, i) && n.now() >= time.Minute {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("%s has not answered for %v: restart it", m.ID, n.now()))
+			w := api.Warning{Code: api.WarningSilent, Member: m.ID, Message: fmt.Sprint("has not answered for ", n.now()), Remedy: "restart it"}
+			c.Warnings, c.WarningDetails = append(c.Warnings, w.String()), append(c.WarningDetails, w)
 		}
 		c.Members = append(c.Members, m)
 	}
