@@ -15,7 +15,7 @@ import (
 )
 
 // serveHelp is the output of keyval serve -h. A test of the program keeps it current.
-const serveHelp = "apps/keyval/app/testdata/serve.txt"
+const serveHelp = "apps/keyval/internal/cli/testdata/serve.txt"
 
 // Every plug that the program has is in the table of its kind.
 func TestBackendsAreDocumented(t *testing.T) {
