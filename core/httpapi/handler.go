@@ -20,7 +20,6 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
-	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
@@ -175,9 +174,7 @@ type Handler struct {
 	opts    Options
 	start   time.Time
 	service *service.Service
-	leader  *leaderlink.Link
 	streams *opstream.Server
-	watches *watch.Hub
 	chunks  *watch.Chunks // as Server-Sent Events
 	memory  memory
 	routes  routes

@@ -14,9 +14,6 @@ import (
 // lease; see raftguard. A lease thus delays the election after a crash, so a leader asks for one only while
 // reads use it. Nothing else may assume that an acknowledgement delays the next election.
 
-// earlyElectionVersion is the first version whose nodes take part in early elections.
-const earlyElectionVersion = 10
-
 // peerWatcher has the methods that [rafttransport.PeerWatcher] adds to a transport.
 type peerWatcher interface {
 	WatchPeers(lost func(raft.ServerID))

@@ -56,7 +56,7 @@ func TestHaltsUnderOldLeader(t *testing.T) {
 		for how, meet := range map[string]func(*Keeper){
 			"follows": func(k *Keeper) { k.measure(t.Context(), node.Peer{ID: tt.id, HTTPAddr: addr}) },
 			"finds": func(k *Keeper) {
-				for range k.locate(t.Context()) { //nolint:revive // only its effect matters
+				for range k.locate(t.Context()) { // only its effect matters
 				}
 			},
 		} {
