@@ -122,7 +122,7 @@ func (s *Server) memberOf(id uint64) (node.Member, error) {
 // MemberAdd implements pb.ClusterServer. It only announces the member, which does not count toward the
 // quorum until it has started and caught up.
 func (s *Server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
-	urls, err := s.checkURLChange(ctx, r.PeerURLs)
+	urls, err := s.checkURLChange(r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (s *Server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Mem
 
 // MemberUpdate implements pb.ClusterServer.
 func (s *Server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	urls, err := s.checkURLChange(ctx, r.PeerURLs)
+	urls, err := s.checkURLChange(r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +152,7 @@ func (s *Server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*
 }
 
 // checkURLChange returns the peer URLs of a request, if they are valid and this node can store them.
-func (s *Server) checkURLChange(ctx context.Context, given []string) (urls []string, err error) {
+func (s *Server) checkURLChange(given []string) (urls []string, err error) {
 	for _, text := range given {
 		text = strings.TrimSpace(text)
 		if !isPeerURL(text) {
