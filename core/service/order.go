@@ -27,8 +27,9 @@ const (
 	// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them
 	// are sent together, as usual. Otherwise the queue of a busy key would never end.
 	maxFollowers = 16
-	// Beyond maxFollowers places, a queue sends the writes that arrived within concurrentWithin together, because
-	// each place costs a commit. No client gives up that soon.
+	// Beyond maxPlaces, a queue sends the writes that arrived within concurrentWithin together, because each
+	// place costs a commit. No client gives up that soon.
+	maxPlaces        = 128
 	concurrentWithin = 50 * time.Millisecond
 )
 
@@ -107,7 +108,7 @@ func (t *turn) follow(behind []*turn) {
 	after, arrived := map[*turn]bool{}, t.arrived
 	for _, earlier := range behind {
 		t.length = max(t.length, earlier.length+1)
-		if earlier.length <= maxFollowers || arrived.Sub(earlier.arrived) >= concurrentWithin {
+		if earlier.length < maxPlaces || arrived.Sub(earlier.arrived) >= concurrentWithin {
 			after[earlier] = true
 			continue
 		}

@@ -121,10 +121,10 @@ func TestLongQueueSendsConcurrentWritesTogether(t *testing.T) {
 		time.Sleep(concurrentWithin)
 		later := arrive(fsm.Single("a"))
 		later.delay()
-		for _, turn := range turns[:maxFollowers+1] {
+		for _, turn := range turns[:maxPlaces] {
 			turn.end()
 		}
-		rest := turns[maxFollowers+1:]
+		rest := turns[maxPlaces:]
 		for i, turn := range slices.Backward(rest) {
 			if mustWait(turn, 1, "n1") {
 				t.Errorf("write %d of those that arrived together waits", i)
