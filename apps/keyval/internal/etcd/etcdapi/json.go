@@ -316,7 +316,11 @@ func (j *jsonStream) RecvMsg(m any) error {
 		}
 		return io.EOF
 	}
-	return j.server.decodeJSON(j.from, m.(proto.Message))
+	err := j.server.decodeJSON(j.from, m.(proto.Message))
+	if err != nil && j.body.N == 0 { // the decoder took the limit for the end of the input
+		return rpctypes.ErrGRPCRequestTooLarge
+	}
+	return err
 }
 
 // SendMsg implements grpc.ServerStream.

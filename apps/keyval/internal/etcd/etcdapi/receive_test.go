@@ -84,6 +84,16 @@ func TestLimitsApplyBeforeDecoding(t *testing.T) {
 	}
 }
 
+func TestOversizedMessageOnJSONStream(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	for size, want := range map[int]string{maxStreamedMessage: "request is too large", 4: "unexpected EOF"} {
+		text := `{"create_request":{"key":"` + strings.Repeat("A", size)
+		if _, answer := doHTTP(t, n, http.MethodPost, "/v3/watch", text); !strings.Contains(answer, want) {
+			t.Errorf("%d bytes: got %s, want %q", len(text), answer, want)
+		}
+	}
+}
+
 func TestCompressedRequest(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	value := bytes.Repeat([]byte("a"), 1<<20)
