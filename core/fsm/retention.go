@@ -82,19 +82,23 @@ func (s *State) HeldBytes() uint64 {
 	return s.history.bytes() - usual.bytes()
 }
 
-// ForgetHeld discards what only the hold keeps, and reports whether there was any. It is for a backup that
-// is to take less memory, and must not be called on a replica.
-func (s *State) ForgetHeld() bool {
-	if s.HeldBytes() == 0 {
-		return false
-	}
+// ShrinkHistory discards one part of the history, and reports whether any was left: first what only the hold
+// keeps, then the rest of the recent history, and then the journal. It is for a backup that is to take less
+// memory, and must not be called on a replica.
+func (s *State) ShrinkHistory() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	oldest, journal := s.history.oldest, s.journal.bytes
 	s.hold.active = false
-	s.compact()
+	if s.compact(); s.history.oldest == oldest {
+		s.limit(&s.history, HistoryLimits{})
+	}
+	if s.history.oldest == oldest {
+		s.journal.evict(0)
+	}
 	s.clock.forget(s.history.oldest)
 	s.sweep(math.MaxInt)
-	return true
+	return s.history.oldest != oldest || s.journal.bytes != journal
 }
 
 func orUnlimited(limit uint64) uint64 {

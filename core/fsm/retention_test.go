@@ -74,12 +74,12 @@ func TestHeldHistoryStaysWithinItsLimit(t *testing.T) {
 }
 
 // HeldBytes predicts what a release discards, and a backup remains valid without it.
-func TestForgetHeld(t *testing.T) {
+func TestShrinkHistory(t *testing.T) {
 	const mib = 1 << 20
 	write := command.Write(command.Put([]byte("a"), make([]byte, mib-1024)))
 	s := follow(t, New(), command.RenewHistoryHold())
 	for i := range 70 {
-		if follow(t, s, write); i == 60 && (s.HeldBytes() != 0 || s.ForgetHeld()) {
+		if follow(t, s, write); i == 60 && s.HeldBytes() != 0 {
 			t.Fatalf("within the usual limits: got %d held bytes, want none", s.HeldBytes())
 		}
 	}
@@ -91,11 +91,25 @@ func TestForgetHeld(t *testing.T) {
 		t.Errorf("got HistoryHeld %t, %v, want true", d.HistoryHeld, err)
 	}
 	s, err := Restore(bytes.NewReader(backup))
-	if err != nil || !s.ForgetHeld() {
+	if err != nil || !s.ShrinkHistory() {
 		t.Fatalf("the backup has no held history: %v", err)
 	}
 	if s, err = Restore(bytes.NewReader(snapshotOf(t, s))); err != nil || s.HistorySize() != want {
-		t.Errorf("the smaller backup: %v, or its history does not have %d bytes", err, want)
+		t.Fatalf("the smaller backup: %v, or its history does not have %d bytes", err, want)
+	}
+	for _, keepsJournal := range []bool{true, false} {
+		if !s.ShrinkHistory() {
+			t.Fatal("got nothing to discard")
+		}
+		if s, err = Restore(bytes.NewReader(snapshotOf(t, s))); err != nil {
+			t.Fatal(err)
+		}
+		if s.HistorySize() > mib || (s.JournalSize() > 0) != keepsJournal {
+			t.Errorf("got %d bytes of history and %d of journal, want one revision, and a journal: %t", s.HistorySize(), s.JournalSize(), keepsJournal)
+		}
+	}
+	if s.ShrinkHistory() {
+		t.Error("without a history: got something to discard")
 	}
 }
 

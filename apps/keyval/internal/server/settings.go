@@ -32,7 +32,7 @@ func (c Config) foundingDefaults(memory uint64) *commandpb.Settings {
 // foundingCommands returns the commands that configure an empty cluster. Only the operator's settings count
 // as explicit.
 func (c Config) foundingCommands() []*commandpb.Command {
-	defaults := c.foundingDefaults(sizing.Limit())
+	defaults := c.foundingDefaults(sizing.Usable())
 	if c.Settings == nil {
 		return []*commandpb.Command{command.ConfigureDefaults(defaults)}
 	}

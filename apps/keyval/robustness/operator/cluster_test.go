@@ -114,6 +114,7 @@ func (c *cluster) launch(n *node, join *cluster) {
 	n.process = c.spawn(n.log, env,
 		"-id", n.id, "-haddr", n.http, "-raddr", n.raft, "-log-store", n.store,
 		"-join", strings.Join(addrs, ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
+		"-initial-quota=4GiB", // only the memory is to limit a restore
 		// Short intervals, so that elections are quick, and nodes also start from snapshots.
 		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
 		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",

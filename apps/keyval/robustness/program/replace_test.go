@@ -152,6 +152,29 @@ func TestHeldHistoryYieldsToRestore(t *testing.T) {
 	}
 }
 
+// With default settings, the recent history and the journal take more memory than these keys.
+func TestUsualHistoryYieldsToRestore(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "wal")
+	n := c.node()
+	n.env = []string{"GOMEMLIMIT=300MiB"}
+	n.start()
+	n.awaitReady()
+	if got := n.mustStatus().Usage.QuotaBytes; got != 33<<20 {
+		t.Errorf("got a quota of %d, want a tenth of the memory that GOMEMLIMIT implies", got)
+	}
+	value := strings.Repeat("a", 1_000_000)
+	for i := range 120 {
+		n.put(fmt.Sprint("report-", i%20), value)
+	}
+	file := filepath.Join(c.dir, "own.backup")
+	c.keyval("backup", file)
+	c.expectNote(0, "leaving out the revisions before", "restore", file)
+	if got := c.keyval("get", "report-19"); strings.TrimSpace(got) != value {
+		t.Errorf("after the restore: got %d bytes, want %d", len(got), len(value))
+	}
+}
+
 // A directory whose log has a restore yields the data from before it, also if that restore is too large.
 func TestLogBackupBeforeARestore(t *testing.T) {
 	t.Parallel()

@@ -24,6 +24,16 @@ func Limit() uint64 {
 	return limit
 }
 
+// Usable is like [Limit], but also obeys GOMEMLIMIT: it returns the memory of which [Budget] is nine tenths.
+func Usable() uint64 {
+	limit, soft := Limit(), debug.SetMemoryLimit(-1)
+	if os.Getenv("GOMEMLIMIT") == "" || soft == math.MaxInt64 {
+		return limit
+	}
+	implied := uint64(soft) + uint64(soft)/9 //nolint:gosec // it is not negative
+	return min(implied, cmp.Or(limit, implied))
+}
+
 // Budget sets Go's memory limit below [Limit], unless GOMEMLIMIT has set it, so that garbage cannot
 // exhaust the memory. It returns the memory that the process may then use, or 0 if that is unknown.
 func Budget() uint64 {

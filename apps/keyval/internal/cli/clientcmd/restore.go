@@ -21,9 +21,9 @@ import (
 
 const restoreAbout = `Atomically replaces the cluster's keys, history, leases and settings with those of the backup; until
 then the cluster serves its current data. It keeps its members, and its users unless you pass -access.
-The file or its own quota must fit the cluster's quota, which the backup's then replaces. Every member must
-have memory for the file and both states. To create a new cluster from a backup, start a new node and
-restore into it.
+The file or its own quota must fit the cluster's quota, which the backup's replaces if you had set it. Every
+member must have memory for the file and both states. To create a new cluster from a backup, start a new node
+and restore into it.
 
 It first names each user and role that gains or loses access, or whose access differs from the backup's.
 
@@ -146,26 +146,39 @@ func (r *restorer) openSource(ctx context.Context) (f io.ReadSeekCloser, name st
 	return &r.built, "the archive", err
 }
 
-// shrinkToFit leaves the held history out of a backup that the cluster would refuse for its size. That
-// takes place in memory, so a backup that is too large for this machine too remains as it is.
+// shrinkToFit leaves history out of a backup that the cluster would refuse for its size. That takes place
+// in memory, so a backup that is too large for this machine too remains as it is.
 func (r *restorer) shrinkToFit(ctx context.Context) error {
-	if !r.backup.HistoryHeld || !sizing.Fits(r.backup.ExpandedBytes, sizing.Limit()) {
+	held := r.backup.HistoryHeld
+	tooLarge := func() bool { // the check before the upload reports other errors
+		_, err := r.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
+		return hasCode(err, "backup_too_large") || held && hasCode(err, "quota_exceeded")
+	}
+	if !sizing.Fits(r.backup.ExpandedBytes, sizing.Limit()) || !tooLarge() {
 		return nil
 	}
-	_, err := r.fits(ctx, r.backup.Bytes, r.backup.ExpandedBytes, r.options)
-	if !hasCode(err, "backup_too_large") && !hasCode(err, "quota_exceeded") {
-		return nil // the check before the upload reports other errors
-	}
 	state, err := r.load(ctx)
-	if err != nil || !state.ForgetHeld() {
+	if err != nil {
 		return err
 	}
 	r.built.state = state
-	r.file = &unchangedFile{file: &r.built, hash: sha256.New()}
-	if r.backup, err = fsm.Describe(r.file); err == nil {
-		r.note("the backup is too large with all its history: leaving out the revisions before %d", state.Oldest())
+	for journal := state.JournalSize(); state.ShrinkHistory(); {
+		r.file = &unchangedFile{file: &r.built, hash: sha256.New()}
+		r.backup, err = fsm.Describe(r.file)
+		if err = errors.Join(err, r.file.rewind()); err != nil {
+			return err
+		}
+		if tooLarge() {
+			continue
+		}
+		if state.JournalSize() < journal {
+			r.note("the backup is too large with its history: leaving out the revisions before %d, and the journal", state.Oldest())
+		} else {
+			r.note("the backup is too large with all its history: leaving out the revisions before %d", state.Oldest())
+		}
+		break
 	}
-	return err
+	return nil
 }
 
 // evaluate is the dry run. It fails if the restore would.
