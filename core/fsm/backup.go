@@ -124,16 +124,6 @@ func (u Upload) RestoredBy(c *pb.RestoreBackup) bool {
 	return u.Size > 0 && c.GetId() == u.ID && c.GetSize() == u.Size
 }
 
-// ExpandedSize returns the backup's [Description.ExpandedBytes]. The error wraps [ErrBackup], and
-// comes with the size up to the damage.
-func (u Upload) ExpandedSize() (uint64, error) {
-	var d Description
-	if err := d.read(u.staged.reader(), nil); err != nil {
-		return d.ExpandedBytes, fmt.Errorf("%w: %w", ErrBackup, err)
-	}
-	return d.ExpandedBytes, nil
-}
-
 // Successor returns the state that has replaced this one, or nil. Applying an entry that restores a
 // backup replaces the state. Readers of the old state keep seeing its old contents.
 func (s *State) Successor() *State {

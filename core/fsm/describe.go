@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"io"
 	"time"
 
@@ -25,7 +26,7 @@ type Description struct {
 	Bytes     int64
 	// ExpandedBytes estimates the memory that the state takes once it is restored, with its history.
 	ExpandedBytes uint64
-	// HistoryHeld reports whether the history was held for a compacting client: see [State.ForgetHeld].
+	// HistoryHeld reports whether the history was held for a compacting client.
 	HistoryHeld bool
 	Time        time.Time // of the newest log entry in it; zero before version 8
 	// Settings are those that a restore applies. A setting that is absent keeps the cluster's value.
@@ -37,6 +38,47 @@ type Description struct {
 
 	// Archives are the names of the archives that the cluster had. They may have later writes.
 	Archives []string
+
+	explicit uint64 // see settingBit
+}
+
+// SetsQuota reports whether the backup has a quota that an operator chose. Current is the quota of the
+// cluster that restores it.
+func (d Description) SetsQuota(current uint64) bool {
+	switch quota := d.Settings.GetQuotaBytes(); {
+	case d.Settings == nil || d.Settings.QuotaBytes == nil:
+		return false
+	case quotaChosen(quota, d.explicit):
+		return true
+	case len(d.Members) == 0: // an import, which repeats the cluster's quota unless its source has one
+		return quota != current
+	default:
+		return d.Version < version5 && quota != defaultQuota
+	}
+}
+
+// QuotaAfter returns the quota that a cluster should have once it has restored the backup, whose keys and
+// leases take size bytes. A default quota was meant for other machines, so the cluster keeps its current
+// one. If the data needs it, that grows until a quarter is free, but not beyond the replicated default.
+func (d Description) QuotaAfter(current, size uint64) uint64 {
+	const mebibyte = 1 << 20
+	switch needed := size + size/3; {
+	case d.SetsQuota(current):
+		return d.Settings.GetQuotaBytes()
+	case current == 0 || needed <= current:
+		return current
+	default:
+		return max(current, min(defaultQuota, (needed+mebibyte-1)/mebibyte*mebibyte))
+	}
+}
+
+// Describe is [Describe] for the upload, without its users. The error wraps [ErrBackup], and comes with the
+// expanded size up to the damage.
+func (u Upload) Describe() (d Description, err error) {
+	if err := d.read(u.staged.reader(), nil); err != nil {
+		return d, fmt.Errorf("%w: %w", ErrBackup, err)
+	}
+	return d, nil
 }
 
 // Verify reads a whole snapshot and checks each block, without building the state in memory. Its
@@ -145,7 +187,7 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
 		d.Time, d.Authority, d.HistoryHeld = timeOf(h.GetTimeMs()), h.GetEncryptionAuthority(), h.GetHistoryHeld()
-		d.Settings = proto.CloneOf(newCluster().settings)
+		d.Settings, d.explicit = proto.CloneOf(newCluster().settings), h.GetExplicitSettings()
 		proto.Merge(d.Settings, h.GetSettings())
 		quotas, err := loadQuotas(h.GetQuotas(), h.GetBaselines())
 		if err != nil {

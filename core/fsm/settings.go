@@ -192,6 +192,18 @@ func (s *State) Settings() *pb.Settings {
 // Before version 5, a setting that was set to its default counts as never set.
 func (s *State) HasDefault(name string) bool { return s.currentCluster().hasDefaultFor(name) }
 
+// QuotaChosen reports whether an operator set the quota. Otherwise it is the replicated default, or a lower
+// one that the founder derived from its memory.
+func (s *State) QuotaChosen() bool {
+	c := s.currentCluster()
+	return quotaChosen(c.limits.quota, c.explicit)
+}
+
+// quotaChosen also looks at the value, because older releases did not always record what was explicit.
+func quotaChosen(quota, explicit uint64) bool {
+	return explicit&settingBit(settingField("quota_bytes")) != 0 || quota == 0 || quota > defaultQuota
+}
+
 func (c *cluster) hasDefaultFor(name string) bool {
 	f := settingField(name)
 	return f != nil && c.hasDefault(f)

@@ -20,7 +20,7 @@ type View struct {
 	Revision uint64
 	// LastID is as in [State.LastID].
 	LastID uint64
-	// Settings omits the settings that [State.HasDefault] reports.
+	// Settings omits the settings that [State.HasDefault] reports, and the quota unless [State.QuotaChosen].
 	Settings *pb.Settings
 	Access   *access.Rules
 	Quotas   []*pb.Quota
@@ -55,6 +55,9 @@ func (s *State) View() *View {
 			v.Settings.ProtoReflect().Set(f, protoreflect.ValueOfUint64(s.cluster.value(f)))
 		}
 	})
+	if !quotaChosen(s.cluster.limits.quota, s.cluster.explicit) {
+		v.Settings.QuotaBytes = nil
+	}
 	v.sorted = sync.OnceValue(v.sortKeys)
 	v.release = sync.OnceFunc(func() {
 		s.unpin(v.now)

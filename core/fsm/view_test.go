@@ -77,3 +77,15 @@ func TestViewOmitsDefaultSettings(t *testing.T) {
 		t.Errorf("got %v, want %v", v.Settings, want)
 	}
 }
+
+// A cluster that starts from a view would take its quota for an operator's.
+func TestViewOmitsDefaultQuota(t *testing.T) {
+	quota := &pb.Settings{QuotaBytes: new(uint64(50 << 20))}
+	for c, want := range map[*pb.Command]bool{command.ConfigureDefaults(quota): false, command.Configure(quota): true} {
+		v := follow(t, New(), c).View()
+		if got := v.Settings.QuotaBytes != nil; got != want {
+			t.Errorf("%v: got a quota %t, want %t", c, got, want)
+		}
+		v.Release()
+	}
+}

@@ -291,6 +291,7 @@ func (*fakeNode) Halted() error                     { return nil }
 func (*fakeNode) Congested() bool                   { return false }
 func (*fakeNode) Silent() []node.Silent             { return nil }
 func (*fakeNode) UploadLimit() uint64               { return 0 }
+func (*fakeNode) QuotaChosen() bool                 { return true }
 func (*fakeNode) Footprint() uint64                 { return 0 }
 func (*fakeNode) HeldBytes() uint64                 { return 0 }
 func (*fakeNode) DiscardHeld(context.Context) error { return nil }

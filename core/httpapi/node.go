@@ -51,6 +51,7 @@ type Node interface {
 	Snapshot() *fsm.Snapshot
 	Upload() fsm.Upload
 	UploadLimit() uint64
+	QuotaChosen() bool
 	Footprint() uint64
 	HeldBytes() uint64
 	DiscardHeld(ctx context.Context) error

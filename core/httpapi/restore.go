@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -104,6 +105,9 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 			return err
 		},
 		reply: func(w *response, result fsm.Result) error {
+			if err := h.correctQuota(id); err != nil {
+				warnings = append(warnings, err.Error())
+			}
 			if s := h.node.Status(); s.QuotaBytes != 0 && s.StateBytes > s.QuotaBytes {
 				warnings = append(warnings, "the restored data exceeds quota_bytes: it stays, but new keys are refused")
 			}
@@ -134,7 +138,7 @@ func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) 
 		return nil, refusedCommand(fsm.ErrStaged)
 	}
 	m := h.restores.sizes.get(u.Checksum, func() (m measurement) {
-		m.expanded, m.err = u.ExpandedSize()
+		m.backup, m.err = u.Describe()
 		return m
 	})
 	if m.err != nil {
@@ -143,7 +147,10 @@ func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) 
 	if err := ctx.Err(); err != nil { // without time to ask them, all members would seem silent
 		return nil, fmt.Errorf("%w: measuring the backup took too long, but a retry can use the result", node.ErrBusy)
 	}
-	return h.makeRoom(ctx, h.memberMemory(ctx), u.Size, m.expanded)
+	if !c.GetExact() {
+		h.planQuota(u.ID, m.backup)
+	}
+	return h.makeRoom(ctx, h.memberMemory(ctx), u.Size, m.backup.ExpandedBytes)
 }
 
 // dryRunRestore checks the sizes that the client names, so that it need not upload the backup.
@@ -237,11 +244,12 @@ func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored ui
 type restoreCache struct {
 	limits lastResult[[]memberMemory] // by the upload's id, for its parts
 	sizes  lastResult[measurement]    // by its checksum; measuring can take longer than a request may
+	quota  atomic.Pointer[quotaPlan]  // also for a retry
 }
 
 type measurement struct {
-	expanded uint64
-	err      error
+	backup fsm.Description
+	err    error
 }
 
 // lastResult caches the result for one key.

@@ -21,11 +21,12 @@ type derivedQuotaNode struct{ restoringNode }
 func (n derivedQuotaNode) Upload() fsm.Upload              { return n.state.Upload() }
 func (n derivedQuotaNode) Footprint() uint64               { return n.state.Footprint() }
 func (n derivedQuotaNode) UploadLimit() uint64             { return n.state.UploadLimit() }
+func (n derivedQuotaNode) QuotaChosen() bool               { return n.state.QuotaChosen() }
 func (derivedQuotaNode) HeldBytes() uint64                 { return 0 }
 func (derivedQuotaNode) DiscardHeld(context.Context) error { return nil }
 
 func (n derivedQuotaNode) Status() node.Status {
-	return node.Status{QuotaBytes: n.state.Settings().GetQuotaBytes()}
+	return node.Status{QuotaBytes: n.state.Settings().GetQuotaBytes(), StateBytes: n.state.Size()}
 }
 
 func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {

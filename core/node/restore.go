@@ -22,6 +22,9 @@ func (n *Node) Upload() fsm.Upload { return n.state().Upload() }
 // UploadLimit is [fsm.State.UploadLimit] for this node's state.
 func (n *Node) UploadLimit() uint64 { return n.state().UploadLimit() }
 
+// QuotaChosen is [fsm.State.QuotaChosen] for this node's state.
+func (n *Node) QuotaChosen() bool { return n.state().QuotaChosen() }
+
 // Footprint is [fsm.State.Footprint] for this node's state.
 func (n *Node) Footprint() uint64 { return n.state().Footprint() }
 
@@ -68,8 +71,8 @@ func checkRestoreFits(state *fsm.State, index uint64, commands []*pb.Command, li
 		return nil // the state machine rejects it
 	}
 	// A damaged backup takes memory too, until the state machine finds the damage.
-	expanded, _ := u.ExpandedSize()
-	if needed := footprint.ForRestore(state.Footprint(), u.Size, expanded); needed > limit {
+	backup, _ := u.Describe()
+	if needed := footprint.ForRestore(state.Footprint(), u.Size, backup.ExpandedBytes); needed > limit {
 		return &RestoreTooLargeError{index, needed}
 	}
 	return nil

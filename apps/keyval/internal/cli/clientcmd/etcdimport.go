@@ -264,7 +264,7 @@ func (i *etcdImport) noteLimits(settings *pb.Settings, longest, size uint64) {
 	}
 	// The cluster compares only the compressed upload with its quota.
 	if quota := settings.GetQuotaBytes(); quota != 0 && size > quota {
-		i.note("warning: the data has %d bytes, but quota_bytes is %d: raise it with keyval settings, or new keys will be refused", size, quota)
+		i.note("warning: the data has %d bytes, but quota_bytes is %d: unless that is a default, which grows to fit, raise it with keyval settings, or new keys will be refused", size, quota)
 	}
 }
 

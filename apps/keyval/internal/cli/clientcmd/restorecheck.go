@@ -39,6 +39,7 @@ func (s *session) readLimits(ctx context.Context) (clusterLimits, error) {
 
 // after returns the limits that apply once the backup is restored.
 func (l clusterLimits) after(backup fsm.Description, exact bool) clusterLimits {
+	quota := backup.QuotaAfter(l.settings["quota_bytes"], 0)
 	l.settings = maps.Clone(l.settings)
 	take := func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		l.settings[string(f.Name())] = v.Uint()
@@ -47,7 +48,9 @@ func (l clusterLimits) after(backup fsm.Description, exact bool) clusterLimits {
 	if exact {
 		fsm.New().Settings().ProtoReflect().Range(take) // the defaults
 	}
-	backup.Settings.ProtoReflect().Range(take)
+	if backup.Settings.ProtoReflect().Range(take); !exact {
+		l.settings["quota_bytes"] = quota
+	}
 	if exact || len(backup.Quotas) > 0 {
 		l.quotas = backup.Quotas
 	}
@@ -109,7 +112,11 @@ func quotaText(q fsm.Quota) string {
 // noteExceeded warns of each quota that the backup's keys exceed. They are restored nevertheless.
 func (r *restorer) noteExceeded(used *backupUsage) {
 	then := r.limits.after(r.backup, r.options.Exact)
-	r.noteIfFull(then.settings["quota_bytes"], used.bytes)
+	quota := then.settings["quota_bytes"]
+	if !r.options.Exact {
+		quota = r.backup.QuotaAfter(r.limits.settings["quota_bytes"], used.bytes)
+	}
+	r.noteQuota(quota, used.bytes)
 	for _, q := range then.quotas {
 		r.noteIfExceeded("backup", q, *used.prefixes[q.Prefix])
 	}
@@ -121,7 +128,7 @@ func (r *restorer) noteExceededNow(ctx context.Context, revision uint64) {
 	quotas, _ := r.Quotas(ctx) // linearizable, so at least one endpoint then has the revision
 	answers, _ := askAll(ctx, r.Client, r.endpoints)
 	if i := slices.IndexFunc(answers, func(a api.Status) bool { return a.Usage != nil && a.Revision >= revision }); i >= 0 {
-		r.noteIfFull(answers[i].Usage.QuotaBytes, answers[i].Usage.StateBytes)
+		r.noteQuota(answers[i].Usage.QuotaBytes, answers[i].Usage.StateBytes)
 	}
 	r.noteExceededPrefixes("backup", quotas)
 }
@@ -133,7 +140,12 @@ func (s *session) noteExceededPrefixes(source string, quotas []api.Quota) {
 	}
 }
 
-func (r *restorer) noteIfFull(quota, used uint64) {
+// noteQuota warns if the quota after the restore is not the announced one, or is exceeded.
+func (r *restorer) noteQuota(quota, used uint64) {
+	const name = "quota_bytes"
+	if announced := r.limits.after(r.backup, r.options.Exact).settings[name]; quota != announced {
+		r.note("warning: for the backup's data, the setting %s changes from %s to %s", name, shownSetting(name, announced), shownSetting(name, quota))
+	}
 	if quota != 0 && used > quota {
 		r.note("warning: the backup's data exceeds its own quota_bytes: it stays, but new keys are refused")
 	}
