@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -124,8 +125,12 @@ func TestTwoLostLogs(t *testing.T) {
 			n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.dir})
 			runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, whole.id+" has its whole log")
 			runIn(t, c.dir, "recover", n.dir).expect(t, 1, whole.id+" has its whole log")
+			if got := runIn(t, c.dir, "doctor", "-endpoints", whole.haddr, n.dir); !strings.Contains(got.stdout, "has its whole log: "+whole.id) {
+				t.Errorf("doctor: got %+v, want it to name %s", got, whole.id)
+			}
 
 			whole.term()
+			runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "recover on a member that has its whole log")
 			if got := runIn(t, c.dir, "recover", whole.dir); got.code != 0 {
 				t.Fatalf("got %+v", got)
 			}

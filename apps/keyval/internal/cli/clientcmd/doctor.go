@@ -122,6 +122,7 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 	if err := m.Examine(ctx, r); err != nil {
 		return nil, nil, cmdline.Usagef("%w", err)
 	}
+	x.NameWholeLogs(r, dir)
 	return x, r, nil
 }
 

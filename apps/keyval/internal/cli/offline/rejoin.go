@@ -167,6 +167,10 @@ func (p program) setAside(ctx context.Context, dir *datadir.Dir, t target, o *re
 	case rejoin.ClusterLost(err) && len(running) > 0 && p.lacksLog(dir, t.store):
 		return "", fmt.Errorf("%s is unchanged, because %w: start the other members; if they have lost their logs too, %s",
 			t.path, err, recoverInstead(running, t.path))
+	case rejoin.ClusterLost(err) && !errors.Is(err, rejoin.ErrNoPeers) && p.lacksLog(dir, t.store):
+		return "", fmt.Errorf("%s is unchanged, because %w: start the other members, or name a node of the cluster with -join; "+
+			"this node lacks its log, so if a majority does, run keyval recover on a member that has its whole log, and then this command again; only if none has, %s",
+			t.path, err, withoutCluster(dir, t.path))
 	case rejoin.ClusterLost(err):
 		return "", fmt.Errorf("%s is unchanged, because %w: start the other members, or name a node of the cluster with -join; if no other member has its data, %s",
 			t.path, err, withoutCluster(dir, t.path))

@@ -10,8 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
@@ -78,6 +80,25 @@ func (x *Examination) CheckLocalMember(r *Report, dir string) {
 	r.last().Remedy = "to join again, run keyval rejoin " + dir + ", and start the node"
 	if d.IsSetAside() {
 		r.last().Remedy = "these files were set aside: to check the node, specify its data directory"
+	}
+}
+
+// NameWholeLogs adds to the remedy for a lost log in dir which members still have theirs, if they have no leader.
+func (x *Examination) NameWholeLogs(r *Report, dir string) {
+	at := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.Code == "log-lost" })
+	d, err := datadir.Inspect(dir)
+	if at < 0 || err != nil || x.Cluster.Leader != "" {
+		return
+	}
+	var ids []string
+	for _, m := range x.Members {
+		if s := m.Status; s != nil && s.ClusterID == d.Marker().ClusterID && s.Node.ID != d.Marker().NodeID {
+			ids = append(ids, s.Node.ID)
+		}
+	}
+	if len(ids) > 0 {
+		r.Findings[at].Remedy = fmt.Sprintf("mount its disk, or move it back (never an older copy); otherwise run keyval rejoin %s once the cluster has a leader; "+
+			"if a majority has lost its logs, first run keyval recover on the newest member that has its whole log: %s", shellword.Quote(dir), strings.Join(ids, ", "))
 	}
 }
 
