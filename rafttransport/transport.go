@@ -112,7 +112,7 @@ type PeerChecker interface {
 // data directory and founded a new cluster.
 type ClaimObserver interface {
 	// Claimed is called when a peer that asked for this node by its id was refused only because it
-	// belongs to another cluster. It must not block.
+	// belongs to another cluster. If this node's id is its address, any id counts. It must not block.
 	Claimed(cluster, peer string)
 }
 

@@ -67,15 +67,18 @@ func (n *network) listen(bind string) error {
 // admit accepts or rejects a call before any of its message is read.
 func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
 	from, _ := peer.FromContext(ctx)
+	cert := from.AuthInfo.(*inbound).peerCert
 	caller, want, err := introduced(call.Header)
 	if err == nil {
 		err = n.self.Receive(caller, want)
-		if n.claims != nil && n.self.ClaimedBy(caller, want, from.AuthInfo.(*inbound).peerCert) {
+		// A node without a cluster accepts the call, but has no other way to learn the caller's HTTP address.
+		listens := err == nil && n.self.Cluster == "" && caller.Cluster != "" && caller.Proven(cert) == nil
+		if n.claims != nil && (listens || n.self.ClaimedBy(caller, want, cert)) {
 			peering.ReportClaim(n.claims, caller, strings.Join(call.Header.Get(contactKey), ""))
 		}
 	}
 	if err == nil {
-		err = caller.Proven(from.AuthInfo.(*inbound).peerCert)
+		err = caller.Proven(cert)
 	}
 	if err == nil {
 		from.AuthInfo.(*inbound).admitted(caller.ID)

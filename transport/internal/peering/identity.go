@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -51,9 +52,12 @@ func (n Node) Receive(caller Node, want string) error {
 }
 
 // ClaimedBy reports whether caller belongs to another cluster, but asks for n by its id and would otherwise
-// be accepted. cert may be nil.
+// be accepted. A node whose id is its address is claimed under any id, since it may have lost its own with
+// its data. cert may be nil.
 func (n Node) ClaimedBy(caller Node, want string, cert *x509.Certificate) bool {
-	return !n.SameCluster(caller) && want == n.ID && caller.ID != n.ID && caller.Proven(cert) == nil
+	_, _, err := net.SplitHostPort(n.ID)
+	wanted := want == n.ID || want != "" && err == nil
+	return !n.SameCluster(caller) && wanted && caller.ID != n.ID && caller.Proven(cert) == nil
 }
 
 // Reach returns an error if peer is not the node want that n meant to dial.

@@ -51,9 +51,17 @@ func (s *server) claimWarning(revision uint64) []api.Warning {
 		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.clusterID, c.peer, c.cluster),
 		Remedy:  "keep this node's data; if its cluster has replaced the other one, stop the nodes of cluster " + c.cluster + ", and otherwise remove this node from their members",
 	}
-	if w.Wiped = len(members) == 1 && s.beganEmpty(revision); w.Wiped {
+	recoverCaller := "if cluster " + c.cluster + " has lost its quorum for good, run keyval recover on " + c.peer
+	switch {
+	case !s.beganEmpty(revision):
+	case len(members) > 1:
+		w.Remedy = "keep the data of both clusters; if this one has replaced the other, stop the nodes of cluster " + c.cluster +
+			"; if its nodes have lost their data instead, " + c.peer + " may have the only copy: stop them and, " + recoverCaller +
+			"; then run keyval rejoin -join ADDR DIR on each, with the address of " + c.peer
+	default:
+		w.Wiped = true
 		w.Message += "; it has probably lost its data, and founded an empty cluster"
-		w.Remedy = "save what clients have written to this node with keyval export; then stop it, run keyval rejoin -join ADDR DIR with the address of " + c.peer + ", and start it again"
+		w.Remedy = "save what clients have written to this node with keyval export; " + recoverCaller + "; then stop this node, run keyval rejoin -join ADDR DIR with the address of " + c.peer + ", and start it again"
 	}
 	return []api.Warning{w}
 }

@@ -19,7 +19,7 @@ func TestClaimWarning(t *testing.T) {
 	}{
 		"wiped":                 {revision: 3, warns: true, rejoins: true},
 		"recovered":             {revision: 1.8e15, warns: true},
-		"grown":                 {joined: "c", warns: true},
+		"grown":                 {joined: "c", warns: true, rejoins: true},
 		"the caller has joined": {joined: "b"},
 		"the calls have ended":  {age: time.Minute},
 	} {
@@ -35,8 +35,9 @@ func TestClaimWarning(t *testing.T) {
 			s.claims.Claimed("old", "b")
 			time.Sleep(tt.age)
 			got := fmt.Sprint(s.claimWarning(tt.revision))
-			if strings.Contains(got, "cluster new, but node b of cluster old") != tt.warns || strings.Contains(got, "rejoin") != tt.rejoins {
-				t.Errorf("%s: got %s, want a warning: %t, with rejoin: %t", name, got, tt.warns, tt.rejoins)
+			if strings.Contains(got, "cluster new, but node b of cluster old") != tt.warns || strings.Contains(got, "rejoin") != tt.rejoins ||
+				strings.Contains(got, "keyval recover on b") != tt.rejoins {
+				t.Errorf("%s: got %s, want a warning: %t, with recover and rejoin: %t", name, got, tt.warns, tt.rejoins)
 			}
 		})
 	}

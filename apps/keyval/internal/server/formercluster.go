@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,9 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
@@ -25,6 +28,7 @@ type formerCluster struct {
 	ID        string   `json:"id"`
 	HTTPAddrs []string `json:"http_addrs"` // of the other members
 	RaftAddrs []string `json:"raft_addrs"`
+	NodeID    string   `json:"node_id,omitempty"` // under which it lists this node, if the node has forgotten it
 
 	led bool
 }
@@ -35,7 +39,7 @@ func (f *formerCluster) add(member node.Peer) {
 
 // joining returns c with the flags that join f.
 func (c Config) joining(f *formerCluster) Config {
-	c.BootstrapExpect = 0
+	c.ID, c.BootstrapExpect = cmp.Or(f.NodeID, c.ID), 0
 	if c.PeerPort && !c.isSecured() {
 		c.Peers = f.RaftAddrs
 		return c
@@ -46,6 +50,16 @@ func (c Config) joining(f *formerCluster) Config {
 	}
 	return c
 }
+
+// A forgottenIDError makes a node start again, with the id that its former cluster knows.
+type forgottenIDError struct{ former *formerCluster }
+
+func (e *forgottenIDError) Error() string {
+	return "this node is member " + e.former.NodeID + " of cluster " + e.former.ID
+}
+
+// isUnnamed reports whether the node has the default id. It may have had another before it lost its data.
+func (s *server) isUnnamed() bool { return s.id.nodeID == s.cfg.defaultID() }
 
 // askCaller returns the cluster of a node that has called this one, or nil if the caller is a stranger.
 // Its cluster must list this node at its present addresses, and not only as one that is to join.
@@ -66,13 +80,17 @@ func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster
 		return nil
 	}
 	isThisNode := func(m api.Member) bool {
-		return m.ID == s.id.nodeID && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort)
+		return (m.ID == s.id.nodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort)
 	}
 	at := slices.IndexFunc(theirs.Members, isThisNode)
 	if at < 0 || theirs.Members[at].Joining {
 		return nil
 	}
-	f.ID, f.led = theirs.ClusterID, theirs.Leader != "" && theirs.Leader != s.id.nodeID
+	listedAs := theirs.Members[at].ID
+	if listedAs != s.id.nodeID {
+		f.NodeID = listedAs
+	}
+	f.ID, f.led = theirs.ClusterID, theirs.Leader != "" && theirs.Leader != listedAs
 	for _, m := range slices.Delete(theirs.Members, at, at+1) {
 		f.add(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr})
 	}
@@ -87,9 +105,13 @@ func (s *server) listenForCluster(ctx context.Context) error {
 		return nil
 	}
 	f, err := s.awaitCall(ctx)
+	s.claims.latest.Store(nil)
 	if f != nil {
 		s.log.Warn("this node has no data, but a cluster lists it as a member: joining that cluster instead of founding one; to replace that cluster, stop its nodes, and start this one on a new directory",
 			"cluster", f.ID, "members", f.HTTPAddrs)
+		if f.NodeID != "" && err == nil {
+			return &forgottenIDError{f}
+		}
 		joining := c.joining(f)
 		s.cfg.Join, s.cfg.Peers, s.cfg.BootstrapExpect = joining.Join, joining.Peers, 0
 		s.security.SetJoinAddrs(s.joinAddrs())
@@ -107,17 +129,20 @@ func (c Config) listenTime() time.Duration {
 }
 
 // awaitCall returns the node's former cluster, or nil if none calls. The transport admits only callers that
-// name this node.
+// name this node, if it has a name.
 func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 	c := s.transportConfig()
 	c.ClusterID = ""
+	builtin := ports.IsBuiltin(s.plugs.Transports[s.cfg.Transport.Name])
+	if builtin && s.isUnnamed() {
+		c.ID = ""
+	}
 	t, err := s.startTransport(c)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.Close()) }()
-	locator, ok := t.(rafttransport.Locator)
-	if !ok {
+	if _, locates := t.(rafttransport.Locator); !locates && !builtin {
 		return nil, nil
 	}
 	s.gate.wait("this node is checking that no cluster lists it as a member")
@@ -125,16 +150,7 @@ func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 		select {
 		case rpc := <-t.Consumer():
 			rpc.Respond(nil, errors.New("this node has no data"))
-			request, ok := rpc.Command.(raft.WithRPCHeader)
-			if !ok {
-				continue
-			}
-			addr := t.DecodePeer(request.GetRPCHeader().Addr)
-			httpAddr, err := locator.Locate(ctx, addr)
-			if err != nil {
-				continue
-			}
-			if f := s.askCaller(ctx, node.Peer{RaftAddr: string(addr), HTTPAddr: httpAddr}); f != nil {
+			if f := s.askCaller(ctx, s.callerOf(ctx, t, rpc)); f != nil {
 				return f, nil
 			}
 		case <-end:
@@ -145,17 +161,58 @@ func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 	}
 }
 
+// callerOf returns the addresses of the node that has sent rpc, or none. A transport that cannot ask for them
+// has reported them with a claim.
+func (s *server) callerOf(ctx context.Context, t rafttransport.Transport, rpc raft.RPC) node.Peer {
+	if c := s.claims.latest.Load(); c != nil {
+		return c.from
+	}
+	request, hasHeader := rpc.Command.(raft.WithRPCHeader)
+	locator, locates := t.(rafttransport.Locator)
+	if !hasHeader || !locates {
+		return node.Peer{}
+	}
+	addr := t.DecodePeer(request.GetRPCHeader().Addr)
+	httpAddr, err := locator.Locate(ctx, addr)
+	if err != nil {
+		return node.Peer{}
+	}
+	return node.Peer{RaftAddr: string(addr), HTTPAddr: httpAddr}
+}
+
+// callVoters probes the other voters while this node has no leader, so that one that has lost its data hears a
+// call while it listens. Raft's candidates call too rarely for that, and its non-voters never do.
+func (s *server) callVoters(ctx context.Context) {
+	for tick.Wait(ctx, recordInterval) {
+		if _, led := s.node.Leader(); led || s.node.Halted() != nil {
+			continue
+		}
+		for _, m := range s.node.Cluster().Members {
+			if m.ID != s.id.nodeID && m.Role != node.RoleNonvoter {
+				s.caller.begin(m.ID, func() { _ = reachRaft(s.node, m.ID) }) // only the call matters
+			}
+		}
+	}
+}
+
 // mayHaveLostData reports whether r is from a member of this node's cluster that has founded an empty one. This
-// node must then start although -join names that member, because only its call can stop it.
+// node must then start although -join names that member, because only its call can stop it, or raise the alarm.
 func (s *server) mayHaveLostData(ctx context.Context, r membership.Report) bool {
 	if r.Usage != nil && slices.ContainsFunc(r.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
 		return true
 	}
 	isNew := r.Revision == 0 || r.Revision < skippedRevisions && time.Duration(r.UptimeSeconds)*time.Second < trialPeriod
 	members, _ := node.StoredMembers(s.id.store, s.id.snapshots) // the start reports any damage
-	if !isNew || !slices.ContainsFunc(members, func(m raft.Server) bool { return string(m.ID) == r.Node.ID && string(m.Address) == r.Node.RaftAddr }) {
+	isMember := func(id, addr string) bool {                     // without -id, a node that has lost its data goes by its address
+		return slices.ContainsFunc(members, func(m raft.Server) bool { return (string(m.ID) == id || id == addr) && string(m.Address) == addr })
+	}
+	if !isNew || !isMember(r.Node.ID, r.Node.RaftAddr) {
 		return false
 	}
 	var theirs api.Cluster
-	return s.peers.Call(ctx, time.Second, http.MethodGet, r.At, "/cluster", nil, &theirs) != nil || len(theirs.Members) == 1
+	if s.peers.Call(ctx, time.Second, http.MethodGet, r.At, "/cluster", nil, &theirs) != nil || len(theirs.Members) == 1 {
+		return true
+	}
+	// Other members may have lost their data too, and joined it.
+	return r.Revision == 0 && !slices.ContainsFunc(theirs.Members, func(m api.Member) bool { return !isMember(m.ID, m.RaftAddr) })
 }

@@ -230,7 +230,8 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 		if s.mayHaveLostData(ctx, r) {
 			s.log.Warn("the node that -join names has probably lost its data: run keyval doctor with its address", "address", r.At)
 		} else if r.Leader != nil { // a leaderless node may be left over from before a recovery
-			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or run keyval rejoin -join %[5]s %[1]s to leave the former for the latter; do not rejoin if that node has lost its data",
+			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join; if that node has lost its data, this directory may be the only copy, so keep it and see keyval recover -h; "+
+				"only if the latter cluster has the data that you need, run keyval rejoin -join %[5]s %[1]s",
 				s.cfg.Dir, s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
 		}
 	}

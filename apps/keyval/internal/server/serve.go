@@ -74,6 +74,9 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 		if !startsAgain(err) {
 			return cfg.adviseRejoin(err)
 		}
+		if e, ok := errors.AsType[*forgottenIDError](err); ok {
+			cfg = cfg.joining(e.former)
+		}
 		if errors.Is(err, errTokenUnused) {
 			cfg.JoinToken = pinned.Token{}
 		}
@@ -92,7 +95,8 @@ func (c Config) queued(w io.Writer) (q logqueue.Writer, done func()) {
 
 // startsAgain reports whether Serve repeats a start that failed with err.
 func startsAgain(err error) bool {
-	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken)
+	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken) ||
+		errors.As(err, new(*forgottenIDError))
 }
 
 // mayRejoin reports whether Serve tries to set the node's data aside after it failed with err.
@@ -182,6 +186,7 @@ type server struct {
 	interim rafttransport.Locator
 	claims  claims
 	reach   peerProber
+	caller  peerProber // of callVoters, whose probes must not delay a diagnosis
 	node    *node.Node
 	gate    *gate
 	closers []func() error
@@ -391,6 +396,7 @@ func (s *server) openTransport(context.Context) error {
 	}
 	s.listeners.add(t.Close)
 	s.onClose(s.reach.close) // runs after the transport is closed, which ends its probes
+	s.onClose(s.caller.close)
 	s.onClose(t.Close)
 	return s.security.UseTransport(t, s.id.forPorts())
 }
@@ -442,6 +448,7 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { s.logFormatHold(asMember) })
 	running.Go(func() { s.watchConversion(asMember) })
 	running.Go(func() { s.watchClaims(asMember) })
+	running.Go(func() { s.callVoters(asMember) })
 	running.Go(func() { s.watchUsage(asMember) })
 	running.Go(func() { s.timeline.WatchPauses(ctx) })
 	s.keepFlags(ctx, running.Go)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -119,7 +120,8 @@ func (s *server) watchClaims(ctx context.Context) {
 		if f == nil || f.ID != "" && f.ID != c.cluster || ctx.Err() != nil || wanted() {
 			continue
 		}
-		if f.ID = c.cluster; f.led || time.Since(t.Began) < trialPeriod || s.contents() == t.Contents {
+		inUse := f.led && f.NodeID == "" // under another id, it may list an earlier node at these addresses
+		if f.ID = c.cluster; inUse || time.Since(t.Began) < trialPeriod || s.contents() == t.Contents {
 			s.giveWay(c.peer, f)
 			return
 		}
@@ -134,6 +136,9 @@ func (s *server) watchClaims(ctx context.Context) {
 // giveWay stops serving, because peer has called for the node's former cluster.
 func (s *server) giveWay(peer string, f *formerCluster) {
 	why := fmt.Sprintf("this node founded a new cluster, but node %s of cluster %s lists it as a member, so it has probably lost its data", peer, f.ID)
+	if f.NodeID != "" {
+		why += ", and with it -id " + shellword.Quote(f.NodeID) + ", which it needs to rejoin"
+	}
 	s.node.Halt(errors.New(why)) // no write is acknowledged after the comparison
 	t := s.claims.trial
 	if t.Contested = true; s.contents() == t.Contents && len(f.RaftAddrs) > 0 {
@@ -186,7 +191,7 @@ func rejoinFormer(ctx context.Context, c Config, p plugs.Table, log *slog.Logger
 		return c, err
 	}
 	defer func() { err = errors.Join(err, dir.Discard()) }()
-	log.Warn("this node has founded a cluster by mistake, and no client has written to it: it rejoins its former cluster once that has a leader; to keep the new cluster, stop the node and delete the file",
+	log.Warn("this node has founded a cluster by mistake, and no client has written to it: it rejoins its former cluster once that has a leader; if that cluster has lost its quorum for good, run keyval recover on a member that has its data; to keep the new cluster, stop the node and delete the file",
 		"cluster", f.ID, "file", filepath.Join(dir.Path(), contestedName))
 	notify("STATUS=waiting for a leader of cluster " + f.ID)
 	record := rejoin.Record{HTTPAddrs: f.HTTPAddrs, RaftAddrs: f.RaftAddrs, Link: c.link()}
@@ -202,6 +207,7 @@ func rejoinFormer(ctx context.Context, c Config, p plugs.Table, log *slog.Logger
 		case found.NeedsToken():
 			return c, errors.New("this node has neither the CA key nor a join token")
 		}
+		c.ID = cmp.Or(f.NodeID, c.ID)
 		_, err = found.Apply(false)
 		return c, err
 	}

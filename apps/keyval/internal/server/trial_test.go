@@ -49,7 +49,7 @@ func TestTrial(t *testing.T) {
 	for name, tt := range map[string]struct {
 		age            time.Duration
 		change         *pb.Command
-		grown          bool
+		grown, unnamed bool
 		caller         func(c *fakeCaller)
 		stops, rejoins bool
 	}{
@@ -65,6 +65,9 @@ func TestTrial(t *testing.T) {
 		"no node answers":        {caller: func(c *fakeCaller) { c.ClusterID = "" }},
 		"a third cluster":        {caller: func(c *fakeCaller) { c.ClusterID = "third" }},
 		"another id":             {caller: func(c *fakeCaller) { c.Members[0].ID = "z" }},
+		"without -id":            {unnamed: true, stops: true, rejoins: true},
+		"without -id, and old":   {unnamed: true, change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }},
+		"without -id, elsewhere": {unnamed: true, caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
 		"another Raft address":   {caller: func(c *fakeCaller) { c.Members[0].RaftAddr = "z:2" }},
 		"another HTTP address":   {caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
 		"only listed as joining": {caller: func(c *fakeCaller) { c.Members[0].Joining = true }},
@@ -79,6 +82,9 @@ func TestTrial(t *testing.T) {
 				}
 				s := onTrial(t, caller)
 				s.stop = stop
+				if tt.unnamed {
+					s.id.nodeID = s.cfg.defaultID()
+				}
 				go s.watchClaims(ctx)
 				if tt.change != nil {
 					if r, err := s.node.Propose(ctx, tt.change); cmp.Or(err, r.Err) != nil {

@@ -40,6 +40,83 @@ func TestFirstNodeWithoutDataRejoins(t *testing.T) {
 	}
 }
 
+// listenedInTime is logged by a node that hears its former cluster before it founds one.
+const listenedInTime = "joining that cluster instead of founding one"
+
+// A node's id is lost with its data.
+func TestFirstNodeWithoutDataOrIDRejoins(t *testing.T) {
+	t.Parallel()
+	for _, when := range []string{"while the others run", "before them"} {
+		t.Run(when, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 3, fast...)
+			first := c.nodes[0]
+			first.put("user1", "batman")
+			id := first.mustStatus().ClusterID
+			kill9(first)
+			first.wipe()
+			first.unnamed = true
+			if when == "before them" {
+				kill9(c.nodes[1:]...)
+				first.start()
+				c.nodes[1].start("-join", first.haddr)
+				c.begin(c.nodes[2])
+			} else {
+				c.begin(first)
+			}
+			c.awaitReturn(id)
+			if got := first.mustStatus().Node.ID; got != first.id {
+				t.Errorf("got the id %s, want %s", got, first.id)
+			}
+		})
+	}
+}
+
+// A non-voter starts no elections, so only its probes reach the node.
+func TestNonvoterCallsVoterWithoutData(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"-transport=tcp", "-transport=grpc"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, "", 1, append([]string{flag}, fast...)...)
+			first := c.nodes[0]
+			first.put("user1", "batman")
+			c.awaitKey("user1", "batman", c.join(first, "-nonvoter"))
+			await(t, "the node to hear a call while it listens", func() error {
+				kill9(first)
+				first.wipe()
+				if err := first.launch("-heartbeat-timeout=1s", "-election-timeout=1s"); err != nil {
+					return err
+				}
+				first.awaitLogged("lists it as a member")
+				if !strings.Contains(first.Stderr.String(), listenedInTime) {
+					return fmt.Errorf("it has founded a cluster:\n%s", first.Tail())
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// Two nodes have lost their data and formed a cluster, before the only one with data starts.
+func TestSurvivorStartsAfterTwoLostDisks(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 3, fast...)
+	first, second, survivor := c.nodes[0], c.nodes[1], c.nodes[2]
+	first.put("user1", "batman")
+	kill9(c.nodes...)
+	first.wipe()
+	second.wipe()
+	first.start()
+	second.start("-join", first.haddr)
+	survivor.start("-join", first.haddr)
+	first.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "run keyval recover on "+survivor.id)
+
+	survivor.term()
+	first.put("order", "paid")
+	survivor.refusesToStart(1, []string{"may be the only copy", "keyval recover"}, "-join", first.haddr)
+}
+
 // After a power cut, the first node starts before the others, whose -join names it. It waits for their leader.
 func TestFirstNodeWithoutDataStartsFirst(t *testing.T) {
 	t.Parallel()
