@@ -126,7 +126,7 @@ func TestHeldHistoryYieldsToRestore(t *testing.T) {
 	source := startCluster(t, "wal", 1)
 	hold(source, 300)
 	long := backUp(source, "long.backup")
-	for i := range 230 {
+	for i := range 260 {
 		source.nodes[0].put(fmt.Sprint("report-", i), value)
 	}
 	large := backUp(source, "large.backup")
