@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 )
 
 const helpHead = `keyval is a key-value store that is replicated across machines with Raft.
@@ -58,7 +58,7 @@ func overview(sections []section) cmdline.Help {
 		}
 		h = append(h, cmdline.Section(s.name, cmdline.List(cmdline.CommandColumn, items...))...)
 	}
-	return slices.Concat(h, cmdline.Section("Examples", cmdline.Example(helpExamples)), cmdline.Prose(helpTail+clientcmd.ExitCodesHelp))
+	return slices.Concat(h, cmdline.Section("Examples", cmdline.Example(helpExamples)), cmdline.Prose(helpTail+session.ExitCodesHelp))
 }
 
 // overviewOf returns the lines of a command and its subcommands in the output of keyval -h.
@@ -97,7 +97,7 @@ func helpCommand(root *cmdline.Command) *cmdline.Command {
 			switch {
 			case len(c.Args) == 0:
 			case c.Args[0] == clientTopic:
-				return c.PrintHelp(clientcmd.ConnectionHelp())
+				return c.PrintHelp(session.ConnectionHelp())
 			case root.Subcommand(c.Args[0]) == nil:
 				return unknownCommand(root, c.Args[0], false)
 			}
@@ -122,7 +122,7 @@ func manualCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: manualName, Summary: "print the manual page", Hidden: true, Verbatim: true,
 		Run: func(_ context.Context, c *cmdline.Call) error {
-			page := manual.Page{Version: c.Version, Program: c.Root(), Common: clientcmd.ConnectionHelp()}
+			page := manual.Page{Version: c.Version, Program: c.Root(), Common: session.ConnectionHelp()}
 			_, err := io.WriteString(c.Stdout, page.Roff())
 			return err
 		},

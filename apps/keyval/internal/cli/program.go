@@ -8,10 +8,16 @@ import (
 	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/backups"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/cluster"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/coordination"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/history"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/keys"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/offline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/transfer"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/users"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
@@ -66,11 +72,11 @@ func (p program) root(node *server.Flags) *cmdline.Command {
 	help, etcd, ready := helpCommand(root), p.etcdCommand(node), p.readyCommand()
 	cert, demo, version, completion := p.certCommand(), p.demoCommand(), p.versionCommand(), p.completionCommand()
 	clients := []section{
-		{"Keys", clientcmd.KeyCommands()},
-		{"History", clientcmd.HistoryCommands()},
-		{"Coordination", clientcmd.CoordinationCommands()},
-		{"Cluster", slices.Concat(clientcmd.ClusterCommands(p.plugs), clientcmd.BackupCommands())},
-		{"Access", clientcmd.AccessCommands()},
+		{"Keys", slices.Concat(keys.Commands(), transfer.Commands())},
+		{"History", history.Commands()},
+		{"Coordination", coordination.Commands()},
+		{"Cluster", slices.Concat(cluster.Commands(p.plugs), backups.Commands())},
+		{"Access", users.Commands()},
 	}
 	stopped := offline.Commands(p.Process, p.plugs)
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/clientcmd"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 )
 
 // findCommands lists the commands that have their own help.
@@ -84,7 +84,7 @@ func (g *generator) flags(src *source) {
 	p.printf("Further down are the flags that [connect a command to a cluster](#connection-flags), and [etcd's flags](#etcds-flags).")
 	_, flags := g.usageAndFlags("serve")
 	p.help(flags[:len(flags)-2], "##", nil) // the last group has only -h
-	p.help(clientcmd.ConnectionHelp(), "##", nil)
+	p.help(session.ConnectionHelp(), "##", nil)
 
 	p.printf("## etcd's flags\n\n[`keyval etcd`](commands/etcd.md) accepts these flags. " +
 		"Each has an environment variable, such as `ETCD_DATA_DIR` for `--data-dir`.")

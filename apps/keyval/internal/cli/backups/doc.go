@@ -1,0 +1,2 @@
+// Package backups has the commands that write, verify and restore backups and archives.
+package backups

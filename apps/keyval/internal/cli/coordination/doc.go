@@ -1,0 +1,2 @@
+// Package coordination has the commands for leases, locks and elections.
+package coordination

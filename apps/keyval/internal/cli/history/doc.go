@@ -1,0 +1,2 @@
+// Package history has the commands that list, compare, revert and purge changes.
+package history

@@ -1,0 +1,2 @@
+// Package keys has the commands that read, write and watch keys.
+package keys

@@ -1,0 +1,51 @@
+package session
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
+)
+
+// GivenFlags returns the flags that were given, apart from some, as words for a shell.
+func GivenFlags(cmd *cmdline.Command, except ...string) (words []string) {
+	for _, f := range cmd.Flags {
+		if f.Given() && !slices.Contains(except, f.Name) {
+			words = append(words, FlagText(f))
+		}
+	}
+	return words
+}
+
+// ConnectionFlags returns the flags that make another command reach the same cluster. They include
+// those from the environment, which may have been set for this command alone.
+func (s *Session) ConnectionFlags(cmd *cmdline.Command) (words []string) {
+	if !cmd.Flag("-endpoints").Chosen() {
+		words = append(words, s.EndpointsFlag())
+	}
+	for _, setting := range new(Session).ConnectionSettings() {
+		if f := cmd.Flag("-" + setting.Name); f.Chosen() {
+			words = append(words, FlagText(f))
+		}
+	}
+	return words
+}
+
+// EndpointsFlag names the cluster, even if a login chose it: a later login would choose another.
+func (s *Session) EndpointsFlag() string {
+	return "-endpoints " + shellword.Quote(strings.Join(s.Endpoints, ","))
+}
+
+// FlagText returns a flag and its value, for a shell. A file from the environment gets its full name.
+func FlagText(f *cmdline.Setting) string {
+	switch {
+	case f.Arg == "FILE" && !f.Given():
+		return "-" + f.Name + " " + shellword.Quote(FullName(f.String()))
+	case !f.IsBoolFlag():
+		return "-" + f.Name + " " + shellword.Quote(f.String())
+	case f.String() == "true":
+		return "-" + f.Name
+	}
+	return "-" + f.Name + "=" + f.String()
+}

@@ -1,0 +1,237 @@
+package session
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/childprocess"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
+)
+
+// An Action is what a command does with a cluster, and how it connects.
+type Action struct {
+	Formats       []Format    // the first is the default; nil for table and json
+	Message       bool        // the command writes keys, and takes -m
+	Plugs         plugs.Table // this program's backends, for a command that needs them
+	ChecksMembers bool        // a successful run also retries the members that the login lacks
+	SkipLogin     bool        // the command does not use a saved login
+	Service       bool        // outside a terminal, the command survives SIGHUP
+	Offline       func() bool // reports whether its flags make the command work without a cluster; may be nil
+	Run           func(ctx context.Context, s *Session) error
+	// RunsCommand reports whether these arguments make keyval run another program. If so, keyval
+	// starts a front process where it can: see childprocess.Relay.
+	RunsCommand func(args []string) bool
+}
+
+// Define makes cmd connect to a cluster and run a. It adds the flags that all such commands have, and
+// returns cmd.
+func Define(cmd *cmdline.Command, a Action) *cmdline.Command {
+	s := &Session{Plugs: a.Plugs, skipLogin: a.SkipLogin}
+	if a.Message {
+		cmd.Flags = append(cmd.Flags, &cmdline.Setting{
+			Name: "m", Arg: "TEXT", NoEnv: true,
+			Usage: "the reason for the change, which keyval history shows",
+			Parse: cmdline.Text(&s.message, api.CheckMessage),
+		})
+	}
+	if a.Formats == nil {
+		a.Formats = []Format{FormatTable, FormatJSON}
+	}
+	connection := s.ConnectionSettings()
+	for _, f := range connection {
+		f.Unlisted = true
+	}
+	cmd.Flags = slices.Concat(cmd.Flags, []*cmdline.Setting{formatSetting(&s.Format, a.Formats)}, connection)
+	cmd.Footer = "See keyval help client for -endpoints, -timeout, TLS, logins and exit codes."
+	cmd.Run = func(ctx context.Context, c *cmdline.Call) error {
+		s.Args, s.Version, s.Getenv = c.Args, c.Version, c.Getenv
+		s.Stdout, s.Stderr, s.OnTerminal = bufio.NewWriter(c.Stdout), c.Stderr, cmdline.IsTerminal(c.Stdout)
+		s.ChildStdin, s.ChildStdout = c.Stdin, c.Stdout
+		return s.runAction(ctx, c.Process, cmd, a)
+	}
+	return cmd
+}
+
+// Session is the state of one command invocation: the client, the arguments and the output.
+type Session struct {
+	*client.Client
+	Plugs        plugs.Table // this program's backends
+	Version      string      // likewise
+	Getenv       func(string) string
+	Endpoints    []string // distinct URLs
+	TLS          tlsflags.Flags
+	TLSConfig    *tls.Config // built from tls; nil for the defaults
+	Timeout      time.Duration
+	TimeoutGiven bool // -timeout was given, so it also applies to watches
+	Questions    *cmdline.Questions
+	LoginFile    string // empty for the default file
+	Logins       []client.Login
+	Login        *client.Login            // the saved login in use; nil if there is none, or the command has ended it
+	token        *pinned.Token            // from the environment; nil if there is none
+	EmptyToken   bool                     // its variable is set, but empty
+	shown        map[string]*client.Login // the last result of loginByCertificate, keyed by endpoints
+	Cancel       context.CancelCauseFunc  // cancels the command when no node is reachable
+	Args         []string
+	skipLogin    bool   // as in the action
+	message      string // the value of -m
+	Format       Format
+	Stdin        io.Reader
+	Stdout       *bufio.Writer // flushed at the end
+	Stderr       io.Writer
+
+	OnTerminal bool // stdout is a terminal
+
+	ChildStdin  io.Reader // standard input of a child process
+	ChildStdout io.Writer // standard output of a child process
+	Front       *childprocess.Front
+}
+
+const (
+	defaultEndpoint = "localhost:11000" // a node's default HTTP address
+	defaultTimeout  = "10s"             // longer than an election
+)
+
+// ConnectionSettings returns the flags that say how to reach the cluster.
+func (s *Session) ConnectionSettings() []*cmdline.Setting {
+	all := []*cmdline.Setting{
+		{
+			Name: "endpoints", Arg: "ADDR,...",
+			Usage: "HTTP addresses of some or all nodes of the cluster", Default: defaultEndpoint, Shown: "those of your latest login, or " + defaultEndpoint,
+			Parse: Endpoints(&s.Endpoints),
+		},
+		{
+			Name: "timeout", Arg: "TIME", NoEnv: true,
+			Usage: "how long to keep retrying, for example during a leader election; a TIME is in seconds unless it has a unit, as in 500ms", Default: defaultTimeout,
+			Parse: cmdline.Duration(&s.Timeout, time.Millisecond, 24*time.Hour),
+		},
+	}
+	all = append(all, s.TLS.Settings()...)
+	return append(all, &cmdline.Setting{
+		Name: "login", Arg: "FILE", Shown: "in your configuration directory",
+		Usage: "file of logins saved by keyval login",
+		Parse: cmdline.Text(&s.LoginFile, cmdline.CheckFile),
+	})
+}
+
+// runAction connects, runs a, and explains its error.
+func (s *Session) runAction(ctx context.Context, p cmdline.Process, cmd *cmdline.Command, a Action) (err error) {
+	if err := s.readCredentials(ctx, p, cmd); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if p.Restartable && a.Service {
+		cmdline.IgnoreHangupWithoutTerminal()
+	}
+	if p.Restartable && a.RunsCommand != nil && a.RunsCommand(s.Args) {
+		var relayed bool
+		if s.Front, relayed, err = childprocess.Relay(ctx); relayed {
+			return Failure(ctx, err)
+		}
+		go func() { // nothing else watches the front while the command waits for a lock
+			select {
+			case <-s.Front.Gone():
+				cancel(nil)
+			case <-ctx.Done():
+			}
+		}()
+	}
+	warnMisspeltEndpoints(p)
+	s.Cancel, s.TimeoutGiven = cancel, cmd.Flag("-timeout").Given()
+	to := Route{Endpoints: s.Endpoints, Secure: s.TLSConfig}
+	if !s.skipLogin {
+		if to, err = s.Route(ctx, s.Endpoints); err != nil {
+			return cmdline.Usagef("%s", Cause(err))
+		}
+	}
+	if !to.fromEnv {
+		s.Login = to.Login
+	}
+	if s.Client, err = s.Connect(to); err != nil {
+		return cmdline.Usagef("%s", Cause(err))
+	}
+	defer s.Close()
+	s.Stdin = interruptible(ctx, p.Stdin)
+	s.Questions = p.Ask(s.Stdin)
+	if a.Offline == nil || !a.Offline() {
+		s.warnOfWildcard(ctx, cmd)
+	}
+	err = a.Run(s.withMessage(ctx), s)
+	if errors.Is(err, client.ErrUnauthorized) {
+		if !s.skipLogin && !slices.Equal(to.Endpoints, s.Endpoints) { // the command has found other nodes
+			to, _ = s.Route(ctx, s.Endpoints) // it has used that route
+		}
+		err = s.unauthorized(cmd, to, err)
+	}
+	err = s.adviseOnRead(ctx, cmd, err, Failure(ctx, err))
+	switch err = cmp.Or(err, s.Stdout.Flush()); {
+	case err == nil:
+		s.refreshLogin(ctx, a.ChecksMembers, func(clusterID string) bool { return describes(*s.Login, clusterID, s.Endpoints) })
+	case a.ChecksMembers: // the cause may be a former member that the login still lists
+		s.refreshLogin(ctx, false, func(clusterID string) bool { return clusterID == s.Login.ClusterID })
+	}
+	return err
+}
+
+// withMessage returns a context whose writes carry the value of -m.
+func (s *Session) withMessage(ctx context.Context) context.Context {
+	if s.message == "" {
+		return ctx
+	}
+	return client.WithMessage(ctx, s.message)
+}
+
+// readCredentials reads the certificates, and the token or the saved logins.
+func (s *Session) readCredentials(ctx context.Context, p cmdline.Process, cmd *cmdline.Command) error {
+	if err := s.useTLS(cmd); err != nil {
+		return err
+	}
+	if text := p.Getenv(cmdline.TokenVariable); text != "" && !cmd.Flag("-login").Given() {
+		if !s.skipLogin && cmd.Name != "logout" {
+			return s.useToken(cmd, text)
+		}
+		if cmd.Name == "login" || cmd.Name == "logout" {
+			s.Note("warning: %s is set, so other commands ignore the saved logins", cmdline.TokenVariable)
+		}
+	}
+	s.EmptyToken = slices.Contains(p.Environ(), cmdline.TokenVariable+"=") && !cmd.Flag("-login").Given() && !s.skipLogin && cmd.Name != "logout"
+	return s.useLogins(ctx, cmd)
+}
+
+// useTLS loads the certificates from the flags. If there are any, addresses without a scheme
+// default to HTTPS.
+func (s *Session) useTLS(cmd *cmdline.Command) (err error) {
+	if s.TLSConfig, err = s.TLS.Config(); err != nil || s.TLSConfig == nil {
+		return err
+	}
+	for _, name := range []string{"-endpoints", "-compare"} {
+		if f := cmd.Flag(name); f != nil && f.String() != "" {
+			if err := f.Parse(OverHTTPS(f.String())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// warnMisspeltEndpoints warns about a misspelled KEYVAL_ENDPOINTS, which would silently send the command
+// to the wrong cluster.
+func warnMisspeltEndpoints(p cmdline.Process) {
+	for name, meant := range p.MisspelledVariables() {
+		if meant == cmdline.EndpointsVariable {
+			_, _ = fmt.Fprintf(p.Stderr, "keyval: ignoring unknown environment variable %s (did you mean %s?)\n", name, meant)
+		}
+	}
+}

@@ -1,0 +1,227 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/client"
+)
+
+var exportAbout = slices.Concat(
+	cmdline.Prose(`All keys are read at a single revision. keyval import reads every one of these formats:`),
+	cmdline.List(12,
+		cmdline.Item{Tag: "keyval", Text: "JSON lines, each with a key, its value and its revisions, as in GET /keys"},
+		cmdline.Item{Tag: "json", Text: "an object of keys and values, which must be text"},
+		cmdline.Item{Tag: "csv, tsv", Text: "a table of key, value and encoding; the encoding is base64 for rows that are not text,\n" +
+			"or that a spreadsheet would execute as a formula"},
+		cmdline.Item{Tag: "env", Text: "NAME='VALUE', for a shell, systemd, Docker Compose and .env libraries. For docker run --env-file\n" +
+			"and kubectl --from-env-file, env:unquoted writes NAME=VALUE, and refuses a value of several lines"},
+		cmdline.Item{Tag: "consul", Text: "the input format of consul kv import"},
+	),
+	cmdline.Prose(`-strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
+default if PREFIX ends in a slash, and further slashes become underscores: shop/db/pool is written as db_pool.
+Empty keys that end in a slash, which are Consul's folders, are not variables.
+
+Only the keyval format includes keys with a lease, since the other formats would make them permanent.
+FILE appears only when it is complete; output to a pipe or a device is streamed.
+`),
+)
+
+// exportCommand is keyval export.
+func exportCommand() *cmdline.Command {
+	var file string
+	var strip bool
+	var as interchange.Format
+	var keys session.RangeFlags
+	var read session.ReadFlags
+	writable := interchange.Writable()
+	var cmd *cmdline.Command
+	cmd = session.Define(&cmdline.Command{
+		Name: "export", Args: "[PREFIX]", Summary: "write keys and values to a file",
+		About: exportAbout,
+		Examples: `
+  keyval export config/ -file config.jsonl
+
+  # Print a program's settings as variables.
+  keyval export shop/ -format env
+
+  # Write a table for a spreadsheet.
+  keyval export prices/ -format csv -file prices.csv
+`,
+		Flags: append(append([]*cmdline.Setting{
+			{
+				Name: "file", Arg: "FILE", NoEnv: true,
+				Usage: "write to a file", Shown: "standard output",
+				Parse: cmdline.Text(&file, cmdline.CheckFile),
+			},
+			{
+				Name: "format", Arg: "FORMAT", NoEnv: true,
+				Usage: "file format", Default: string(writable[0]), Words: cmdline.Words(writable),
+				Parse: cmdline.OneOf(&as, writable...),
+			},
+			{Name: "strip-prefix", NoEnv: true, Usage: "remove the prefix from each key", Parse: cmdline.Bool(&strip)},
+		}, keys.Settings()...), read.Settings()...),
+	}, session.Action{
+		Formats: []session.Format{session.FormatJSON},
+		Run: func(ctx context.Context, s *session.Session) error {
+			if cmd.Flag("-o").Given() && as != interchange.FormatKeyval && as != interchange.FormatJSON {
+				return cmdline.Usagef("-o json and -format %s are mutually exclusive", as)
+			}
+			r, err := keys.KeysOrAll(s, client.Prefix)
+			if err != nil {
+				return err
+			}
+			options, err := read.Options()
+			if err != nil {
+				return err
+			}
+			prefix := keys.Prefix
+			if len(s.Args) > 0 {
+				prefix = s.Args[0]
+			}
+			if !cmd.Flag("-strip-prefix").Given() {
+				strip = isEnv(as) && strings.HasSuffix(prefix, "/")
+			}
+			nameOf := func(key string) (string, error) { return key, nil }
+			if strip {
+				if prefix == "" {
+					return cmdline.Usagef("-strip-prefix needs a PREFIX")
+				}
+				nameOf = prefixStripper(prefix, as)
+			}
+			warnOfExtension(s, file, as)
+			export := func(to io.Writer) error { return export(ctx, s, to, as, nameOf, r, options) }
+			if file == "" {
+				return export(s.Stdout)
+			}
+			return s.WriteFile(ctx, file, export)
+		},
+	})
+	return cmd
+}
+
+func isEnv(f interchange.Format) bool {
+	return strings.HasPrefix(string(f), string(interchange.FormatEnv))
+}
+
+// prefixStripper returns a function that gives each key of an export its name without the prefix.
+func prefixStripper(prefix string, format interchange.Format) func(key string) (string, error) {
+	variables := map[string]string{} // the key of each
+	return func(key string) (string, error) {
+		name := strings.TrimPrefix(key, prefix)
+		if name == "" {
+			return "", cmdline.Usagef("the key %q has no name without the prefix: delete it, or export a shorter prefix", key)
+		}
+		if !isEnv(format) {
+			return name, nil
+		}
+		name = strings.ReplaceAll(name, "/", "_")
+		if other, taken := variables[name]; taken {
+			return "", cmdline.Usagef("the keys %q and %q would both be the variable %s: rename one, or choose another -format", other, key, name)
+		}
+		variables[name] = key
+		return name, nil
+	}
+}
+
+// extensionFormats lists the formats that suit a file's extension, the usual one first.
+var extensionFormats = map[string][]interchange.Format{
+	".jsonl":  {interchange.FormatKeyval},
+	".ndjson": {interchange.FormatKeyval},
+	".json":   {interchange.FormatJSON, interchange.FormatConsul},
+	".yaml":   {interchange.FormatJSON}, // JSON is valid YAML
+	".yml":    {interchange.FormatJSON},
+	".csv":    {interchange.FormatCSV},
+	".tsv":    {interchange.FormatTSV},
+	".env":    {interchange.FormatEnv, interchange.FormatEnv + ":unquoted"},
+
+	".properties": nil, ".toml": nil, ".ini": nil, ".xml": nil, ".xlsx": nil, ".gz": nil, ".zst": nil,
+}
+
+// warnOfExtension warns if a file's name suggests another format. The name does not select the
+// format, because scripts rely on the default.
+func warnOfExtension(s *session.Session, file string, format interchange.Format) {
+	name := strings.ToLower(filepath.Base(file))
+	suitable, known := extensionFormats[filepath.Ext(name)]
+	if !known && strings.HasPrefix(name, ".env.") {
+		suitable, known = extensionFormats[".env"]
+	}
+	if !known || slices.Contains(suitable, format) {
+		return
+	}
+	what, remedy := string(format), "export cannot write the format that its name suggests"
+	if format == interchange.FormatKeyval {
+		what = "JSON lines"
+	}
+	if len(suitable) > 0 {
+		remedy = "to match its name, use -format " + string(suitable[0])
+	}
+	s.Note("warning: writing %s as %s: %s", file, what, remedy)
+}
+
+// export writes a range at a single revision, that of the first page: nodes keep a listing's
+// revision for its later pages.
+func export(ctx context.Context, s *session.Session, to io.Writer, format interchange.Format, nameOf func(key string) (string, error), r client.Range, options []client.ReadOption) error {
+	total, _, err := s.Count(ctx, r, options...) // for the progress bar
+	if err != nil {
+		return err
+	}
+	show := cmdline.NewProgress(s.Stderr, "exporting", total, "keys")
+	defer show.End()
+	w, err := interchange.NewWriter(to, format)
+	if err != nil {
+		return err // unreachable: the format was validated
+	}
+	done, leased := uint64(0), uint64(0)
+	for page, err := range s.List(ctx, r, append(options, client.PageSize(session.PageSize))...) {
+		if err != nil {
+			return err
+		}
+		for _, kv := range page.Items {
+			if kv.Lease != "" && format != interchange.FormatKeyval {
+				leased++
+				continue
+			}
+			if isEnv(format) && len(kv.Value) == 0 && strings.HasSuffix(kv.Key, "/") {
+				continue // Consul stores a folder as such a key
+			}
+			key := kv.Key
+			if kv.Key, err = nameOf(key); err != nil {
+				return err
+			}
+			if err := w.Write(kv); err != nil {
+				return exportError(err, key, kv.Key)
+			}
+		}
+		done += uint64(len(page.Items))
+		show.Update(min(done, total)) // keys may have been added since the count
+	}
+	if show.End(); leased > 0 {
+		s.Note("skipped %s with a lease", session.KeyCount(leased))
+	}
+	if noting, ok := w.(interface{ Notes() []string }); ok {
+		for _, note := range noting.Notes() {
+			s.Note("%s", note)
+		}
+	}
+	return w.Close()
+}
+
+// exportError turns an error about a key that the format cannot represent into a usage error.
+// name is the key's name in the file.
+func exportError(err error, key, name string) error {
+	switch {
+	case !errors.As(err, new(*interchange.Error)):
+		return err
+	case name != key:
+		return cmdline.Usagef("cannot export %q: %w", key, err)
+	}
+	return cmdline.Usagef("%w", err)
+}

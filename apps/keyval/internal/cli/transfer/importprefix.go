@@ -1,0 +1,400 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/linediff"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/rewrite"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const (
+	// importAttempts is how often an import starts over because another client wrote one of its keys.
+	importAttempts = 5
+	// listedKeys is how many keys of each kind an import lists. A dry run lists all.
+	listedKeys = 100
+)
+
+// prefixImporter is one run of keyval import -prefix with a file.
+type prefixImporter struct {
+	*importer
+	cmd    *cmdline.Command
+	prefix string
+	dryRun bool
+
+	file    rewrite.KeySet  // with the prefix
+	skipped map[string]bool // the file's other keys, which have a lease
+	importPlan
+	written revisionSpan
+	stored  int // how many of the writes have been committed
+}
+
+// An importPlan says how a file differs from the keys under its prefix. Its lists are sorted by key.
+type importPlan struct {
+	revision  uint64 // at which the keys were read
+	writes    []rewrite.Change
+	batches   [][]rewrite.Change // the writes, in transactions
+	unchanged []api.Compare      // for each key that needs no write, the condition that this still holds
+	extra     []string           // keys that the file lacks
+}
+
+func (p *prefixImporter) run(ctx context.Context) error {
+	if err := p.load(ctx); err != nil {
+		return err
+	}
+	limits, err := replace.ReadLimits(ctx, p.Session)
+	if err != nil {
+		return err
+	}
+	for range importAttempts {
+		if err := p.compare(ctx); err != nil {
+			return err
+		}
+		if err := p.plan(ctx, limits.Settings); err != nil {
+			return fmt.Errorf("nothing was stored, because %w", err)
+		}
+		if p.dryRun {
+			return p.report("")
+		}
+		switch err := p.apply(ctx, limits.Settings); {
+		case err == nil:
+			return cmp.Or(p.report(p.undoOfAll(ctx, limits.Settings)), p.verify(ctx))
+		case p.stored > 0:
+			return p.interrupted(ctx, err)
+		case !rewrite.IsConflict(err):
+			return err
+		}
+	}
+	return cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New("nothing was stored, because another client keeps changing the file's keys: find it with keyval history, or try again")}
+}
+
+// load reads the whole input. Where a format allows a key to repeat, the last value wins.
+func (p *prefixImporter) load(ctx context.Context) error {
+	if p.prefix == "" {
+		return cmdline.Usagef("-prefix is empty: specify one such as shop/, or leave the flag out")
+	}
+	if _, err := p.isRegular(); err != nil {
+		return err
+	}
+	p.file, p.skipped = rewrite.KeySet{}, map[string]bool{}
+	p.onLeased = func(key string) { p.skipped[p.prefix+key] = true }
+	prefixed := uint64(0)
+	count, err := p.read(ctx, "reading", false, func(item interchange.Item) error {
+		if strings.HasPrefix(item.Key, p.prefix) {
+			prefixed++
+		}
+		key := p.prefix + item.Key
+		p.file[key] = &api.KeyValue{Key: key, Value: item.Value}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%w; nothing was stored", err)
+	}
+	if count > 0 && prefixed == count {
+		p.Note("warning: the file's keys already begin with %q, and -prefix adds it again: leave the flag out, or export with -strip-prefix", p.prefix)
+	}
+	if last, _ := utf8.DecodeLastRuneInString(p.prefix); unicode.IsLetter(last) || unicode.IsDigit(last) {
+		p.Note("warning: nothing separates the prefix from the names: for a folder, use -prefix %s", shellword.Quote(p.prefix+"/"))
+	}
+	return nil
+}
+
+// satisfies reports whether a key is as the file wants it. A lease would delete it later.
+func satisfies(now, want *api.KeyValue) bool {
+	return now != nil && now.Lease == "" && rewrite.SameValue(now, want)
+}
+
+// compare starts a new plan.
+func (p *prefixImporter) compare(ctx context.Context) error {
+	p.importPlan = importPlan{}
+	now := rewrite.KeySet{}
+	for page, err := range p.List(ctx, client.Prefix(p.prefix), client.PageSize(session.PageSize), client.Linearizable()) {
+		if errors.Is(err, client.ErrForbidden) {
+			return session.WithHint(session.Failure(ctx, err), "import -prefix compares the file with the whole prefix, so it needs to read it; nothing was stored")
+		}
+		if err != nil {
+			return err
+		}
+		p.revision = page.Revision
+		for _, kv := range page.Items {
+			if p.file[kv.Key] != nil {
+				now[kv.Key] = &kv
+			} else if !p.skipped[kv.Key] {
+				p.extra = append(p.extra, kv.Key)
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(p.file)) {
+		if w := (rewrite.Change{Key: key, Now: now[key], Want: p.file[key]}); satisfies(w.Now, w.Want) {
+			p.unchanged = append(p.unchanged, w.Condition())
+		} else {
+			p.writes = append(p.writes, w)
+		}
+	}
+	return nil
+}
+
+// plan divides the writes into transactions, and checks that the cluster has room for them.
+func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (err error) {
+	byFlag := p.batch.fixed && uint64(p.batch.limit) < limits["max_operations"]
+	if byFlag {
+		limits = maps.Clone(limits)
+		limits["max_operations"] = uint64(p.batch.limit)
+	}
+	var why string
+	if p.batches, why, err = rewrite.Divide(p.writes, limits); err != nil {
+		return err
+	}
+	if byFlag {
+		why = fmt.Sprintf("it takes %d transactions, because of -batch", len(p.batches))
+	}
+	if len(p.batches) > 1 {
+		p.Note("warning: this import is not atomic: %s", why)
+	} else if !p.dryRun {
+		return nil // the cluster's own check is exact, and refuses all or nothing
+	}
+	return rewrite.CheckGrowth(ctx, p.Session, p.batches, limits)
+}
+
+// apply commits the transactions. The first also requires that the unchanged keys still are, as far as it
+// has room. Otherwise two concurrent imports could each write a part, and leave a mix of both files.
+func (p *prefixImporter) apply(ctx context.Context, limits map[string]uint64) error {
+	if len(p.batches) > 1 { // a killed import prints no undo, and that of a second run covers only the rest
+		p.Note("r%d has the keys as they were before this import", p.revision)
+	}
+	show := cmdline.NewProgress(p.Stderr, "importing", uint64(len(p.writes)), "keys")
+	defer show.End()
+	for i, batch := range p.batches {
+		var also []api.Compare
+		if i == 0 {
+			also = rewrite.ConditionsThatFit(p.unchanged, batch, limits)
+		}
+		revision, err := rewrite.CommitRewrites(ctx, p.Session, batch, also...)
+		if err != nil {
+			return err
+		}
+		p.written.add(revision)
+		p.stored += len(batch)
+		show.Update(uint64(p.stored))
+	}
+	return nil
+}
+
+// verify returns an error unless the import's last revision has all of the file. It covers the keys
+// that the last transaction had no condition on.
+func (p *prefixImporter) verify(ctx context.Context) error {
+	keys, err := p.changedByOthers(ctx, p.revision, func(d api.Difference) bool {
+		return p.file[d.Key] != nil && !satisfies(d.After, p.file[d.Key])
+	})
+	if errors.Is(err, client.ErrHistoryIncomplete) { // as after a restore, which may have discarded some
+		err = p.compare(ctx)
+		for _, w := range p.writes {
+			keys = append(keys, w.Key)
+		}
+	}
+	if err != nil {
+		p.Note("warning: cannot tell whether another client changed keys during the import: %s; check with -dry-run", session.Cause(err))
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("another client or a restore changed %s during the import: run the command again to overwrite that", session.FirstKeyNames(keys))}
+}
+
+// changedByOthers returns the keys with a matching change after a revision and up to the import's last.
+// Only the newest change of each key counts. It reads nothing if all those revisions are the import's.
+func (p *prefixImporter) changedByOthers(ctx context.Context, since uint64, matches func(api.Difference) bool) (keys []string, _ error) {
+	if p.written.count == 0 || p.written.last-since == p.written.count {
+		return nil, nil
+	}
+	seen := map[string]bool{}
+	for page, err := range p.History(ctx, client.Prefix(p.prefix), client.Since(client.Revision(since)), client.Until(client.Revision(p.written.last)), client.PageSize(session.PageSize), client.Linearizable()) {
+		if err != nil {
+			return nil, err
+		}
+		if page.Complete.Revision > since {
+			return nil, client.ErrHistoryIncomplete
+		}
+		for _, c := range page.Changes {
+			if !seen[c.Key] && matches(api.Difference{Key: c.Key, Before: c.Before, After: c.After}) {
+				keys = append(keys, c.Key)
+			}
+			seen[c.Key] = true
+		}
+	}
+	slices.Sort(keys)
+	return keys, nil
+}
+
+// undoOfAll returns the command that reverts a complete import, if there is one. That is a revert of its
+// only revision, unless the earlier values do not fit into a transaction.
+func (p *prefixImporter) undoOfAll(ctx context.Context, limits map[string]uint64) string {
+	var back []rewrite.Change
+	for _, w := range p.writes {
+		back = append(back, rewrite.Change{Key: w.Key, Now: &api.KeyValue{ModRevision: p.written.last}, Want: w.Now})
+	}
+	if batches, _, _ := rewrite.Divide(back, limits); p.written.count != 1 || len(batches) != 1 {
+		return p.undo(ctx, fmt.Sprint("-expect ", p.written.last))
+	}
+	return p.revertCommand(fmt.Sprint("-change r", p.written.last))
+}
+
+func (p *prefixImporter) revertCommand(flags string) string {
+	return strings.Join(append([]string{"keyval revert -prefix", shellword.Quote(p.prefix), flags}, p.ConnectionFlags(p.cmd)...), " ")
+}
+
+// undo returns the command that reverts the prefix to before what was written, if there is one, and warns
+// if it does more or less than that. The flag in guard keeps it from reverting later writes unnoticed.
+func (p *prefixImporter) undo(ctx context.Context, guard string) string {
+	if p.stored == 0 {
+		return ""
+	}
+	own := rewrite.KeySet{}
+	for _, w := range p.writes[:p.stored] {
+		own[w.Key] = w.Want
+	}
+	before := p.written.first - 1
+	others, err := p.changedByOthers(ctx, before, func(d api.Difference) bool { return !rewrite.IsLeased(d) && !satisfies(d.After, own[d.Key]) })
+	if err != nil {
+		p.Note("warning: the undo also reverts any change that another client made under the prefix during the import: try it with -dry-run first")
+	} else if len(others) > 0 {
+		p.Note("warning: the undo also reverts %s, which another client changed during the import", session.FirstKeyNames(others))
+	}
+	return p.revertCommand(fmt.Sprintf("-to r%d %s", before, guard))
+}
+
+// interrupted says how far the import got before an error, and how to finish or undo it.
+func (p *prefixImporter) interrupted(ctx context.Context, err error) error {
+	if rewrite.IsConflict(err) {
+		err = cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New("another client is changing the file's keys, or a lease has expired")}
+	}
+	err = session.PartlyDone(ctx, err, session.KeyCount(uint64(p.stored))+" stored")
+	p.warnOfLeases(p.writes[:p.stored])
+	// -expect would refuse the write that stopped the import, or a transaction that was in flight.
+	if undo := p.undo(ctx, "-dry-run"); undo != "" {
+		return fmt.Errorf("%w; to undo it, begin with: %s", err, undo)
+	}
+	return err
+}
+
+func (p *prefixImporter) warnOfLeases(writes []rewrite.Change) {
+	var keys []string
+	for _, w := range writes {
+		if w.Now != nil && w.Now.Lease != "" {
+			keys = append(keys, w.Key)
+		}
+	}
+	if len(keys) > 0 {
+		p.Note("warning: the import removes the lease from %s, and a revert skips keys that had a lease", session.FirstKeyNames(keys))
+	}
+}
+
+// report prints the result. Values may be secrets, so only the table of a dry run has any.
+func (p *prefixImporter) report(undo string) error {
+	p.warnOfLeases(p.writes)
+	p.warnOfIndexedLists()
+	added, changed := []string{}, []string{}
+	for _, w := range p.writes {
+		if w.Now == nil {
+			added = append(added, w.Key)
+		} else {
+			changed = append(changed, w.Key)
+		}
+	}
+	if p.Format == session.FormatJSON {
+		return p.JSON(session.Fields{
+			"stored": len(p.writes), "skipped": p.leased, "dry_run": p.dryRun,
+			"added": len(added), "changed": len(changed), "unchanged": len(p.unchanged),
+			"added_keys": added, "changed_keys": changed, "not_in_file": append([]string{}, p.extra...),
+			"revision": cmp.Or(p.written.last, p.revision), "transactions": len(p.batches), "undo": undo,
+		})
+	}
+	if err := p.list(added, changed); err != nil {
+		return err
+	}
+	text := changeCounts(len(added), len(changed), len(p.unchanged))
+	if p.leased > 0 {
+		text += fmt.Sprintf(", %d with a lease skipped", p.leased)
+	}
+	text = fmt.Sprintf("%s (%s)", session.KeyCount(uint64(len(p.writes))), text)
+	switch {
+	case p.dryRun:
+		return p.Line("would store", text)
+	case p.written.count == 1:
+		text += fmt.Sprintf(", revision %d", p.written.last)
+	case p.written.count > 1:
+		text += fmt.Sprintf(", revisions %d to %d", p.written.first, p.written.last)
+	}
+	if undo != "" {
+		text += "; to undo this, run:\n  " + undo
+	}
+	return p.Line("stored", text)
+}
+
+// warnOfIndexedLists notices a list that the file has as one value, and the prefix as a key for each element.
+func (p *prefixImporter) warnOfIndexedLists() {
+	for _, key := range p.extra {
+		if list, _, indexed := strings.Cut(key+"/", "/0/"); indexed && p.file[list] != nil {
+			p.Note("warning: the list %q is already stored by index, as in %q: to keep that form, import with -format yaml:index or json:index instead", list, key)
+			return
+		}
+	}
+}
+
+// list prints a row for each key that differs. A dry run adds the values, or a diff if a row has no room.
+func (p *prefixImporter) list(added, changed []string) error {
+	if !p.dryRun {
+		return p.Table(slices.Concat(labeledRows("added", added, listedKeys), labeledRows("changed", changed, listedKeys), labeledRows("not in file", p.extra, listedKeys))...)
+	}
+	var rows [][]string
+	var diffs strings.Builder
+	for _, w := range p.writes {
+		label, value := "changed", session.Cell(string(w.Want.Value), cmdline.MaxShown)
+		switch {
+		case w.Now == nil:
+			label = "added"
+		case rewrite.SameValue(w.Now, w.Want):
+			value = "(loses its lease)"
+		case max(len(w.Now.Value), len(w.Want.Value)) > cmdline.MaxShown:
+			value = "(see below)"
+			diffs.WriteString(linediff.UnifiedDiff(w.Key, linediff.Side{Kv: w.Now}, linediff.Side{Kv: w.Want, Source: p.label()}))
+		default:
+			value = session.Cell(string(w.Now.Value), cmdline.MaxShown) + " -> " + value
+		}
+		rows = append(rows, []string{label, session.Cell(w.Key, len(w.Key)), value})
+	}
+	if err := p.Table(append(rows, labeledRows("not in file", p.extra, len(p.extra))...)...); err != nil {
+		return err
+	}
+	_, err := p.Stdout.WriteString(diffs.String())
+	return err
+}
+
+// labeledRows returns a row for each key up to a limit, and one that counts the rest.
+func labeledRows(label string, keys []string, limit int) (rows [][]string) {
+	for _, key := range keys[:min(limit, len(keys))] {
+		rows = append(rows, []string{label, session.Cell(key, len(key))})
+	}
+	if len(keys) > limit {
+		rows = append(rows, []string{label, fmt.Sprintf("(and %d more)", len(keys)-limit)})
+	}
+	return rows
+}
+
+func changeCounts(added, changed, unchanged int) string {
+	return fmt.Sprintf("%d added, %d changed, %d unchanged", added, changed, unchanged)
+}

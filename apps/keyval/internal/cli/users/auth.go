@@ -1,0 +1,511 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/backup/accessdiff"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// accessCommands are keyval access enable, disable and status.
+func accessCommands() []*cmdline.Command {
+	var yes bool
+	formats := []session.Format{session.FormatTable, session.FormatJSON}
+	return []*cmdline.Command{
+		session.Define(&cmdline.Command{
+			Name: "access enable", Summary: "enable authentication and enforce permissions",
+			About: cmdline.Prose("Requires a user with the root role, and nodes that authenticate each other: a cluster that\nwas started with -secure or with your own certificates.\n"),
+			Flags: []*cmdline.Setting{session.YesSetting(&yes)},
+		}, session.Action{
+			Formats: formats,
+			Run:     func(ctx context.Context, s *session.Session) error { return enforce(ctx, s, true, yes) },
+		}),
+		session.Define(&cmdline.Command{
+			Name: "access disable", Summary: "disable authentication and allow all requests",
+			Flags: []*cmdline.Setting{session.YesSetting(&yes)},
+		}, session.Action{
+			Formats: formats,
+			Run:     func(ctx context.Context, s *session.Session) error { return enforce(ctx, s, false, yes) },
+		}),
+		session.Define(&cmdline.Command{
+			Name: "access status", Summary: "show whether authentication is enabled",
+		}, session.Action{
+			Formats: formats,
+			Run: func(ctx context.Context, s *session.Session) error {
+				a, err := s.Access(ctx)
+				if err != nil {
+					return err
+				}
+				return access(s, a)
+			},
+		}),
+	}
+}
+
+func enforce(ctx context.Context, s *session.Session, enforced, yes bool) error {
+	now, err := s.Access(ctx)
+	if err != nil {
+		return err
+	}
+	var warning string
+	switch {
+	case enforced && !now.Enforced:
+		warning = "this requires a login: clients without a password, a token or a user's certificate will be refused"
+	case !enforced && now.Enforced:
+		warning = "this turns off authentication: any client can read and write everything"
+	}
+	if err := s.Confirm(ctx, warning, yes); err != nil {
+		return err
+	}
+	if err := s.EnforceAccess(ctx, enforced); err != nil {
+		return err
+	}
+	if enforced && !now.Enforced {
+		_, _ = fmt.Fprintf(s.Stderr, "Users log in with keyval login %s. Programs need a token: keyval token add -user NAME.\n", s.WithScheme("https")[0])
+	}
+	return access(s, api.Access{Enforced: enforced})
+}
+
+func access(s *session.Session, a api.Access) error {
+	switch {
+	case s.Format == session.FormatJSON:
+		return s.JSON(a)
+	case a.Enforced:
+		return s.Line("authentication is enabled: clients must log in, and permissions are enforced")
+	}
+	return s.Line("authentication is disabled: all requests are allowed")
+}
+
+const passwordAbout = `Prompts for the password, or reads it as a line from standard input. It is never an argument, which
+other users could read.
+`
+
+// roleRoot is the role that has all permissions.
+const roleRoot = "root"
+
+// userCommands are keyval user add, delete, list, get, passwd, grant-role and revoke-role.
+func userCommands() []*cmdline.Command {
+	views := []session.Format{session.FormatTable, session.FormatJSON, session.FormatRaw}
+	return []*cmdline.Command{
+		addUserCommand(),
+		session.Define(&cmdline.Command{
+			Name: "user delete", Args: "NAME", Summary: "delete a user and their tokens",
+			Aliases: []string{"del", "remove"},
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				return done(s, s.DeleteUser(ctx, s.Args[0]), "deleted user", s.Args[0])
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "user list", Summary: "list the users",
+		}, session.Action{
+			Formats: views,
+			Run: func(ctx context.Context, s *session.Session) error {
+				all, err := s.Users(ctx)
+				if err != nil {
+					return err
+				}
+				return users(s, all, func(u api.User) string { return u.Name })
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "user get", Args: "NAME", Summary: "show a user's roles",
+		}, session.Action{
+			Formats: views,
+			Run: func(ctx context.Context, s *session.Session) error {
+				u, err := s.User(ctx, s.Args[0])
+				if err != nil {
+					return err
+				}
+				return users(s, []api.User{u}, func(u api.User) string { return strings.Join(u.Roles, "\n") })
+			},
+		}),
+		passwdCommand(),
+		session.Define(&cmdline.Command{
+			Name: "user grant-role", Args: "NAME ROLE", Summary: "grant a role to a user",
+			Examples: `
+  keyval user grant-role alice shop-writer
+`,
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				return done(s, s.GrantRole(ctx, s.Args[0], s.Args[1]), "user", s.Args[0], "now has the role", s.Args[1])
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "user revoke-role", Args: "NAME ROLE", Summary: "revoke a role from a user",
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				return done(s, s.RevokeRole(ctx, s.Args[0], s.Args[1]), "user", s.Args[0], "no longer has the role", s.Args[1])
+			},
+		}),
+	}
+}
+
+func addUserCommand() *cmdline.Command {
+	var file string
+	var without bool
+	var roles []string
+	return session.Define(&cmdline.Command{
+		Name: "user add", Args: "NAME", Summary: "add a user",
+		About: cmdline.Prose(passwordAbout),
+		Examples: `
+  # Add a person, who is asked for a password.
+  keyval user add alice -roles shop-writer
+
+  # Add a user for a program, which will use a token.
+  keyval user add shop -roles shop-writer -no-password
+`,
+		Flags: []*cmdline.Setting{
+			session.PasswordFileSetting(&file),
+			{Name: "no-password", NoEnv: true, Usage: "the user authenticates only with tokens or a certificate", Parse: cmdline.Bool(&without)},
+			{
+				Name: "roles", Arg: "ROLE,...", NoEnv: true, Usage: "initial roles of the user", Shown: "none",
+				Parse: func(text string) error { roles = strings.Split(text, ","); return nil },
+			},
+		},
+	}, session.Action{
+		Run: func(ctx context.Context, s *session.Session) (err error) {
+			u := api.NewUser{Name: s.Args[0], Roles: roles}
+			switch {
+			case strings.Contains(u.Name, ":") && !without && file == "": // etcdctl takes NAME:PASSWORD
+				return cmdline.Usagef("do not put a password after the name, where other users could read it: if the colon is part of the name, use -password-file or -no-password")
+			case without && file != "":
+				return cmdline.Usagef("-no-password and -password-file are mutually exclusive")
+			case !without:
+				if u.Password, err = newPassword(ctx, s, file); err != nil {
+					return err
+				}
+			}
+			return done(s, s.AddUser(ctx, u), "added user", u.Name)
+		},
+	})
+}
+
+func newPassword(ctx context.Context, s *session.Session, file string) (string, error) {
+	if file != "" {
+		return cmdline.SecretFile(file, interchange.AutoText)
+	}
+	return s.Questions.NewSecret(ctx, "new password")
+}
+
+func passwdCommand() *cmdline.Command {
+	var file string
+	return session.Define(&cmdline.Command{
+		Name: "user passwd", Args: "[NAME]", Summary: "change a user's password, by default your own",
+		About: cmdline.Prose(passwordAbout + "To change your own password, enter the current one first.\n"),
+		Flags: []*cmdline.Setting{session.PasswordFileSetting(&file)},
+	}, session.Action{
+		Run: func(ctx context.Context, s *session.Session) error {
+			self, err := s.Self(ctx)
+			if err != nil {
+				return err
+			}
+			name, p := self.Name, api.Password{}
+			if len(s.Args) > 0 {
+				name = s.Args[0]
+			}
+			if name == "" {
+				return cmdline.Usagef("not logged in, since authentication is disabled: use keyval user passwd NAME")
+			}
+			if self.Name == name && !slices.Contains(self.Roles, roleRoot) {
+				if p.Current, err = s.Questions.Secret(ctx, "current password"); err != nil {
+					return err
+				}
+			}
+			if p.Password, err = newPassword(ctx, s, file); err != nil {
+				return err
+			}
+			err = s.SetPassword(ctx, name, p)
+			if p.Current != "" && errors.Is(err, client.ErrForbidden) {
+				return cmdline.Usagef("wrong current password: nothing was changed")
+			}
+			if err == nil && name == self.Name {
+				err = logInAgain(ctx, s, name, p.Password)
+			}
+			return done(s, err, "changed the password of", name)
+		},
+	})
+}
+
+// logInAgain saves a new login if the password change revoked the current one.
+func logInAgain(ctx context.Context, s *session.Session, name, password string) error {
+	l := logins.Find(s.Logins, s.Endpoints)
+	if l == nil {
+		return nil
+	}
+	if _, err := s.Self(ctx); !errors.Is(err, client.ErrUnauthorized) {
+		return nil
+	}
+	again := *l
+	s.Login = nil
+	again.Token = ""
+	c, err := ConnectAs(s, again)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	made, err := c.LogIn(ctx, api.Login{Name: name, Password: password})
+	if err == nil {
+		again.Token, again.Ends = made.Secret, made.Ends
+		_, err = logins.Save(s.LoginFile, again)
+	}
+	if err != nil {
+		return fmt.Errorf("the password was changed, but you are now logged out: %w", err)
+	}
+	return nil
+}
+
+// users prints users. bare returns the raw format of a user.
+func users(s *session.Session, all []api.User, bare func(api.User) string) error {
+	rows := [][]string{{"USER", "ROLES", "PASSWORD"}}
+	for _, u := range all {
+		password := "no"
+		if u.HasPassword {
+			password = "yes"
+		}
+		rows = append(rows, []string{session.Cell(u.Name, len(u.Name)), names(u.Roles), password})
+	}
+	return show(s, all, bare, rows)
+}
+
+// show prints a list in the selected format.
+func show[T any](s *session.Session, all []T, bare func(T) string, rows [][]string) error {
+	if s.Format == session.FormatTable {
+		return s.Table(rows...)
+	}
+	for _, one := range all {
+		if s.Format == session.FormatJSON {
+			if err := s.JSON(one); err != nil {
+				return err
+			}
+		} else if text := bare(one); text != "" {
+			if err := s.Line(text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// names formats a list as a table cell.
+func names(all []string) string {
+	if len(all) == 0 {
+		return "-"
+	}
+	shown := make([]string, len(all))
+	for i, name := range all {
+		shown[i] = session.Cell(name, len(name))
+	}
+	return strings.Join(shown, ",")
+}
+
+// done prints words if err is nil, and otherwise returns err.
+func done(s *session.Session, err error, words ...any) error {
+	if err != nil {
+		return err
+	}
+	return s.Line(words...)
+}
+
+const grantAbout = `ACCESS is read, write or readwrite. Without END, the permission covers the single key KEY. With END,
+it covers all keys from KEY up to, but not including, END.
+`
+
+// roleCommands are keyval role add, delete, list, get, grant-permission and revoke-permission.
+func roleCommands() []*cmdline.Command {
+	views := []session.Format{session.FormatTable, session.FormatJSON, session.FormatRaw}
+	grant, revoke := new(grantFlags), new(grantFlags)
+	return []*cmdline.Command{
+		session.Define(&cmdline.Command{
+			Name: "role add", Args: "NAME", Summary: "add a role with no permissions",
+			Examples: `
+  keyval role add shop-writer
+  keyval role grant-permission shop-writer readwrite -prefix shop/
+`,
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				return done(s, s.AddRole(ctx, api.Role{Name: s.Args[0], Permissions: []api.Permission{}, Rights: []string{}}), "added role", s.Args[0])
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "role delete", Args: "NAME", Summary: "delete a role and revoke it from all users",
+			Aliases: []string{"del", "remove"},
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				return done(s, s.DeleteRole(ctx, s.Args[0]), "deleted role", s.Args[0])
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "role list", Summary: "list the roles and their permissions",
+		}, session.Action{
+			Formats: views,
+			Run: func(ctx context.Context, s *session.Session) error {
+				all, err := s.Roles(ctx)
+				if err != nil {
+					return err
+				}
+				return roles(s, all)
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "role get", Args: "NAME", Summary: "show a role's permissions",
+		}, session.Action{
+			Formats: views,
+			Run: func(ctx context.Context, s *session.Session) error {
+				r, err := s.Role(ctx, s.Args[0])
+				if err != nil {
+					return err
+				}
+				return roles(s, []api.Role{r})
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "role grant-permission", Args: "ROLE [ACCESS] [KEY] [END]", Summary: "grant a permission to a role",
+			About: cmdline.Prose(grantAbout),
+			Examples: `
+  # Let the role shop-writer read and write all keys under shop/.
+  keyval role grant-permission shop-writer readwrite -prefix shop/
+
+  # Let the role archivist take backups.
+  keyval role grant-permission archivist -right archive
+`,
+			Flags: grant.settings(),
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				g, err := grant.parse(s.Args[1:], true)
+				if err != nil {
+					return err
+				}
+				if len(s.Args) == 3 && strings.HasSuffix(s.Args[2], "*") { // as a prefix is printed
+					s.NoteWildcard(s.Args[2], "-prefix ")
+				}
+				return done(s, s.GrantPermission(ctx, s.Args[0], g), "role", s.Args[0], "may", describeGrant(g, true))
+			},
+		}),
+		session.Define(&cmdline.Command{
+			Name: "role revoke-permission", Args: "ROLE [KEY] [END]", Summary: "revoke a permission from a role",
+			About: cmdline.Prose("The keys must match one of the role's permissions, which keyval role get lists.\n"),
+			Examples: `
+  keyval role revoke-permission shop-writer -prefix shop/
+`,
+			Flags: revoke.settings(),
+		}, session.Action{
+			Run: func(ctx context.Context, s *session.Session) error {
+				g, err := revoke.parse(s.Args[1:], false)
+				if err != nil {
+					return err
+				}
+				err = s.RevokePermission(ctx, s.Args[0], g)
+				if err != nil && len(s.Args) == 2 && strings.HasSuffix(s.Args[1], "*") {
+					s.NoteWildcard(s.Args[1], "-prefix ")
+				}
+				return done(s, err, "role", s.Args[0], "no longer has the permission for", describeGrant(g, false))
+			},
+		}),
+	}
+}
+
+// grantFlags are the flags that select what a permission covers.
+type grantFlags struct {
+	prefix, fromKey bool
+	right           string
+}
+
+func (f *grantFlags) settings() []*cmdline.Setting {
+	rights := []string{api.RightMembers, api.RightSettings, api.RightBackup, api.RightMetrics, api.RightArchive}
+	return []*cmdline.Setting{
+		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
+		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
+		{
+			Name: "right", Arg: "PERMISSION", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", "), Words: rights,
+			Parse: cmdline.OneOf(&f.right, rights...),
+		},
+	}
+}
+
+// parse builds a grant from the arguments after the role.
+func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err error) {
+	if g.Right = f.right; f.right != "" {
+		if len(args) > 0 || f.prefix || f.fromKey {
+			return g, cmdline.Usagef("-right takes no keys: use only -right %s ROLE", f.right)
+		}
+		return g, nil
+	}
+	access := api.AccessReadWrite // ignored when revoking
+	if withAccess {
+		if len(args) == 0 {
+			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or ROLE -right PERMISSION")
+		}
+		if err := cmdline.OneOf(&access, api.AccessRead, api.AccessWrite, api.AccessReadWrite)(args[0]); err != nil {
+			return g, cmdline.Usagef("ACCESS %q: %w", args[0], err)
+		}
+		args = args[1:]
+	}
+	p, err := f.permission(access, args)
+	g.Permission = &p
+	return g, err
+}
+
+func (f *grantFlags) permission(access string, args []string) (p api.Permission, err error) {
+	alone := f.prefix || f.fromKey
+	switch {
+	case len(args) == 0:
+		return p, cmdline.Usagef("no keys given: specify a KEY, or -prefix and '' for all keys")
+	case f.prefix && f.fromKey, alone && len(args) > 1:
+		return p, cmdline.Usagef("-prefix, -from-key and END are mutually exclusive")
+	case f.prefix:
+		return api.WithPrefix(access, args[0]), nil
+	case f.fromKey:
+		return api.Permission{Access: access, From: args[0]}, nil
+	case len(args) > 1:
+		if args[1] <= args[0] {
+			return p, cmdline.Usagef("the range from %s to %s is empty: END must sort after KEY", session.Cell(args[0], cmdline.MaxShown), session.Cell(args[1], cmdline.MaxShown))
+		}
+		return api.Permission{Access: access, From: args[0], To: args[1]}, nil
+	case args[0] == "":
+		return p, cmdline.Usagef("KEY is an empty string: a key must have at least one byte; add -prefix to mean all keys")
+	}
+	return api.OneKey(access, args[0]), nil
+}
+
+func describeGrant(g api.Grant, withAccess bool) string {
+	switch {
+	case g.Permission == nil && withAccess:
+		return "use the " + g.Right + " permission"
+	case g.Permission == nil:
+		return g.Right
+	case withAccess:
+		return g.Permission.Access + " " + accessdiff.Keys(*g.Permission)
+	}
+	return accessdiff.Keys(*g.Permission)
+}
+
+// roles prints roles, with a row for each permission.
+func roles(s *session.Session, all []api.Role) error {
+	rows := [][]string{{"ROLE", "MAY", "KEYS"}}
+	for _, r := range all {
+		name, before := session.Cell(r.Name, len(r.Name)), len(rows)
+		for _, p := range r.Permissions {
+			rows = append(rows, []string{name, p.Access, accessdiff.Keys(p)})
+		}
+		for _, right := range slices.Concat(r.Rights, r.MoreRights) {
+			rows = append(rows, []string{name, right, "-"})
+		}
+		switch {
+		case r.Name == roleRoot:
+			rows = append(rows, []string{name, "everything", "all keys"})
+		case len(rows) == before:
+			rows = append(rows, []string{name, "nothing", "-"})
+		}
+	}
+	return show(s, all, func(r api.Role) string { return r.Name }, rows)
+}
