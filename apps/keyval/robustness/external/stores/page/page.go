@@ -75,7 +75,7 @@ func title(s logstoretest.Verdict) string {
 
 const intro = `# Log store scorecard
 
-Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. The [full results](../../robustness/external/stores/page/results.json) have every rule and example failures.
+Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. The [full results](../../apps/keyval/robustness/external/stores/page/results.json) have every rule and example failures.
 
 A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk, also in large batches and where it changes files. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares their speed.
 
@@ -84,7 +84,7 @@ A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and
 const faultsIntro = `
 ## Faults and fixes
 
-Lesser findings, which Raft tolerates, are [listed with their fixes](../../robustness/external/stores/page/answers.go). They include two promises that the [guard](../log-stores.md#the-guard) adds to any store: no write after a failed one, and no half-written vote. One finding applies to keyval's stores: the default guard can miss [damage to the newest entries](../log-stores.md#the-guard).
+Lesser findings, which Raft tolerates, are [listed with their fixes](../../apps/keyval/robustness/external/stores/page/answers.go). They include two promises that the [guard](../log-stores.md#the-guard) adds to any store: no write after a failed one, and no half-written vote. One finding applies to keyval's stores: the default guard can miss [damage to the newest entries](../log-stores.md#the-guard).
 
 | store | fault | in keyval |
 |---|---|---|
