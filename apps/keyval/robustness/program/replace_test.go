@@ -4,6 +4,8 @@ package program_test
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
@@ -157,14 +159,17 @@ func TestUsualHistoryYieldsToRestore(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "wal")
 	n := c.node()
-	n.env = []string{"GOMEMLIMIT=300MiB"}
+	n.env = []string{"GOMEMLIMIT=256MiB"}
 	n.start()
 	n.awaitReady()
-	if got := n.mustStatus().Usage.QuotaBytes; got != 33<<20 {
+	if got := n.mustStatus().Usage.QuotaBytes; got != 28<<20 {
 		t.Errorf("got a quota of %d, want a tenth of the memory that GOMEMLIMIT implies", got)
 	}
-	value := strings.Repeat("a", 1_000_000)
+	var value string
+	random := make([]byte, 750_000) // so that the file is large too
 	for i := range 120 {
+		_, _ = rand.Read(random) // never fails
+		value = base64.StdEncoding.EncodeToString(random)
 		n.put(fmt.Sprint("report-", i%20), value)
 	}
 	file := filepath.Join(c.dir, "own.backup")
