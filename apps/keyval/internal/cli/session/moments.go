@@ -169,7 +169,7 @@ func checkZone(text string, now time.Time, tz string) error {
 }
 
 // Given reports whether the command has the flag, and it was given.
-func (f *MomentFlag) Given() bool { return f.Setting != nil && f.Given() }
+func (f *MomentFlag) Given() bool { return f.Setting != nil && f.Setting.Given() }
 
 // CheckOrder refuses a period that ends before it starts. Only a node can compare a time with a
 // revision.
