@@ -179,7 +179,7 @@ func (g *generator) errorCodes(src *source) {
 	p.table([]string{"status", "code", "what was refused"}, refusals)
 
 	rows = [][]string{{"0", "success"}}
-	for _, c := range src.constants(`^(cmdline|session)\.[eE]xit[A-Z]`) {
+	for _, c := range src.constants(`^(cmdline|session|coordination)\.[eE]xit[A-Z]`) {
 		if _, err := strconv.Atoi(c.value); err != nil {
 			continue // a help text
 		}
