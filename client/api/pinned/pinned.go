@@ -11,7 +11,6 @@ import (
 	"encoding/base32"
 	"errors"
 	"strings"
-	"unicode/utf16"
 )
 
 // A Token is a secret for the cluster of one certificate authority.
@@ -48,7 +47,7 @@ const maxSecret = 512
 // Parse parses the output of [Token.String]. It tolerates the white space and byte order marks
 // that editors and shells add to files. Its errors do not echo the input.
 func Parse(text string) (Token, error) {
-	text = strings.TrimSpace(strings.TrimPrefix(fromUTF16(text), "\ufeff"))
+	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	switch {
 	case text == "":
 		return Token{}, errors.New("it is empty")
@@ -67,19 +66,6 @@ func Parse(text string) (Token, error) {
 		return Token{}, errors.New("it is not a token: copy the whole line again")
 	}
 	return Token{authority, secret}, nil
-}
-
-// fromUTF16 decodes what PowerShell writes into a file.
-func fromUTF16(text string) string {
-	rest, little := strings.CutPrefix(text, "\xff\xfe")
-	if !little {
-		return text
-	}
-	units := make([]uint16, len(rest)/2)
-	for i := range units {
-		units[i] = uint16(rest[2*i]) | uint16(rest[2*i+1])<<8
-	}
-	return string(utf16.Decode(units))
 }
 
 // ErrOtherAuthority means that a node does not belong to the token's cluster.

@@ -17,14 +17,9 @@ const secret = "kv_1_abcdefghijklmnopqrstuvwxyz"
 func TestParsesTokenFilesFromEditors(t *testing.T) {
 	want := pinned.Token{Authority: strings.Repeat("ab2d", 13), Secret: secret}
 	text := want.String()
-	utf16 := "\xff\xfe"
-	for _, r := range text + "\r\n" {
-		utf16 += string([]byte{byte(r), 0})
-	}
 	for name, file := range map[string]string{
 		"alone": text, "line": text + "\n", "CRLF": text + "\r\n", "BOM": "\ufeff" + text,
 		"blank lines and spaces": "\n  " + text + " \t\n\n", "capitals": strings.ToUpper(want.Authority) + "." + secret,
-		"PowerShell": utf16,
 	} {
 		if got, err := pinned.Parse(file); err != nil || got != want {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)

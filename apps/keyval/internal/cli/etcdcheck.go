@@ -14,7 +14,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/etcdflags"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
@@ -144,7 +143,7 @@ func (f *checkFlags) connect(ctx context.Context, p cmdline.Process, cfg server.
 	}
 	switch {
 	case f.passwordFile != "":
-		c.Password, err = cmdline.SecretFile(f.passwordFile, interchange.AutoText)
+		c.Password, err = cmdline.SecretFile(f.passwordFile)
 	case f.user != "":
 		c.Password, err = p.Ask(p.Stdin).Secret(ctx, "etcd password for "+f.user)
 	}

@@ -1,34 +1,36 @@
 package cmdline
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/term"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
 // Questions prompts the user for input on the terminal. Without a terminal, it reads one answer per
 // line from standard input.
 type Questions struct {
-	from     io.Reader
+	from     func() io.Reader
 	terminal *os.File // nil without a terminal
 	to       io.Writer
 }
 
 // Ask returns the Questions for p. stdin is p's standard input, possibly wrapped.
 func (p Process) Ask(stdin io.Reader) *Questions {
-	q := &Questions{from: stdin, to: p.Stderr}
+	q := &Questions{to: p.Stderr}
+	q.from = sync.OnceValue(func() io.Reader { return charset.NewReader(stdin, charset.Auto) })
 	if IsTerminal(p.Stdin) && IsTerminal(p.Stderr) {
 		q.terminal, _ = p.Stdin.(*os.File)
-		q.from = q.terminal
+		q.from = func() io.Reader { return q.terminal }
 	}
 	return q
 }
@@ -38,7 +40,7 @@ func (q *Questions) OnTerminal() bool { return q.terminal != nil }
 
 // Text prompts for a line of text, which is echoed.
 func (q *Questions) Text(ctx context.Context, what string) (string, error) {
-	return q.ask(ctx, what, func() (string, error) { return readLine(q.from) })
+	return q.ask(ctx, what, func() (string, error) { return readLine(q.from()) })
 }
 
 // Secret prompts for a line of text without echoing it.
@@ -93,14 +95,14 @@ func (q *Questions) ask(ctx context.Context, what string, read func() (string, e
 		return "", ctx.Err()
 	case a := <-given:
 		switch {
+		case errors.As(a.err, new(*charset.Error)), !utf8.ValidString(a.text), strings.Contains(a.text, "\x00"):
+			return "", Usagef("the %s is not valid UTF-8", what)
 		case a.err != nil && !errors.Is(a.err, io.EOF):
 			return "", a.err
 		case a.text == "" && q.terminal != nil:
 			return "", Usagef("no %s entered", what)
 		case a.text == "":
 			return "", Usagef("standard input has no line for the %s", what)
-		case !utf8.ValidString(a.text) || strings.Contains(a.text, "\x00"):
-			return "", Usagef("the %s is not valid UTF-8", what)
 		}
 		return a.text, nil
 	}
@@ -115,7 +117,7 @@ func readLine(r io.Reader) (string, error) {
 			line = append(line, one[0])
 		}
 		if n > 0 && one[0] == '\n' || err != nil || len(line) > maxSecretFile {
-			return strings.TrimSuffix(strings.TrimPrefix(string(line), "\ufeff"), "\r"), err
+			return strings.TrimSuffix(string(line), "\r"), err
 		}
 	}
 }
@@ -124,19 +126,11 @@ func readLine(r io.Reader) (string, error) {
 const maxSecretFile = 64 << 10
 
 // SecretFile reads a file that contains only a password, with or without a trailing newline
-// or blank lines. decode converts the file to UTF-8.
-func SecretFile(name string, decode func(io.Reader) (io.Reader, error)) (string, error) {
-	written, err := ReadFile(name, maxSecretFile)
+// or blank lines.
+func SecretFile(name string) (string, error) {
+	b, err := ReadFile(name, maxSecretFile)
 	if err != nil {
 		return "", Usagef("%w", err)
-	}
-	text, err := decode(bytes.NewReader(written))
-	if err != nil {
-		return "", Usagef("%s: %w", name, err)
-	}
-	b, err := io.ReadAll(text)
-	if err != nil {
-		return "", Usagef("%s: %w", name, err)
 	}
 	secret, rest := string(b), ""
 	if i := strings.IndexAny(secret, "\r\n"); i >= 0 {
@@ -151,8 +145,8 @@ func SecretFile(name string, decode func(io.Reader) (io.Reader, error)) (string,
 	return secret, nil
 }
 
-// ReadFile reads a file of at most the given size. A larger file is an error, since truncating it
-// could change its meaning.
+// ReadFile reads a text file of at most the given size, as UTF-8. A larger file is an error, since
+// truncating it could change its meaning.
 func ReadFile(name string, most int64) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {
@@ -164,6 +158,9 @@ func ReadFile(name string, most int64) ([]byte, error) {
 	}
 	if int64(len(text)) > most {
 		return nil, fmt.Errorf("%s is larger than %s: is it the right file?", name, bytesize.Format(most))
+	}
+	if text, err = charset.Decode(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return text, nil
 }

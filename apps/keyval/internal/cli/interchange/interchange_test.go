@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -38,13 +39,13 @@ func TestSamples(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimPrefix(filepath.ToSlash(file), "testdata/"), func(t *testing.T) {
 			o := Options{Name: file}
-			if form, _, _ := strings.Cut(filepath.Base(file), "."); form == "cp1252" || form == "latin1" {
-				if plain := readFile(t, file); !isASCII(plain) {
+			if form, _, _ := strings.Cut(filepath.Base(file), "."); form == "cp1252" || form == "latin1" || form == "utf16le-nobom" {
+				if plain := readFile(t, file); !isASCII(plain) || form == "utf16le-nobom" {
 					if _, _, err := read(plain, o); err == nil || !strings.Contains(err.Error(), "-encoding") {
 						t.Errorf("without its encoding: got %v, want an error that asks for it", err)
 					}
 				}
-				o.Encoding = Encoding(form)
+				o.Encoding = charset.Encoding(strings.Replace(form, "utf16le-nobom", "utf-16le", 1))
 			}
 			got, _, err := read(readFile(t, file), o)
 			if err != nil {
@@ -172,9 +173,6 @@ func TestRejectsInvalidInput(t *testing.T) {
 	}{
 		"invalid UTF-8":           {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"caf\xe9\",\"value\":\"1\"}\n", "", 2, "-encoding"},
 		"half a surrogate pair":   {"{\"key\":\"a\",\n\"value\":\"\\ud83d\"}", "", 2, "surrogate"},
-		"half a pair in UTF-16":   {"\xff\xfe{\x00\x3d\xd8}\x00", "", 1, "surrogate"},
-		"UTF-16 cut short":        {"\xff\xfe{\x00\"", "", 1, "ends in the middle of"},
-		"UTF-32":                  {"\xff\xfe\x00\x00a\x00\x00\x00", "", 0, "UTF-32"},
 		"a field twice":           {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "duplicate field"},
 		"an unknown field":        {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
 		"fields of another tool":  {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
@@ -192,7 +190,7 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"an array of texts":       {`["a","b"]`, "", 1, "an object was expected"},
 		"cut short":               {"[{\"key\":\"a\",\"value\":\"1\"}\n", "", 2, "closing bracket"},
 		"commas between lines":    {"{\"a\":\"1\"},\n{\"b\":\"2\"}", "", 1, "comma between two objects"},
-		"a NUL":                   {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "expected a JSON"},
+		"a NUL":                   {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "NUL"},
 		"a fence":                 {"```json\n{}\n```", "", 1, "```"},
 		"three columns":           {"a,b,c\nd,e,f\n", "", 0, "3 columns"},
 		"an unquoted comma":       {"key,value\na,Hello, all\n", "", 2, "in quotes"},
@@ -240,7 +238,7 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"Redis with a list":       {"\"a\",\"b\",\"c\"\n", "redis", 1, "alternating"},
 		"Redis without a value":   {"\"a\",NULL\n", "redis", 1, "did not have it"},
 		"sections":                {"[a]\nb=1\n", "", 1, "sections"},
-		"binary":                  {"\x7fELF\x02\x00\xff", "", 0, "binary"},
+		"binary":                  {"\x7fELF\x02\x00\xff", "", 1, "binary"},
 		"a long first row":        {"a;\"b," + strings.Repeat("x", sampleSize) + "\"\n", "", 0, "-format csv:comma or -format csv:semicolon"},
 		"prose":                   {"Hello\nall\n", "", 0, "unrecognized format"},
 		"a spreadsheet":           {"PK\x03\x04\x14", "", 0, "save the sheet as CSV"},

@@ -9,13 +9,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
 // Options describe the input file.
 type Options struct {
 	Format   Format // empty or FormatAuto to detect it
-	Encoding Encoding
+	Encoding charset.Encoding
 	// Name is the file's name, if it has one. Its extension decides between formats that both fit.
 	Name string
 }
@@ -36,11 +37,7 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := Text(raw, o.Encoding)
-	if err != nil {
-		return nil, err
-	}
-	in := newSampledInput(text)
+	in := newSampledInput(Text(raw, o.Encoding))
 	found, err := recognise(in, o)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
@@ -31,7 +32,7 @@ and at one revision. The output is JSON. The exit code is 3 if a comparison fail
 
 // txnCommand is keyval txn.
 func txnCommand() *cmdline.Command {
-	var encoding interchange.Encoding
+	var encoding charset.Encoding
 	return session.Define(&cmdline.Command{
 		Name: "txn", Args: "[FILE]", Summary: "compare and change several keys atomically",
 		About: txnAbout,
@@ -59,7 +60,7 @@ func txnCommand() *cmdline.Command {
 	})
 }
 
-func readTxn(s *session.Session, encoding interchange.Encoding) (request api.TxnRequest, err error) {
+func readTxn(s *session.Session, encoding charset.Encoding) (request api.TxnRequest, err error) {
 	name := session.StdinName
 	if len(s.Args) > 0 {
 		name = s.Args[0]
@@ -75,12 +76,8 @@ func readTxn(s *session.Session, encoding interchange.Encoding) (request api.Txn
 }
 
 // parseTxn parses a transaction as POST /txn does. Errors include the line number.
-func parseTxn(file []byte, encoding interchange.Encoding) (request api.TxnRequest, err error) {
-	r, err := interchange.Text(bytes.NewReader(file), encoding)
-	if err != nil {
-		return request, err
-	}
-	text, err := io.ReadAll(r)
+func parseTxn(file []byte, encoding charset.Encoding) (request api.TxnRequest, err error) {
+	text, err := io.ReadAll(interchange.Text(bytes.NewReader(file), encoding))
 	if err != nil {
 		return request, err
 	}

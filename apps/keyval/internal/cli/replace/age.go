@@ -11,6 +11,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 )
@@ -171,7 +172,9 @@ func (o *AgeOptions) privateKeys(s *session.Session) ([]age.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	text = bytes.TrimPrefix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\ufeff"))
+	if text, err = charset.Decode(text); err != nil {
+		return nil, cmdline.Usagef("-identity %s: %w", o.Identity, err)
+	}
 	if o.keys, err = age.ParseIdentities(bytes.NewReader(text)); err != nil {
 		return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", o.Identity)
 	}

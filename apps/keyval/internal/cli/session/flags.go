@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -41,11 +41,11 @@ func (f *PrefixFlag) Keys(s *Session) (client.Range, error) {
 }
 
 // EncodingSetting returns the -encoding flag, for text input.
-func EncodingSetting(to *interchange.Encoding) *cmdline.Setting {
-	all := interchange.Encodings()
+func EncodingSetting(to *charset.Encoding) *cmdline.Setting {
+	all := charset.Encodings()
 	return &cmdline.Setting{
 		Name: "encoding", Arg: "NAME", NoEnv: true,
-		Usage: "character encoding of the input: " + strings.Join(cmdline.Words(all), ", "), Default: string(all[0]), Words: cmdline.Words(all),
+		Usage: "encoding of input without a byte order mark: " + strings.Join(cmdline.Words(all), ", "), Default: string(all[0]), Words: cmdline.Words(all),
 		Parse: cmdline.OneOf(to, all...),
 	}
 }

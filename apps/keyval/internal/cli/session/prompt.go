@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 )
 
 // YesSetting returns the flag that skips a confirmation.
@@ -50,7 +49,7 @@ func PasswordFileSetting(to *string) *cmdline.Setting {
 // Password reads the password from file, or prompts for it if file is empty.
 func (s *Session) Password(ctx context.Context, file, what string) (string, error) {
 	if file != "" {
-		return cmdline.SecretFile(file, interchange.AutoText)
+		return cmdline.SecretFile(file)
 	}
 	return s.Questions.Secret(ctx, what)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
@@ -113,7 +112,7 @@ func (f *etcdFlags) open(ctx context.Context, s *session.Session) (etcdsource.So
 
 func (f *etcdFlags) password(ctx context.Context, s *session.Session) (string, error) {
 	if f.passwordFile != "" {
-		return cmdline.SecretFile(f.passwordFile, interchange.AutoText)
+		return cmdline.SecretFile(f.passwordFile)
 	}
 	return s.Questions.Secret(ctx, "etcd password for "+f.user)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
@@ -192,7 +191,7 @@ func addUserCommand() *cmdline.Command {
 
 func newPassword(ctx context.Context, s *session.Session, file string) (string, error) {
 	if file != "" {
-		return cmdline.SecretFile(file, interchange.AutoText)
+		return cmdline.SecretFile(file)
 	}
 	return s.Questions.NewSecret(ctx, "new password")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
@@ -182,7 +183,10 @@ func loginToken(s *session.Session, f *loginFlags) (t pinned.Token, err error) {
 	if err != nil {
 		return t, err
 	}
-	if t, err = pinned.Parse(string(text)); err != nil {
+	if text, err = charset.Decode(text); err == nil {
+		t, err = pinned.Parse(string(text))
+	}
+	if err != nil {
 		return t, cmdline.Usagef("-token-file %s: %w", f.tokenFile, err)
 	}
 	return t, nil

@@ -9,6 +9,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Files are the paths of a node's PEM files.
@@ -135,11 +138,12 @@ const pemBegin = "-----BEGIN "
 // would drop certificates unnoticed. blocks tolerates a byte-order mark and a missing line break
 // between concatenated files; anything else is an error.
 func blocks(file string) (all []*pem.Block, err error) {
-	switch {
-	case strings.HasPrefix(file, "\xff\xfe"), strings.HasPrefix(file, "\xfe\xff"):
-		return nil, errors.New("it is in UTF-16, as PowerShell writes it: save it in UTF-8")
-	case strings.HasPrefix(file, "\x30\x82"):
+	if strings.HasPrefix(file, "\x30\x82") {
 		return nil, errors.New("it is in DER: convert it to PEM with openssl x509 -inform der, or openssl pkey -inform der")
+	}
+	// Comments between the blocks may be in any encoding.
+	if file, _, err = transform.String(unicode.BOMOverride(transform.Nop), file); err != nil {
+		return nil, err
 	}
 	file = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(file)
 	parts := strings.Split(file, pemBegin)

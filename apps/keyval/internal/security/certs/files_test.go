@@ -30,7 +30,7 @@ func TestBundlesAreReadWhole(t *testing.T) {
 		"with comments":              {"# ours\n" + strings.Join(certs, "# theirs\n"), ""},
 		"damaged in the middle":      {damaged, second},
 		"cut short":                  {whole[:len(whole)-40], "damaged or truncated"},
-		"in UTF-16":                  {inUTF16(whole), "UTF-16"},
+		"in UTF-16":                  {inUTF16(whole), ""},
 		"in DER":                     {"\x30\x82\x01", "DER"},
 		"empty":                      {"", "no PEM data"},
 	} {

@@ -1,12 +1,10 @@
-package interchange
+package cmdline
 
 import (
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 )
 
 func TestSecretFile(t *testing.T) {
@@ -27,7 +25,7 @@ func TestSecretFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := cmdline.SecretFile(file, AutoText)
+		got, err := SecretFile(file)
 		switch {
 		case tt.refused == "" && (err != nil || got != tt.want):
 			t.Errorf("%q: got %q, %v, want %q", tt.text, got, err, tt.want)
@@ -35,7 +33,7 @@ func TestSecretFile(t *testing.T) {
 			t.Errorf("%q: got %v, want %q and nothing secret", tt.text, err, tt.refused)
 		}
 	}
-	if _, err := cmdline.SecretFile(file+"s", AutoText); err == nil {
+	if _, err := SecretFile(file + "s"); err == nil {
 		t.Error("a file that is not there was read")
 	}
 }
